@@ -1,4 +1,4 @@
-//! GatewayClass and Gateway.
+//! These types model GatewayClass and Gateway.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::or_default;
 pub struct GatewayClassSpec {
     /// The controller that serves it.
     pub controller_name: String,
-    /// The fleet that serves it.
+    /// Refers to the ProxyFleet that serves the class.
     #[serde(default)]
     pub parameters_ref: Option<ParametersReference>,
 }
@@ -26,7 +26,7 @@ pub struct ParametersReference {
     pub kind: String,
     /// The name.
     pub name: String,
-    /// The namespace, if the kind has namespaces.
+    /// The namespace, for a namespaced kind.
     #[serde(default)]
     pub namespace: Option<String>,
 }
@@ -37,7 +37,7 @@ pub struct ParametersReference {
 pub struct GatewaySpec {
     /// The name of its GatewayClass.
     pub gateway_class_name: String,
-    /// Its listeners.
+    /// The listeners.
     #[serde(default, deserialize_with = "or_default")]
     pub listeners: Vec<Listener>,
 }
@@ -46,13 +46,13 @@ pub struct GatewaySpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Listener {
-    /// Its name, unique in the Gateway.
+    /// The name, unique in the Gateway.
     pub name: String,
-    /// Its port.
+    /// The port.
     pub port: u16,
     /// `HTTP`, `HTTPS`, `TLS`, `TCP` or `UDP`.
     pub protocol: String,
-    /// The host that it is for; none means every host.
+    /// The hostname to match. Unset matches all hosts.
     #[serde(default)]
     pub hostname: Option<String>,
     /// How TLS is handled.
@@ -67,7 +67,7 @@ pub struct Listener {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ListenerTls {
-    /// `Terminate` (also when not given) or `Passthrough`.
+    /// `Terminate` (the default) or `Passthrough`.
     #[serde(default, deserialize_with = "or_default")]
     pub mode: String,
     /// The Secrets with certificates.
@@ -78,13 +78,13 @@ pub struct ListenerTls {
 /// A reference to a Secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct SecretReference {
-    /// The API group; empty when not given.
+    /// The API group. Defaults to the core group.
     #[serde(default, deserialize_with = "or_default")]
     pub group: String,
-    /// The kind; `Secret` when not given.
+    /// The kind. Defaults to `Secret`.
     #[serde(default)]
     pub kind: Option<String>,
-    /// The namespace; that of the Gateway when not given.
+    /// The namespace. Defaults to that of the Gateway.
     #[serde(default)]
     pub namespace: Option<String>,
     /// The name.
@@ -94,7 +94,7 @@ pub struct SecretReference {
 /// `Gateway.spec.listeners[].allowedRoutes`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct AllowedRoutes {
-    /// From which namespaces.
+    /// The namespaces from which routes may attach.
     #[serde(default, deserialize_with = "or_default")]
     pub namespaces: RouteNamespaces,
 }
@@ -102,10 +102,10 @@ pub struct AllowedRoutes {
 /// `allowedRoutes.namespaces`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct RouteNamespaces {
-    /// `Same` (also when not given), `All`, `Selector` or `None`.
+    /// `Same` (the default), `All`, `Selector` or `None`.
     #[serde(default, deserialize_with = "or_default")]
     pub from: String,
-    /// `matchLabels` of the selector.
+    /// The selector's `matchLabels`. `matchExpressions` is not decoded.
     #[serde(default, rename = "selector", deserialize_with = "match_labels")]
     pub match_labels: BTreeMap<String, String>,
 }

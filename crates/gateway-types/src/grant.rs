@@ -1,4 +1,4 @@
-//! ReferenceGrant and BackendTLSPolicy.
+//! These types model ReferenceGrant and BackendTLSPolicy.
 
 use serde::Deserialize;
 
@@ -7,10 +7,10 @@ use crate::or_default;
 /// `ReferenceGrant.spec`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct ReferenceGrantSpec {
-    /// Who may refer.
+    /// The kinds and namespaces that may hold references.
     #[serde(default, deserialize_with = "or_default")]
     pub from: Vec<GrantFrom>,
-    /// To what.
+    /// The objects that may be referenced.
     #[serde(default, deserialize_with = "or_default")]
     pub to: Vec<GrantTo>,
 }
@@ -35,7 +35,7 @@ pub struct GrantTo {
     pub group: String,
     /// The kind.
     pub kind: String,
-    /// The name; every one when not given.
+    /// The name. Unset allows all objects of the kind.
     #[serde(default)]
     pub name: Option<String>,
 }
@@ -44,10 +44,10 @@ pub struct GrantTo {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackendTlsPolicySpec {
-    /// What it is about.
+    /// The objects that the policy applies to.
     #[serde(default, deserialize_with = "or_default")]
     pub target_refs: Vec<PolicyTarget>,
-    /// How the backend proves itself.
+    /// How the backend's certificate is verified.
     #[serde(default, deserialize_with = "or_default")]
     pub validation: BackendValidation,
 }
@@ -63,7 +63,7 @@ pub struct PolicyTarget {
     pub kind: String,
     /// The name.
     pub name: String,
-    /// The name of the port; every one when not given.
+    /// The port name. Unset selects all ports.
     #[serde(default)]
     pub section_name: Option<String>,
 }
@@ -75,10 +75,10 @@ pub struct BackendValidation {
     /// The name that the certificate must cover, and the SNI.
     #[serde(default, deserialize_with = "or_default")]
     pub hostname: String,
-    /// ConfigMaps with authorities.
+    /// ConfigMaps with CA certificates.
     #[serde(default, deserialize_with = "or_default")]
     pub ca_certificate_refs: Vec<PolicyTarget>,
-    /// `System`, if the system's authorities count.
+    /// `System` to use the system's CA bundle.
     #[serde(default)]
     pub well_known_ca_certificates: Option<String>,
 }

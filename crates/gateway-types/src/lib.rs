@@ -1,7 +1,6 @@
-//! The Gateway API kinds, only the fields that we read or write.
+//! This crate defines the subset of the Gateway API v1 types that the controller uses.
 //!
-//! Field meanings are those of the Gateway API reference, v1. Names are as there; what is not read is left out, and
-//! unknown fields are dropped as an API server would.
+//! Names and meanings follow the API reference. All other fields, including filters, are dropped when decoding.
 
 mod gateway;
 mod grant;
@@ -22,24 +21,24 @@ pub use route::{
 /// The API group of all kinds.
 pub const GROUP: &str = "gateway.networking.k8s.io";
 
-/// The controller name that a GatewayClass must give to be ours.
+/// The `controllerName` of the GatewayClasses that this controller serves.
 pub const GATEWAY_CONTROLLER: &str = "scalws.io/gateway-controller";
 
-/// A condition of a status, as it is written.
+/// A status condition (`metav1.Condition`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
-    /// Its type, such as `Accepted`.
+    /// The type, such as `Accepted`.
     #[serde(rename = "type")]
     pub kind: String,
     /// `True`, `False` or `Unknown`.
     pub status: String,
-    /// A stable word for programs.
+    /// A machine-readable reason.
     pub reason: String,
-    /// A sentence for people.
+    /// A human-readable message.
     #[serde(default)]
     pub message: String,
-    /// The generation of the object that it speaks of.
+    /// The `metadata.generation` that the condition is based on.
     #[serde(default)]
     pub observed_generation: i64,
 }

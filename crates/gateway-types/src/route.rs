@@ -1,4 +1,4 @@
-//! The routes: HTTPRoute, GRPCRoute, and of the others what all routes share.
+//! These types model HTTPRoute, GRPCRoute and the common fields of the other routes.
 
 use serde::Deserialize;
 
@@ -8,21 +8,21 @@ use crate::or_default;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ParentReference {
-    /// The API group; that of the Gateway API when not given.
+    /// The API group. Defaults to [`crate::GROUP`].
     #[serde(default)]
     pub group: Option<String>,
-    /// The kind; `Gateway` when not given.
+    /// The kind. Defaults to `Gateway`.
     #[serde(default)]
     pub kind: Option<String>,
-    /// The namespace; that of the route when not given.
+    /// The namespace. Defaults to that of the route.
     #[serde(default)]
     pub namespace: Option<String>,
     /// The name.
     pub name: String,
-    /// The listener; every one when not given.
+    /// The listener name. Unset selects all listeners.
     #[serde(default)]
     pub section_name: Option<String>,
-    /// The port of the listeners; every one when not given.
+    /// The listener port. Unset selects all ports.
     #[serde(default)]
     pub port: Option<u16>,
 }
@@ -30,13 +30,13 @@ pub struct ParentReference {
 /// `spec.rules[].backendRefs[]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct BackendReference {
-    /// The API group; empty when not given.
+    /// The API group. Defaults to the core group.
     #[serde(default, deserialize_with = "or_default")]
     pub group: String,
-    /// The kind; `Service` when not given.
+    /// The kind. Defaults to `Service`.
     #[serde(default)]
     pub kind: Option<String>,
-    /// The namespace; that of the route when not given.
+    /// The namespace. Defaults to that of the route.
     #[serde(default)]
     pub namespace: Option<String>,
     /// The name.
@@ -44,7 +44,7 @@ pub struct BackendReference {
     /// The port of the Service.
     #[serde(default)]
     pub port: Option<u16>,
-    /// Its share; 1 when not given.
+    /// The relative share of requests. Defaults to 1.
     #[serde(default)]
     pub weight: Option<u32>,
 }
@@ -53,13 +53,13 @@ pub struct BackendReference {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpRouteSpec {
-    /// Where it wants to attach.
+    /// The parents to attach to.
     #[serde(default, deserialize_with = "or_default")]
     pub parent_refs: Vec<ParentReference>,
-    /// Its hosts; every one when there is none.
+    /// The hostnames to match. Empty matches all hosts.
     #[serde(default, deserialize_with = "or_default")]
     pub hostnames: Vec<String>,
-    /// Its rules.
+    /// The rules.
     #[serde(default, deserialize_with = "or_default")]
     pub rules: Vec<HttpRouteRule>,
 }
@@ -68,13 +68,13 @@ pub struct HttpRouteSpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpRouteRule {
-    /// Any of these; every request when there is none.
+    /// Alternative matches. Empty matches all requests.
     #[serde(default, deserialize_with = "or_default")]
     pub matches: Vec<HttpRouteMatch>,
-    /// Where requests go.
+    /// The backends that receive matching requests.
     #[serde(default, deserialize_with = "or_default")]
     pub backend_refs: Vec<BackendReference>,
-    /// How long things may take.
+    /// The timeouts of matching requests.
     #[serde(default, deserialize_with = "or_default")]
     pub timeouts: RouteTimeouts,
 }
@@ -83,19 +83,19 @@ pub struct HttpRouteRule {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RouteTimeouts {
-    /// For the whole request.
+    /// The timeout of the whole request.
     #[serde(default)]
     pub request: Option<String>,
-    /// For one try at a backend.
+    /// The timeout of one attempt at a backend.
     #[serde(default)]
     pub backend_request: Option<String>,
 }
 
-/// `HTTPRoute.spec.rules[].matches[]`: all parts must hold.
+/// `HTTPRoute.spec.rules[].matches[]`. All fields must match.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpRouteMatch {
-    /// The path; the prefix `/` when not given.
+    /// The path. Defaults to the prefix `/`.
     #[serde(default)]
     pub path: Option<HttpPathMatch>,
     /// The method.
@@ -109,13 +109,13 @@ pub struct HttpRouteMatch {
     pub query_params: Vec<ValueMatch>,
 }
 
-/// A path.
+/// A path match.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct HttpPathMatch {
-    /// `Exact`, `PathPrefix` (also when not given) or `RegularExpression`.
+    /// `Exact`, `PathPrefix` (the default) or `RegularExpression`.
     #[serde(default, rename = "type")]
     pub kind: Option<String>,
-    /// Its text; `/` when not given.
+    /// The path to match. Defaults to `/`.
     #[serde(default)]
     pub value: Option<String>,
 }
@@ -123,12 +123,12 @@ pub struct HttpPathMatch {
 /// A header or a query parameter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct ValueMatch {
-    /// `Exact` (also when not given) or `RegularExpression`.
+    /// `Exact` (the default) or `RegularExpression`.
     #[serde(default, rename = "type")]
     pub kind: Option<String>,
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// Its value.
+    /// The value.
     pub value: String,
 }
 
@@ -136,13 +136,13 @@ pub struct ValueMatch {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GrpcRouteSpec {
-    /// Where it wants to attach.
+    /// The parents to attach to.
     #[serde(default, deserialize_with = "or_default")]
     pub parent_refs: Vec<ParentReference>,
-    /// Its hosts; every one when there is none.
+    /// The hostnames to match. Empty matches all hosts.
     #[serde(default, deserialize_with = "or_default")]
     pub hostnames: Vec<String>,
-    /// Its rules.
+    /// The rules.
     #[serde(default, deserialize_with = "or_default")]
     pub rules: Vec<GrpcRouteRule>,
 }
@@ -151,10 +151,10 @@ pub struct GrpcRouteSpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GrpcRouteRule {
-    /// Any of these; every request when there is none.
+    /// Alternative matches. Empty matches all requests.
     #[serde(default, deserialize_with = "or_default")]
     pub matches: Vec<GrpcRouteMatch>,
-    /// Where requests go.
+    /// The backends that receive matching requests.
     #[serde(default, deserialize_with = "or_default")]
     pub backend_refs: Vec<BackendReference>,
 }
@@ -173,10 +173,10 @@ pub struct GrpcRouteMatch {
 /// A gRPC service, a method, or both.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct GrpcMethodMatch {
-    /// `Exact` (also when not given) or `RegularExpression`.
+    /// `Exact` (the default) or `RegularExpression`.
     #[serde(default, rename = "type")]
     pub kind: Option<String>,
-    /// The service with its package.
+    /// The fully qualified service name.
     #[serde(default)]
     pub service: Option<String>,
     /// The method.
@@ -184,11 +184,11 @@ pub struct GrpcMethodMatch {
     pub method: Option<String>,
 }
 
-/// What TLSRoute, TCPRoute and UDPRoute share.
+/// The common fields of TLSRoute, TCPRoute and UDPRoute.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OtherRouteSpec {
-    /// Where it wants to attach.
+    /// The parents to attach to.
     #[serde(default, deserialize_with = "or_default")]
     pub parent_refs: Vec<ParentReference>,
 }

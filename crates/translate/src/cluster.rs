@@ -1,4 +1,4 @@
-//! Everything that is known of the cluster, and the changes that make it up.
+//! The cluster state holds every watched object and the controller's settings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,28 +13,26 @@ use crate::objects::{
     ProxyFleet, Secret, Service,
 };
 
-/// The controller name that an IngressClass must give to be ours.
+/// The `spec.controller` of the IngressClasses that this controller serves.
 pub const INGRESS_CONTROLLER: &str = "scalws.io/ingress-controller";
 
-/// The class that exists by itself where there is no API server.
+/// The IngressClass that exists implicitly when there is no API server.
 pub const BUILTIN_CLASS: &str = "nginx";
 
-/// Names a fleet: the namespace and name of its ProxyFleet.
+/// The namespace and name of a fleet's ProxyFleet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct FleetName(NamespacedName);
 
 impl FleetName {
-    /// Of these two.
+    /// Creates a fleet name.
     pub fn new(namespace: impl AsRef<str>, name: impl AsRef<str>) -> FleetName {
         FleetName(NamespacedName::new(namespace, name))
     }
 
-    /// Of the ProxyFleet with this name.
     pub(crate) fn of(key: &NamespacedName) -> FleetName {
         FleetName(key.clone())
     }
 
-    /// The name of its ProxyFleet.
     pub(crate) fn key(&self) -> &NamespacedName {
         &self.0
     }
@@ -54,37 +52,36 @@ impl fmt::Display for FleetName {
     }
 }
 
-/// What a fleet is like.
+/// The listener ports of a fleet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FleetSettings {
-    /// The port of the listener without TLS.
+    /// The HTTP port.
     pub http_port: u16,
-    /// The port of the listener with TLS.
+    /// The HTTPS port.
     pub https_port: u16,
 }
 
-/// What does not come from an object that a tenant may write.
+/// Settings from the command line, which tenants cannot change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// Fleets that are there without a ProxyFleet.
+    /// Fleets that exist without a ProxyFleet.
     pub fleets: BTreeMap<FleetName, FleetSettings>,
-    /// Whether these have the listeners that stand here even when there is a ProxyFleet of their name: whoever runs the
-    /// proxies has opened their ports already.
+    /// Whether the ports in `fleets` override those of a ProxyFleet with the same name, because they are already bound.
     pub fleets_are_fixed: bool,
-    /// Whether in these fleets other namespaces may add paths to a host, whatever a ProxyFleet says.
+    /// Forces `tenancy.crossNamespacePaths` on for the fleets in `fleets`.
     pub cross_namespace_paths: bool,
     /// The fleet of classes without parameters.
     pub default_fleet: FleetName,
-    /// The controller name of our classes: [`INGRESS_CONTROLLER`] unless there are several of us.
+    /// The `spec.controller` to serve, by default [`INGRESS_CONTROLLER`].
     pub ingress_controller: String,
     /// Whether endpoints in 127.0.0.0/8 and `::1` get traffic.
     pub allow_loopback_endpoints: bool,
-    /// Whether IngressClass `nginx` exists by itself while the world has none of that name.
+    /// Whether [`BUILTIN_CLASS`] exists implicitly unless an IngressClass has that name.
     pub builtin_classes: bool,
 }
 
 impl Settings {
-    /// One fleet `scalws/default` on these ports, and the class `nginx` by itself: what `scalwsctl up` and `lint` use.
+    /// Returns the settings of `scalwsctl up` and `lint`: the fleet `scalws/default` and the built-in class.
     pub fn local(http_port: u16, https_port: u16) -> Settings {
         let default_fleet = FleetName::new("scalws", "default");
         Settings {
@@ -99,14 +96,14 @@ impl Settings {
     }
 }
 
-/// One change of the world.
+/// A change to the cluster state.
 #[derive(Clone, Debug)]
 pub enum Change {
-    /// An object is there, or is another now.
+    /// An object was created or updated.
     Put(Arc<Object>),
-    /// An object is gone.
+    /// An object was deleted.
     Delete(ObjectRef),
-    /// The settings are these now. May cost what the whole world costs.
+    /// Replaces the settings. Different settings cause a full translation.
     Settings(Settings),
 }
 
@@ -123,7 +120,7 @@ impl Change {
 
 type Objects = Table<NamespacedName, Arc<Object>>;
 
-/// Everything that is known of the cluster.
+/// The input of translation: all watched objects and the settings.
 #[derive(Clone, Debug)]
 pub struct World {
     settings: Arc<Settings>,
@@ -142,7 +139,7 @@ pub struct World {
 }
 
 impl World {
-    /// An empty world.
+    /// Creates a state without objects.
     pub fn new(settings: Settings) -> World {
         World {
             settings: Arc::new(settings),
@@ -161,7 +158,7 @@ impl World {
         }
     }
 
-    /// Takes in a change. Costs the same however large the world is.
+    /// Applies a change in amortized constant time.
     pub fn apply(&mut self, change: &Change) {
         match change {
             Change::Settings(settings) => self.settings = Arc::new(settings.clone()),
@@ -231,7 +228,7 @@ impl World {
         }
     }
 
-    /// The settings.
+    /// Returns the current settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
@@ -249,28 +246,28 @@ impl World {
         ]
     }
 
-    /// Every object, by kind, then namespace and name. Sorts the world.
+    /// Returns all objects, grouped by kind and sorted by namespace and name. Sorts on every call.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Object>> {
         let tables = self.tables().into_iter().flat_map(Table::sorted).map(|(_, object)| object);
         tables.chain(self.gateway_objects())
     }
 
-    /// How many objects there are.
+    /// Returns the number of objects.
     pub fn len(&self) -> usize {
         self.tables().into_iter().map(Table::len).sum::<usize>() + self.gateway.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether there are no objects.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// An object.
+    /// Looks up an object by reference.
     pub fn get(&self, reference: &ObjectRef) -> Option<&Arc<Object>> {
         self.object(&reference.into())
     }
 
-    /// An object.
+    /// Looks up an object by ID.
     pub fn object(&self, id: &ObjectId) -> Option<&Arc<Object>> {
         let key = id.key();
         match id.kind() {
@@ -286,12 +283,12 @@ impl World {
         }
     }
 
-    /// The names of all Ingresses, sorted.
+    /// Returns the names of all Ingresses, sorted.
     pub fn ingress_keys(&self) -> impl Iterator<Item = &NamespacedName> {
         self.ingresses.sorted().into_iter().map(|(key, _)| key)
     }
 
-    /// Every object of the Gateway API, sorted.
+    /// Returns all Gateway API objects, sorted.
     pub fn gateway_objects(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.gateway.sorted().into_iter().map(|(_, object)| object)
     }
@@ -310,7 +307,7 @@ impl World {
         }
     }
 
-    /// Every IngressClass and GatewayClass.
+    /// Returns all IngressClasses and GatewayClasses.
     pub(crate) fn classes(&self) -> impl Iterator<Item = &Object> {
         let ingress = self.classes.sorted().into_iter().map(|(_, class)| class.as_ref());
         ingress.chain(self.gateway_classes.iter().filter_map(|id| self.gateway.get(id)).map(Arc::as_ref))
@@ -323,13 +320,13 @@ impl World {
         }
     }
 
-    /// The name of everything that is, or may be, a fleet: of the settings and of every ProxyFleet.
+    /// Returns the fleets in the settings and all ProxyFleets, including rejected ones.
     pub(crate) fn fleet_names(&self) -> BTreeSet<FleetName> {
         let objects = self.proxy_fleets.sorted().into_iter().map(|(key, _)| FleetName::of(key));
         self.settings.fleets.keys().cloned().chain(objects).collect()
     }
 
-    /// The default class. Of several the newest counts, then the smallest name (as the API server's admission does).
+    /// Returns the default class. As in API server admission, the newest wins, then the first by name.
     pub(crate) fn default_class(&self) -> Option<&IngressClass> {
         let classes = self.default_classes.iter().filter_map(|name| self.class(name));
         classes.min_by_key(|c| (std::cmp::Reverse(c.metadata.creation_timestamp), c.metadata.key.clone()))
@@ -360,7 +357,7 @@ impl World {
         }
     }
 
-    /// A ConfigMap.
+    /// Looks up a ConfigMap.
     pub fn config_map(&self, key: &NamespacedName) -> Option<&ConfigMap> {
         match self.config_maps.get(key).map(Arc::as_ref) {
             Some(Object::ConfigMap(o)) => Some(o),
@@ -368,7 +365,7 @@ impl World {
         }
     }
 
-    /// A Namespace.
+    /// Looks up a Namespace.
     pub fn namespace(&self, name: &str) -> Option<&Namespace> {
         match self.namespaces.get(&NamespacedName::new("", name)).map(Arc::as_ref) {
             Some(Object::Namespace(o)) => Some(o),

@@ -1,4 +1,4 @@
-//! The definition: a whole world to a whole translation, every unit once, stage by stage.
+//! The full translation runs every unit once, and is the reference against which the engine is tested.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::references::pool;
 use crate::stages::{Key, Stages, Unit, View, annotation_reads, emit, fleet_reads};
 use crate::{fleet, gateway};
 
-/// Translates a world. This is what every configuration means; [`crate::Engine`] comes to the same, change by change.
+/// Translates a cluster state from scratch. [`crate::Engine`] reaches the same result incrementally.
 pub fn translate(world: &World) -> Translation {
     let mut stages = Stages::default();
     let mut translation = Translation::default();
@@ -24,7 +24,7 @@ pub fn translate(world: &World) -> Translation {
     parse_all(world, &mut stages);
     claim_all(world, &mut stages);
     name_all(world, &mut stages);
-    // Canaries last: they are told what the others have answered.
+    // Canaries run last because they read the decisions of their main Ingresses.
     let keys: BTreeSet<_> = stages.ours().map(|(key, parsed)| (!parsed.shadows.is_empty(), key.clone())).collect();
     for (_, key) in &keys {
         let unit = Unit::Output(key.clone());
@@ -54,7 +54,6 @@ pub fn translate(world: &World) -> Translation {
     translation
 }
 
-/// Puts into a fleet what a unit holds.
 fn keep(fleet: &mut FleetConfig, stages: &Stages, held: &Held) {
     for pool in held.pools.keys() {
         let service = NamespacedName::new(&pool.namespace, &pool.service);

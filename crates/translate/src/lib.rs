@@ -1,10 +1,19 @@
-//! Cluster objects in; configuration, findings and drafted status out; pure and incremental.
+//! This crate translates Kubernetes objects into proxy configuration, findings and status drafts.
 //!
-//! [`translate`] is the definition: a [`World`] to a [`Translation`]. The work is cut into units (one Ingress, one Service,
-//! one Secret, one host) that run in fixed stages. Each declares what it may read, absences included, so the incremental
-//! engine knows which units a change concerns.
+//! [`translate`] turns a [`ClusterState`] into a [`Translation`]; [`Engine`] does the same incrementally. There is no
+//! I/O, clock or randomness. Each module imports only those listed before it:
 //!
-//! No I/O, no clock, no randomness, and no map that shows an order other than that of its keys.
+//! - [`collections`]: maps with a deterministic order.
+//! - [`objects`]: Kubernetes types, their validation, and the ProxyFleet CRD.
+//! - `cluster`: the input, all objects and the settings.
+//! - `model`: host claims, findings, drafts and the output.
+//! - `references`: Services and Secrets as pools, certificates and policies.
+//! - `tenancy`: host ownership and namespace caps.
+//! - `ingress` and `gateway`: the two inputs, which never import each other. Annotations are listed in
+//!   `ingress/annotations/table.rs`.
+//! - `fleet`: ports, listeners and the default backend.
+//! - `stages`: the units of work, their order and their declared reads.
+//! - `engine` and `full`: run the changed units, or all of them.
 
 mod cluster;
 pub mod collections;

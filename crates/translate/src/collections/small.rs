@@ -1,25 +1,24 @@
-//! Ordered sets and maps that mostly hold one or two things and may hold a hundred thousand.
+//! These ordered collections use little memory for one or two entries and still scale to many.
 //!
-//! A node of a B-tree has places for eleven, so a set of one thing costs as much as a set of eleven. Of what is indexed
-//! here there is mostly one: one claim of a host, one reader of a Service. Those stand in a list that is just long enough.
+//! A B-tree node allocates room for eleven entries, but most hosts have one claim and most Services one reader.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// From so many entries on a list is a tree: putting one into a list moves all that are behind it.
+/// The length at which the vector becomes a tree, because inserting into a vector takes linear time.
 const FEW: usize = 16;
 
-/// A map in the order of its keys.
+/// An ordered map that is a sorted vector while it is small.
 #[derive(Clone)]
 pub enum Map<K, V> {
-    /// Sorted, each key once; hardly longer than it must be.
+    /// Entries sorted by key, without spare capacity.
     Few(Vec<(K, V)>),
-    /// Stays a tree until it is empty.
+    /// A tree, which is kept until the map is empty.
     Many(Box<BTreeMap<K, V>>),
 }
 
-/// A set in the order of what it holds.
+/// An ordered set built on [`SmallMap`].
 pub type Set<T> = Map<T, ()>;
 
 impl<K, V> Default for Map<K, V> {
@@ -36,7 +35,7 @@ impl<K: Ord, V> Map<K, V> {
         entries.binary_search_by(|(known, _)| known.borrow().cmp(key))
     }
 
-    /// The value of a key.
+    /// Returns the value of `key`.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -47,7 +46,7 @@ impl<K: Ord, V> Map<K, V> {
         }
     }
 
-    /// The value of a key, to change.
+    /// Returns the value of `key` mutably.
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
@@ -58,7 +57,7 @@ impl<K: Ord, V> Map<K, V> {
         }
     }
 
-    /// Whether there is something under a key.
+    /// Returns whether `key` is present.
     pub fn contains<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
         K: Borrow<Q>,
@@ -66,7 +65,7 @@ impl<K: Ord, V> Map<K, V> {
         self.get(key).is_some()
     }
 
-    /// The value of a key; that of `make` from now on if there is none.
+    /// Returns the value of `key`, inserting the result of `make` if it is absent.
     pub fn or_insert_with(&mut self, key: K, make: impl FnOnce() -> V) -> &mut V {
         self.make_room();
         match self {
@@ -74,7 +73,7 @@ impl<K: Ord, V> Map<K, V> {
                 let at = match Self::place(entries, &key) {
                     Ok(at) => at,
                     Err(at) => {
-                        // Mostly one entry, and hardly ever many: one more place at a time wastes none.
+                        // Most maps keep one entry, so amortized growth would waste memory.
                         entries.reserve_exact(1);
                         entries.insert(at, (key, make()));
                         at
@@ -86,7 +85,7 @@ impl<K: Ord, V> Map<K, V> {
         }
     }
 
-    /// The value of a key; the default one from now on if there is none.
+    /// Returns the value of `key`, inserting the default if it is absent.
     pub fn or_default(&mut self, key: K) -> &mut V
     where
         V: Default,
@@ -94,14 +93,14 @@ impl<K: Ord, V> Map<K, V> {
         self.or_insert_with(key, V::default)
     }
 
-    /// Gives the value that the key had.
+    /// Inserts a value and returns the previous one.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         let mut value = Some(value);
         let new = self.or_insert_with(key, || value.take().expect("made once"));
         value.map(|value| std::mem::replace(new, value))
     }
 
-    /// Gives the value that the key had.
+    /// Removes `key` and returns its value.
     pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
@@ -130,12 +129,12 @@ impl<K: Ord, V> Map<K, V> {
         }
     }
 
-    /// Whether there is nothing.
+    /// Returns whether the map has no entries.
     pub fn is_empty(&self) -> bool {
         self.iter().next().is_none()
     }
 
-    /// Everything, in the order of the keys.
+    /// Iterates over the entries in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         let (few, many) = match self {
             Map::Few(entries) => (Some(entries.iter()), None),
@@ -144,7 +143,7 @@ impl<K: Ord, V> Map<K, V> {
         few.into_iter().flatten().map(|(key, value)| (key, value)).chain(many.into_iter().flatten())
     }
 
-    /// Everything, in the order of the keys, the values to change.
+    /// Iterates over the entries in key order, with mutable values.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (&K, &mut V)> {
         let (few, many) = match self {
             Map::Few(entries) => (Some(entries.iter_mut()), None),
@@ -153,17 +152,17 @@ impl<K: Ord, V> Map<K, V> {
         few.into_iter().flatten().map(|(key, value)| (&*key, value)).chain(many.into_iter().flatten())
     }
 
-    /// All keys, in their order.
+    /// Iterates over the keys in order.
     pub fn keys(&self) -> impl Iterator<Item = &K> {
         self.iter().map(|(key, _)| key)
     }
 
-    /// All values, in the order of the keys.
+    /// Iterates over the values in key order.
     pub fn values(&self) -> impl Iterator<Item = &V> {
         self.iter().map(|(_, value)| value)
     }
 
-    /// The entry with the smallest key.
+    /// Returns the entry with the smallest key.
     pub fn first(&self) -> Option<(&K, &V)> {
         match self {
             Map::Few(entries) => entries.first().map(|(key, value)| (key, value)),

@@ -1,4 +1,4 @@
-//! Lookup by key at a cost that hardly depends on how much is kept; read through only in the order of the keys.
+//! This hash table can be iterated only in key order, so no result depends on its layout (ADR 0024).
 
 use std::collections::HashMap;
 use std::fmt;
@@ -6,11 +6,9 @@ use std::hash::{BuildHasherDefault, Hash, Hasher};
 
 use super::Map;
 
-/// A hash table that shows no order but that of its keys, so that no result can depend on how it is laid out.
+/// A map for long string keys, which a B-tree of 50,000 entries would compare about thirty times per lookup.
 ///
-/// The keys are long texts. In an ordered map of 50,000 a lookup compares some thirty of them, each in another place of
-/// memory; here it compares one. The hash has no secret: with made-up names a tenant can make lookups of those names slow
-/// (one comparison for each of them), and of no others.
+/// The seed is fixed. A tenant who crafts colliding names slows down lookups of those names only.
 #[derive(Clone)]
 pub(crate) struct Table<K, V>(HashMap<K, V, BuildHasherDefault<Folded>>);
 
@@ -88,7 +86,6 @@ impl<K: Ord + Hash, V> Table<K, V> {
         self.0.remove(key)
     }
 
-    /// The value of a key; the default one from now on if there is none.
     pub(crate) fn or_default(&mut self, key: &K) -> &mut V
     where
         K: Clone,
@@ -101,7 +98,7 @@ impl<K: Ord + Hash, V> Table<K, V> {
         self.0.len()
     }
 
-    /// Everything, in the order of the keys. Sorts what is kept.
+    /// Returns all entries in key order. Sorts on every call.
     pub(crate) fn sorted(&self) -> Vec<(&K, &V)> {
         let mut all: Vec<_> = self.0.iter().collect();
         all.sort_unstable_by_key(|(key, _)| *key);
@@ -145,7 +142,7 @@ mod tests {
             let hash = hasher.finish();
             places[usize::try_from(hash % (1 << 12)).unwrap()] += 1;
         }
-        // Ten each on average; chance leaves none empty by far, and none with five times as many.
+        // The mean is ten per bucket.
         assert!(places.iter().all(|count| *count < 50), "{:?}", places.iter().max());
         assert!(places.iter().filter(|count| **count == 0).count() < 10);
     }

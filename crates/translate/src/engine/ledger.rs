@@ -1,4 +1,4 @@
-//! The present translation, and what it was before the step under way: the source of deltas.
+//! The ledger stores the current translation and derives a delta from the writes of each step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
@@ -11,14 +11,13 @@ use crate::collections::Table;
 use crate::model::{BackendRef, Delta, Draft, FleetConfig, FleetDelta, Members, Translation};
 use crate::objects::{ObjectId, SecretBytes};
 
-/// What stood in some place before the step; `None`: nothing.
+/// The values of the written keys before the step; `None` if a key was absent.
 type Before<K, V> = BTreeMap<K, Option<V>>;
 
-/// A translation that is changed in place.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     fleets: BTreeMap<FleetName, FleetLedger>,
-    /// Fleets that were there before the step under way, and are none any more.
+    /// Fleets that were removed in this step.
     ended: BTreeSet<FleetName>,
     drafts: Table<ObjectId, Arc<Draft>>,
     backends: Table<BackendRef, Members>,
@@ -26,7 +25,6 @@ pub(crate) struct Ledger {
     backends_before: Before<BackendRef, Members>,
 }
 
-/// The part of one fleet.
 #[derive(Debug, Default)]
 struct FleetLedger {
     resources: Table<ResourceId, Resource>,
@@ -37,7 +35,7 @@ struct FleetLedger {
     members_before: Before<MemberSetName, Members>,
 }
 
-/// Writes a value (or none), and remembers the first one that it replaced.
+/// Sets or removes a value, and remembers the value from before the step.
 fn write<K: Ord + Hash + Clone, V: PartialEq>(
     now: &mut Table<K, V>,
     before: &mut Before<K, V>,
@@ -54,7 +52,7 @@ fn write<K: Ord + Hash + Clone, V: PartialEq>(
     before.entry(key.clone()).or_insert(old);
 }
 
-/// What is another now than before the step: the new value of each key, none for what is gone.
+/// Returns the keys that changed in this step with their new values; `None` if removed.
 fn changed<K: Ord + Hash, V: Clone + PartialEq>(before: &mut Before<K, V>, now: &Table<K, V>) -> Vec<(K, Option<V>)> {
     let before = std::mem::take(before).into_iter();
     before
@@ -73,19 +71,18 @@ fn copy<K: Ord + Hash + Clone, V: Clone>(table: &Table<K, V>) -> BTreeMap<K, V> 
 }
 
 impl Ledger {
-    /// Makes room for a fleet. Fleets without room have no resources.
+    /// Adds a fleet. Writes to unknown fleets are ignored.
     pub(crate) fn fleet(&mut self, fleet: &FleetName) {
         self.fleets.entry(fleet.clone()).or_default();
     }
 
-    /// Takes the room of a fleet away, with everything in it.
+    /// Removes a fleet with all its contents.
     pub(crate) fn end_fleet(&mut self, fleet: &FleetName) {
         if self.fleets.remove(fleet).is_some() {
             self.ended.insert(fleet.clone());
         }
     }
 
-    /// Puts or removes a resource.
     pub(crate) fn resource(&mut self, fleet: &FleetName, id: &ResourceId, value: Option<Resource>) {
         if let Some(fleet) = self.fleets.get_mut(fleet) {
             write(&mut fleet.resources, &mut fleet.resources_before, id, value);
@@ -112,7 +109,6 @@ impl Ledger {
         write(&mut self.backends, &mut self.backends_before, backend, value);
     }
 
-    /// The whole translation, in a copy.
     pub(crate) fn translation(&self) -> Translation {
         let fleets = self.fleets.iter().map(|(name, fleet)| {
             let config = FleetConfig {
@@ -125,7 +121,7 @@ impl Ledger {
         Translation { fleets: fleets.collect(), drafts: copy(&self.drafts), backends: copy(&self.backends) }
     }
 
-    /// Ends the step: what is different now from what it was before. Costs what was written.
+    /// Finishes the step and returns its net changes.
     pub(crate) fn finish(&mut self) -> Delta {
         let ended = std::mem::take(&mut self.ended).into_iter().map(|name| (name, FleetDelta::ended()));
         let fleets = self.fleets.iter_mut().map(|(name, fleet)| (name.clone(), fleet.finish()));

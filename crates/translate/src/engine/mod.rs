@@ -1,4 +1,4 @@
-//! The engine: changes in, differences out, at the cost of the change.
+//! The incremental engine turns changes into deltas, at a cost proportional to the change.
 
 mod ledger;
 mod readers;
@@ -14,10 +14,10 @@ use crate::stages::{Key, Stages, Unit};
 use ledger::Ledger;
 use refcounts::Needs;
 
-/// Keeps a world and its translation, and tells what each change makes different.
+/// Keeps a cluster state and its translation up to date.
 ///
-/// After every step the translation equals [`crate::translate`] of the world. Units run in fixed stages; those run whose
-/// declared reads changed, and a unit whose result stays the same wakes nobody.
+/// After every step the result equals that of [`crate::translate`]. A unit of work runs only if a key that it declares
+/// has changed, and an unchanged result invalidates nothing.
 #[derive(Debug)]
 pub struct Engine {
     world: World,
@@ -32,7 +32,7 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Over an empty world. Nothing is translated before the first [`Engine::apply`], whose delta holds everything.
+    /// Creates an engine without objects. The first [`Engine::apply`] returns the whole translation as its delta.
     pub fn new(settings: Settings) -> Engine {
         Engine {
             world: World::new(settings),
@@ -47,10 +47,10 @@ impl Engine {
         }
     }
 
-    /// Takes in changes, in their order, as one step.
+    /// Applies changes in order, as one step, and returns what changed in the translation.
     ///
-    /// The cost of an object is that of what depends on it, however large the world is. An IngressClass costs what all
-    /// its Ingresses cost, and so does a ProxyFleet; other settings cost what the whole world costs.
+    /// The cost depends on the dependents of the changed objects. An IngressClass or ProxyFleet affects all its
+    /// Ingresses; new settings cause a full translation.
     pub fn apply(&mut self, changes: Vec<Change>) -> Delta {
         self.units_run = 0;
         let anew = !self.started
@@ -66,17 +66,17 @@ impl Engine {
         self.ledger.finish()
     }
 
-    /// What the world comes to now. Costs what the world is large.
+    /// Returns a sorted copy of the whole translation.
     pub fn translation(&self) -> Translation {
         self.ledger.translation()
     }
 
-    /// The world.
+    /// Returns the current cluster state.
     pub fn world(&self) -> &World {
         &self.world
     }
 
-    /// How many units the last step ran: the measure of what it cost.
+    /// Returns the number of units that the last step ran, as a measure of its cost.
     pub fn units_run(&self) -> usize {
         self.units_run
     }
@@ -88,12 +88,12 @@ impl Engine {
         self.enqueue_all();
         self.run();
         let whole = self.ledger.finish();
-        // What was made anew is not what changed, unless there was nothing before.
+        // The new ledger reports everything as added, which is correct only for the first step.
         old.map_or(whole, |old| old.difference(&self.translation()))
     }
 
     fn run(&mut self) {
-        // Units wake only later units, so each runs once.
+        // Units invalidate only later units, so each runs once.
         while let Some(unit) = self.queue.pop_first() {
             self.units_run += 1;
             self.run_unit(&unit);

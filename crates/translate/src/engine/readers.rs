@@ -4,7 +4,7 @@ use super::Engine;
 use crate::stages::{Key, Unit};
 
 impl Engine {
-    /// Declares what a unit of no Ingress reads, or forgets the unit if it has no more work.
+    /// Updates the reads of a unit that does not belong to an Ingress, or drops them if it no longer `exists`.
     pub(super) fn declare_while(&mut self, unit: &Unit, exists: bool) {
         let refs = if exists { unit.refs(&self.world, &self.stages) } else { Vec::new() };
         self.declare(unit, refs);
@@ -13,7 +13,7 @@ impl Engine {
         }
     }
 
-    /// Replaces what a unit declares to read. Services and Secrets are read only while somebody asks for them.
+    /// Replaces the reads of a unit. An on-demand unit is queued when it gains its first reader or loses its last.
     pub(super) fn declare(&mut self, unit: &Unit, mut keys: Vec<Key>) {
         keys.retain(|key| key.is_indexed_for(unit));
         let reads = self.reads(unit);

@@ -1,4 +1,4 @@
-//! What is kept because something names it: pools with their sets, certificates with their keys, policies, files, backends.
+//! Pools, member sets, certificates, policies and secret files are reference-counted, because objects share them.
 
 use std::collections::BTreeSet;
 use std::hash::Hash;
@@ -14,10 +14,9 @@ use crate::references::certificate::{self, CertificateState};
 use crate::references::pool;
 use crate::stages::Stages;
 
-/// How often each thing is named, by the object that it comes from.
+/// Reference counts, grouped by the object from which the resources are built.
 type Counts<K> = Table<NamespacedName, Map<K, usize>>;
 
-/// Counts who names what.
 #[derive(Debug, Default)]
 pub(crate) struct Needs {
     /// By Service.
@@ -26,7 +25,7 @@ pub(crate) struct Needs {
     certificates: Counts<(CertificateName, FleetName)>,
     /// By Service.
     backends: Counts<BackendRef>,
-    /// The key that a certificate was last emitted with.
+    /// The private key that each certificate was last emitted with.
     keys: Table<(CertificateName, FleetName), SecretDigest>,
     secrets: Shared<SecretDigest, SecretBytes>,
     resources: Shared<ResourceId, Resource>,
@@ -36,11 +35,11 @@ pub(crate) struct Needs {
     stale_backends: BTreeSet<BackendRef>,
 }
 
-/// Things that come ready-made from their holders. All holders of one change in the same step, so the last word counts.
+/// Values that their users build. All users of a value change in the same step, so the last write wins.
 #[derive(Debug)]
 struct Shared<K: Ord + Hash, V> {
     holders: Table<(FleetName, K), usize>,
-    /// For the ledger, in this order.
+    /// Pending ledger writes, in order.
     writes: Vec<(FleetName, K, Option<V>)>,
 }
 
@@ -51,7 +50,7 @@ impl<K: Ord + Hash, V> Default for Shared<K, V> {
 }
 
 impl<K: Ord + Hash + Clone, V: Clone> Shared<K, V> {
-    /// One holder more, who brings the value, or one less.
+    /// Adds a reference if `value` is given, and otherwise drops one.
     fn count(&mut self, fleet: &FleetName, key: &K, value: Option<&V>) {
         let place = (fleet.clone(), key.clone());
         let number = self.holders.or_default(&place);
@@ -97,7 +96,7 @@ fn is_named<K: Ord>(counts: &Counts<K>, of: &NamespacedName, key: &K) -> bool {
 }
 
 impl Needs {
-    /// A unit holds these things now, or no longer.
+    /// Adds or drops one reference to everything in `shared`.
     pub(crate) fn hold(&mut self, fleet: &FleetName, held: &Held, more: bool) {
         held.pools.keys().for_each(|pool| self.pool(fleet, pool, more));
         let Some(rare) = &held.rare else { return };
@@ -123,18 +122,16 @@ impl Needs {
         count(&mut self.backends, &mut self.stale_backends, &service, backend.clone(), more);
     }
 
-    /// A Service or its endpoints are different now.
     pub(crate) fn service_changed(&mut self, service: &NamespacedName) {
         self.stale_pools.extend(all(&self.pools, service).cloned());
         self.stale_backends.extend(all(&self.backends, service).cloned());
     }
 
-    /// A Secret is different now.
     pub(crate) fn secret_changed(&mut self, secret: &NamespacedName) {
         self.stale_certificates.extend(all(&self.certificates, secret).cloned());
     }
 
-    /// Brings everything stale up to date.
+    /// Writes everything that is stale to the ledger.
     pub(crate) fn settle(&mut self, stages: &Stages, ledger: &mut Ledger) {
         for key in std::mem::take(&mut self.stale_pools) {
             self.settle_pool(&key, stages, ledger);
@@ -161,7 +158,7 @@ impl Needs {
             let id = ResourceId { kind: config::Kind::Pool, name: pool.to_name() };
             ledger.resource(fleet, &id, shape.filter(|_| named).map(|shape| pool::plain(pool, shape)));
         }
-        // All variants of a port draw on one set.
+        // All pool variants of a port share one member set.
         let drawn_on = named || all(&self.pools, &service).any(|(other, of)| other.port == pool.port && of == fleet);
         let set = shape.filter(|shape| drawn_on && shape.external.is_none());
         ledger.members(fleet, &pool::set_name(pool), set.map(|_| stages.members(&service, pool.port)));

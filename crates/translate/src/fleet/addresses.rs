@@ -1,4 +1,4 @@
-//! Where fleets are reached from outside: the addresses for the status of what they serve. No configuration depends on them.
+//! The external addresses of a fleet go into the status of its Ingresses; no configuration depends on them.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -6,11 +6,11 @@ use std::net::IpAddr;
 use crate::cluster::{FleetName, World};
 use crate::objects::{NamespacedName, ProxyFleet, Service};
 
-/// IP addresses and DNS names, sorted, each once; or why the Service that should have some has none.
+/// Sorted, unique IP addresses and DNS names, or the reason why the fleet's Service has none.
 pub type Addresses = Result<Vec<String>, String>;
 
 impl World {
-    /// The addresses of every ProxyFleet. They change only with ProxyFleets and Services.
+    /// Returns the addresses of every ProxyFleet. They depend only on ProxyFleets and Services.
     pub fn addresses(&self) -> BTreeMap<FleetName, Addresses> {
         let of = |name| self.proxy_fleet(&name).map(|fleet| (name, self.addresses_of(fleet)));
         self.fleet_names().into_iter().filter_map(of).collect()
@@ -33,7 +33,7 @@ impl World {
 fn of_service(Service { spec, status, .. }: &Service) -> Vec<String> {
     match spec.kind.as_str() {
         "ExternalName" => canonical([&spec.external_name]),
-        // Never its cluster IP while the load balancer is being made: that would get into public DNS.
+        // Do not fall back to the cluster IP while the load balancer is pending: it would end up in public DNS.
         "LoadBalancer" => {
             let points = status.load_balancer.ingress.iter().flat_map(|point| [&point.ip, &point.hostname]);
             canonical(points.chain(&spec.external_ips))
@@ -44,7 +44,7 @@ fn of_service(Service { spec, status, .. }: &Service) -> Vec<String> {
     }
 }
 
-/// As an API server takes them, and in an order that does not depend on that of their source.
+/// Normalizes addresses to the form that the API server accepts, and sorts them.
 fn canonical<'a>(addresses: impl IntoIterator<Item = &'a String>) -> Vec<String> {
     let one = |text: &String| match text.parse::<IpAddr>() {
         Ok(ip) => ip.to_canonical().to_string(),

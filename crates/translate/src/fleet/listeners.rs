@@ -1,4 +1,4 @@
-//! The two listeners of a fleet, from its settings.
+//! A fleet has one HTTP and one HTTPS listener, built from its settings.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::cluster::FleetSettings;
 use crate::ingress::rules::Rules;
 use crate::objects::{AccessLog, ForwardedSettings, Hsts, IngressSettings, TlsVersion};
 
-/// The listener without TLS and the one with. They are open even while nothing is served.
+/// Returns both listeners. They are open even if the fleet serves nothing.
 pub(super) fn listeners(
     ports: &FleetSettings,
     rules: &Rules,
@@ -40,7 +40,7 @@ pub(super) fn unknown_name(settings: &IngressSettings) -> UnknownName {
     if settings.tls.reject_handshake { UnknownName::Refuse } else { UnknownName::Default }
 }
 
-/// What both have. That includes HSTS: a trusted proxy in front may have ended TLS.
+/// Returns the options of both listeners. HSTS is among them because a trusted proxy may have terminated TLS.
 fn options(settings: &IngressSettings, traces: Option<Traces>) -> ListenerOptions {
     ListenerOptions {
         proxy_protocol: settings.proxy_protocol.clone(),
@@ -69,7 +69,7 @@ fn forwarded(settings: &ForwardedSettings) -> Option<Forwarded> {
 }
 
 fn changes(set: &BTreeMap<String, String>, remove: &[String]) -> HeaderChanges {
-    // Two spellings of a name are one header, and a listener that sets one twice does not load.
+    // Header names are case-insensitive, and a listener that sets a header twice fails to load.
     let set: BTreeMap<_, _> = set.iter().map(|(name, value)| (name.to_ascii_lowercase(), value.clone())).collect();
     let remove = remove.iter().map(|name| name.to_ascii_lowercase()).collect();
     HeaderChanges { remove, set: set.into_iter().collect(), add: Vec::new() }

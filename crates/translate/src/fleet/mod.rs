@@ -1,4 +1,4 @@
-//! The stage before all others: what a fleet is like, and what is said about the ProxyFleet that declares it.
+//! A fleet has ports, listeners, a default backend and a status; the classes of both inputs refer to it.
 
 mod addresses;
 mod listeners;
@@ -22,15 +22,14 @@ use crate::ingress::rules::{FleetView, Rules};
 use crate::model::{Condition, Draft, Finding, Served, reasons};
 use crate::objects::{FleetListener, FleetProtocol, GatewayObject, GatewayObjectSpec, Object, ProxyFleet, Workload};
 
-/// The ports of a ProxyFleet that gives none.
+/// The ports of a ProxyFleet without `spec.listeners`.
 const DEFAULT: FleetSettings = FleetSettings { http_port: 80, https_port: 443 };
 
-/// What is known of a fleet that somebody declares.
+/// The state of a declared fleet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FleetState {
-    /// It is one.
     Usable(FleetSettings, Arc<Rules>),
-    /// Its ProxyFleet is refused: it is none.
+    /// The ProxyFleet is invalid, so the fleet gets no configuration.
     Refused,
 }
 
@@ -50,10 +49,10 @@ impl FleetState {
     }
 }
 
-/// What a ProxyFleet says of its listeners.
+/// Returns the listener ports of a ProxyFleet.
 ///
-/// A fleet has exactly one listener for HTTP and one for HTTPS, on two ports: an Ingress is served on both. The API server
-/// refuses all else, but an older definition or a folder may let it through.
+/// There must be one HTTP and one HTTPS listener, on different ports. The CRD enforces this, but an older CRD or a
+/// manifest directory does not.
 pub(crate) fn settings(fleet: &ProxyFleet) -> Result<FleetSettings, Finding> {
     let Some(listeners) = &fleet.spec.listeners else { return Ok(DEFAULT) };
     let refuse = |message: String| Err(Finding::warning(reasons::REJECTED, "spec.listeners", message));
@@ -76,21 +75,20 @@ pub(crate) fn settings(fleet: &ProxyFleet) -> Result<FleetSettings, Finding> {
     }
 }
 
-/// What a fleet is like, given what the command line says of it and its ProxyFleet.
+/// Combines the command line with the ProxyFleet. Returns `None` if neither declares the fleet.
 pub(crate) fn state(world: &Settings, name: &FleetName, object: Option<&ProxyFleet>) -> Option<FleetState> {
     let fixed = world.fleets.get(name).copied();
     let usable = |ports, public| FleetState::Usable(ports, Arc::new(Rules::new(world, name, object, public)));
     match (object, fixed) {
         (Some(_), Some(fixed)) if world.fleets_are_fixed => Some(usable(fixed, fixed)),
-        // Pods stand behind a Service: their own ports must not get into a redirect.
+        // Pods are behind a Service, so their ports must not appear in redirects.
         (Some(object), _) => Some(settings(object).map_or(FleetState::Refused, |ports| usable(ports, DEFAULT))),
         (None, Some(fixed)) => Some(usable(fixed, fixed)),
         (None, None) => None,
     }
 }
 
-/// What is to be said about a ProxyFleet; nothing about fleets that only the command line declares.
-/// `findings` are those about its settings.
+/// Returns the status of a ProxyFleet. `findings` are those about its settings.
 fn draft(
     view: &dyn FleetView,
     name: &FleetName,
@@ -103,7 +101,6 @@ fn draft(
     let declared = settings(object);
     let usable = view.fleet(name);
     match (&declared, usable) {
-        // Whoever runs the proxies here has opened their ports already.
         (Ok(declared), Some(fixed)) if declared != fixed => findings.push(Finding::note(
             reasons::LISTENERS_FIXED,
             "spec.listeners",
@@ -154,7 +151,7 @@ fn condition(kind: &'static str, status: bool, reason: &'static str, message: St
     Condition { kind, status, reason, message, parent: None }
 }
 
-/// The fleet that a class means: an IngressClass or GatewayClass of ours. Other objects mean none.
+/// Returns the fleet that `object` refers to, if it is an IngressClass or GatewayClass of this controller.
 pub(crate) fn named_by(settings: &Settings, object: &Object) -> Option<FleetName> {
     match object {
         Object::IngressClass(class) if class.spec.controller == settings.ingress_controller => {
@@ -168,7 +165,7 @@ pub(crate) fn named_by(settings: &Settings, object: &Object) -> Option<FleetName
 }
 
 impl World {
-    /// Every fleet that is declared, and the workload that its pods must belong to. None: only the settings declare it.
+    /// Returns every valid fleet with the workload of its pods, which is `None` for a fleet without a ProxyFleet.
     pub fn fleets(&self) -> BTreeMap<FleetName, Option<Workload>> {
         let declared = self.fleet_names().into_iter().filter_map(|name| {
             let object = self.proxy_fleet(&name);
@@ -178,7 +175,7 @@ impl World {
         declared.collect()
     }
 
-    /// Every fleet that some class means. A name here makes no fleet.
+    /// Returns the fleets that classes refer to, whether or not they exist.
     pub fn fleets_named_by_classes(&self) -> BTreeSet<FleetName> {
         let settings = self.settings();
         let mut names: BTreeSet<FleetName> = self.classes().filter_map(|class| named_by(settings, class)).collect();

@@ -1,4 +1,4 @@
-//! Last stage of a fleet: what its settings come to with the Secret and the Service that they name.
+//! The last stage of a fleet resolves its default certificate and default backend.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::references::backend;
 use crate::references::certificate::CertificateState;
 use crate::references::pool::{self, Server};
 
-/// What a fleet has without any Ingress.
+/// The resources that a fleet has even without Ingresses.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct FleetOutput {
     pub(crate) listeners: [Resource; 2],
@@ -29,7 +29,8 @@ pub(crate) fn default_certificate(name: &FleetName, rules: &Rules) -> Option<Nam
     rules.settings.tls.default_certificate.as_ref().map(|secret| NamespacedName::new(&name.namespace, secret))
 }
 
-/// What a fleet has, if it is one, and what is said about its ProxyFleet, if it has one.
+/// Returns the resources of a valid fleet and the status of its ProxyFleet. `consented` means that a class refers to
+/// it.
 pub(crate) fn output(
     view: &dyn FleetView,
     name: &FleetName,
@@ -42,7 +43,7 @@ pub(crate) fn output(
     };
     let mut work = Work { view, name, rules, held: Held::default(), backend: None, findings: Vec::new() };
     work.bad_settings();
-    // The right to make a ProxyFleet is no right to a key: a class must consent.
+    // Permission to create a ProxyFleet must not grant access to a private key, so a class has to refer to it.
     let (certificate, route) = if consented { (work.certificate(), work.route()) } else { (None, None) };
     let listeners = listeners(ports, rules, certificate, work.traces());
     let Work { held, backend, findings, .. } = work;
@@ -73,7 +74,7 @@ impl Work<'_> {
         }));
     }
 
-    /// A listener names only a certificate that is there, so that no handshake fails for a Secret.
+    /// Returns the default certificate only if it is usable, so that a bad Secret cannot fail handshakes.
     fn certificate(&mut self) -> Option<CertificateName> {
         let secret = default_certificate(self.name, self.rules)?;
         let (reason, why) = match self.view.certificate(&secret) {
@@ -90,7 +91,7 @@ impl Work<'_> {
         None
     }
 
-    /// To the default backend, under the access control of the fleet.
+    /// Returns the route to the default backend, with the fleet's access control.
     fn route(&mut self) -> Option<RouteAction> {
         let (service, number) = self.rules.default_backend.as_ref().filter(|_| self.rules.closed.is_none())?;
         let found = backend::default_port(self.view.backend(service), *number).map_err(|(reason, why)| {

@@ -1,4 +1,4 @@
-//! What a fleet does with names and paths that no Ingress has.
+//! Requests that match no Ingress go to the default backend of the fleet.
 
 use config::{
     Body, Claims, Domain, Envelope, FragmentBody, FragmentName, HostBody, HostTls, Kind, ListenerName, Match,
@@ -9,13 +9,13 @@ use crate::cluster::{FleetName, FleetSettings};
 use crate::model::{HostKey, host_ids};
 use crate::objects::{NO_TIME, ObjectId};
 
-/// The part of a fleet's settings that shows in the resources of its hosts.
+/// The fleet settings that affect host resources.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Unmatched {
     pub(crate) ports: FleetSettings,
-    /// For unknown names, also while an Ingress has the catch-all.
+    /// How to handle an unknown SNI, even if an Ingress owns the catch-all host.
     pub(crate) handshake: UnknownName,
-    /// To the default backend.
+    /// The route to the default backend.
     pub(crate) route: Option<RouteAction>,
 }
 
@@ -23,13 +23,13 @@ fn origin(fleet: &FleetName) -> ObjectRef {
     ObjectId::new("ProxyFleet", fleet.key().clone()).reference()
 }
 
-/// The fragment that leads what is left of a host to the default backend of its fleet, if that has one.
+/// Returns the ID of the fragment that sends a host's unmatched requests to the fleet's default backend.
 pub fn default_backend_fragment(fleet: &FleetName, domain: &Domain) -> ResourceId {
     ResourceId { kind: Kind::Fragment, name: FragmentName { source: origin(fleet), domain: domain.clone() }.to_name() }
 }
 
 impl Unmatched {
-    /// The last route of a host: it comes after those of all Ingresses.
+    /// Returns the fallback route of a host, which ranks below all Ingress routes.
     pub(crate) fn fragment(&self, host: &HostKey) -> Option<Resource> {
         let body = Body::Fragment(FragmentBody { actions: vec![self.route.clone()?] });
         let key = OrderKey { rank: vec![0], created: NO_TIME + 1, tie: Default::default() };
@@ -47,7 +47,7 @@ impl Unmatched {
         Some(Envelope::with_body(id, vec![origin(&host.fleet)], Some(claims), &body))
     }
 
-    /// The resources of a host that no Ingress claims. Only the catch-all has any, and only for a default backend.
+    /// Returns the resources of an unclaimed host. Only the catch-all has any, and only with a default backend.
     pub(crate) fn unclaimed(&self, host: &HostKey) -> Vec<Resource> {
         if !host.domain.is_any() || self.route.is_none() {
             return Vec::new();
@@ -60,7 +60,7 @@ impl Unmatched {
         hosts.chain(self.fragment(host)).collect()
     }
 
-    /// What must be live for unknown hosts to reach the default backend.
+    /// Returns the resources that must be live for unknown hosts to reach the default backend.
     pub(crate) fn ids(&self, fleet: &FleetName) -> Vec<ResourceId> {
         self.unclaimed(&HostKey::any(fleet)).into_iter().map(|resource| resource.id).collect()
     }

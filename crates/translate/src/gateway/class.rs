@@ -20,7 +20,7 @@ pub(crate) fn fleet_of(settings: &Settings, class: &GatewayClassSpec) -> Option<
 }
 
 impl World {
-    /// The Gateways whose class names us as its controller. They change only with Gateways and GatewayClasses.
+    /// Returns the Gateways whose class names this controller. They depend only on Gateways and GatewayClasses.
     pub fn our_gateways(&self) -> BTreeSet<NamespacedName> {
         let classes = self.classes().filter_map(|class| match class {
             Object::Gateway(GatewayObject { metadata, spec: GatewayObjectSpec::GatewayClass(spec) }) => {

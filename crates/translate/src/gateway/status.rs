@@ -1,4 +1,4 @@
-//! What is said about objects of the Gateway API: honestly, that they are not served yet.
+//! The status of Gateways and routes reports that the Gateway API is not served yet.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::objects::{GatewayObject, GatewayObjectSpec, Object};
 const REASON: &str = "NotSupportedYet";
 const MESSAGE: &str = "the Gateway API is not supported yet; use an Ingress";
 
-/// The draft of a Gateway or a route; none for all other objects. It depends on the object alone.
+/// Returns the draft of a Gateway or route, and `None` for other kinds. It depends on no other object.
 pub(crate) fn draft(object: &Object) -> Option<Arc<Draft>> {
     let Object::Gateway(object) = object else { return None };
     let conditions = match (&object.spec, object.parents()) {
@@ -16,7 +16,7 @@ pub(crate) fn draft(object: &Object) -> Option<Arc<Draft>> {
         (_, Some(parents)) => parents.iter().map(|parent| refused(Some(object.parent_name(parent)))).collect(),
         _ => return None,
     };
-    // A route without a parent has no place for a condition: it must not look as if it were served.
+    // A route without parents has no place for a condition, but must not appear to be served.
     let finding = || Finding::warning(reasons::REJECTED, "kind", MESSAGE);
     let findings = if conditions.is_empty() { vec![finding()] } else { Vec::new() };
     Some(Arc::new(Draft {
@@ -34,7 +34,7 @@ fn refused(parent: Option<String>) -> Condition {
 }
 
 impl GatewayObject {
-    /// A parent of this route as [`Condition::parent`] names it: `namespace/gateway#section`.
+    /// Formats a parent of this route for [`Condition::parent`]: `namespace/gateway#section`.
     pub fn parent_name(&self, parent: &gateway_types::ParentReference) -> String {
         let namespace = parent.namespace.as_deref().unwrap_or(self.metadata.namespace());
         let section = parent.section_name.as_ref().map_or(String::new(), |section| format!("#{section}"));

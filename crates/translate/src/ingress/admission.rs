@@ -1,4 +1,4 @@
-//! In a namespace with caps, between parsing and all else: which of its Ingresses are admitted (ADR 0060).
+//! Admission decides which Ingresses of a namespace fit within its caps (ADR 0060).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::model::{Finding, reasons};
 use crate::objects::{Caps, NamespacedName};
 use crate::tenancy::caps::{self, Quota, Tenant, Usage};
 
-/// What the Ingresses of a tenant ask for, by [`Parsed::age`].
+/// The Ingresses of a tenant before admission, by [`Parsed::age`].
 pub(crate) type Demands = Map<(i64, NamespacedName), Arc<Parsed>>;
 
 pub(crate) fn tenant(parsed: &Parsed) -> Option<Tenant> {
@@ -27,13 +27,13 @@ pub(crate) fn capped_tenant(view: &dyn FleetView, parsed: &Parsed) -> Option<Ten
     if caps == Caps::default() { None } else { tenant(parsed) }
 }
 
-/// The ConfigMaps that an Ingress names.
+/// Returns the ConfigMaps that the annotations of an Ingress refer to.
 pub(crate) fn config_maps(parsed: &Parsed) -> impl Iterator<Item = NamespacedName> {
     let Annotations { access, routing, .. } = &*parsed.annotations;
     access.external.iter().flat_map(|external| &external.headers).chain(&routing.custom_headers).cloned()
 }
 
-/// Every Ingress of a tenant as the later stages see it. They are admitted oldest first, each if it still fits.
+/// Admits Ingresses oldest first. Returns all of them, with those that do not fit marked as rejected.
 pub(crate) fn admit(view: &dyn FleetView, tenant: &Tenant, demands: &Demands) -> Vec<Arc<Parsed>> {
     let caps =
         view.rules(&tenant.fleet).map(|rules| caps::of(&rules.settings.tenancy, &tenant.namespace)).unwrap_or_default();
@@ -49,7 +49,7 @@ pub(crate) fn admit(view: &dyn FleetView, tenant: &Tenant, demands: &Demands) ->
     seen.collect()
 }
 
-/// It keeps its claims where its requests would else go to another Ingress of the tenant, and no others.
+/// Rejects an Ingress. It keeps only the claims whose requests would otherwise reach another Ingress of the tenant.
 fn refused(asked: &Parsed, why: &str, served: &BTreeSet<&Domain>) -> Parsed {
     let mut parsed = asked.clone();
     for host in asked.hosts() {
@@ -66,7 +66,7 @@ fn refused(asked: &Parsed, why: &str, served: &BTreeSet<&Domain>) -> Parsed {
     parsed
 }
 
-/// One text for each pool that an Ingress asks for. No Service is read, so none that comes or goes changes a verdict.
+/// Returns one key per pool of an Ingress. Services are not read, so creating one cannot change admission.
 fn pools(parsed: &Parsed) -> BTreeSet<String> {
     let Annotations { access, upstream, .. } = &*parsed.annotations;
     let way = format!("{:?}", (upstream.protocol, &upstream.tls, upstream.unverified, upstream.service_upstream));

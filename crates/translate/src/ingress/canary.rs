@@ -1,4 +1,4 @@
-//! Canaries claim nothing. Each bids for paths, and the Ingress that has a path answers every bid for it (ADR 0058).
+//! A canary claims nothing: its routes are candidates, which the owner of each path accepts or declines (ADR 0058).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,46 +13,46 @@ use crate::objects::NamespacedName;
 use crate::references::backend::Target;
 use crate::references::{ReferenceView, address};
 
-/// One route of a canary whose Service is there.
+/// A canary route whose Service exists.
 #[derive(Clone, Debug)]
 pub(crate) struct Bid {
     pub(crate) canary: Arc<Parsed>,
-    /// Its place in [`Parsed::shadows`].
+    /// The index in [`Parsed::canary_routes`].
     pub(crate) at: usize,
     pub(crate) target: Target,
 }
 
-/// What comes of a bid.
+/// The main Ingress's decision on a candidate.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Answer {
-    /// It is served once these are live.
+    /// The route is served once these resources are live.
     Taken(Vec<ResourceId>),
-    /// This canary came first.
+    /// The path already has this canary.
     Second(NamespacedName),
     SameService,
-    /// The main Ingress lets in whom the canary would keep out.
+    /// The main Ingress lacks access control that the canary has.
     Unguarded,
 }
 
-/// The answers of one Ingress to one canary, by [`Bid::at`] and the name that the host is served under.
+/// The decisions of one Ingress for one canary, by [`Candidate::at`] and served host name.
 pub(crate) type Answers = BTreeMap<(usize, Domain), Answer>;
 
-/// The smallest is the oldest.
+/// Sorts oldest first.
 type Rank = ((i64, NamespacedName), usize);
 
-/// All bids and answers.
+/// The index of all candidates and decisions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Canaries {
     /// By path and namespace.
     bids: Table<(PathSlot, Box<str>), Map<Rank, Bid>>,
-    /// Where the bids of each canary stand.
+    /// The keys of each canary's candidates, for removal.
     placed: Table<NamespacedName, Vec<(PathSlot, Rank)>>,
-    /// By canary, then by who answers.
+    /// By canary, then by main Ingress.
     answers: Table<NamespacedName, Map<NamespacedName, Answers>>,
 }
 
 impl Bid {
-    /// Whether it is for this route, given that it stands at its path. No path type changes what an expression matches.
+    /// Returns whether the candidate matches a route in the same slot. Regular expressions ignore the path type.
     pub(crate) fn is_for(&self, main: &Route) -> bool {
         let (_, own) = &self.canary.shadows[self.at];
         match &main.expression {
@@ -62,7 +62,7 @@ impl Bid {
     }
 }
 
-/// The bids of an Ingress. Only the main Ingress knows whether a path is an expression, so both readings get one.
+/// Returns the candidates of a canary. The main Ingress decides if a path is a regex, so both slots are listed.
 pub(crate) fn bids(view: &dyn ReferenceView, canary: &Arc<Parsed>) -> Vec<(PathSlot, Bid)> {
     let mut bids = Vec::new();
     let Some(fleet) = canary.fleet.as_ref().filter(|_| canary.annotations.refusals.is_empty()) else { return bids };
@@ -81,7 +81,7 @@ pub(crate) fn bids(view: &dyn ReferenceView, canary: &Arc<Parsed>) -> Vec<(PathS
 }
 
 impl Canaries {
-    /// Replaces the bids of an Ingress, and tells the paths of the old and the new ones.
+    /// Replaces the candidates of a canary and returns the old and new slots.
     pub(crate) fn bid(&mut self, canary: &NamespacedName, bids: Vec<(PathSlot, Bid)>) -> Vec<PathSlot> {
         let mut slots = Vec::new();
         for (slot, rank) in self.placed.remove(canary).into_iter().flatten() {
@@ -97,13 +97,13 @@ impl Canaries {
         slots
     }
 
-    /// The bids of a namespace for a route, the oldest first.
+    /// Returns the candidates in `namespace` for a route, oldest first.
     pub(crate) fn bids(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&Bid> {
         let bids = (self.bids.len() > 0).then(|| self.bids.get(&(route.slot(host.clone()), namespace.into())));
         bids.flatten().into_iter().flat_map(Map::values).filter(|bid| bid.is_for(route)).collect()
     }
 
-    /// Puts or removes what an Ingress answers a canary.
+    /// Sets or removes the decisions of `main` for a canary.
     pub(crate) fn answer(&mut self, canary: &NamespacedName, main: &NamespacedName, answers: Option<&Answers>) {
         match answers {
             Some(answers) => drop(self.answers.or_default(canary).insert(main.clone(), answers.clone())),
@@ -111,13 +111,13 @@ impl Canaries {
         }
     }
 
-    /// What a canary is answered, by who answers.
+    /// Returns the decisions for a canary, by main Ingress.
     pub(crate) fn answers(&self, canary: &NamespacedName) -> Option<&Map<NamespacedName, Answers>> {
         self.answers.get(canary)
     }
 }
 
-/// That of a route, without a word if there is none.
+/// Resolves the backend of a route without reporting findings.
 fn target(view: &dyn ReferenceView, route: &Route) -> Option<Target> {
     let (service, wanted) = route.service.as_ref()?;
     let shape =

@@ -1,4 +1,4 @@
-//! What one Ingress brings to a host that it claims.
+//! An Ingress claims hosts and paths, and may request modes for its hosts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,16 +12,15 @@ use super::regex;
 use super::tls::TlsChoices;
 use crate::model::{HostClaim, HostKey};
 
-/// What an Ingress has in the indexes of claims.
+/// The entries of one Ingress in the claim indexes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Registration {
     pub(crate) hosts: BTreeMap<HostKey, (HostClaim, Option<Arc<Wishes>>)>,
-    /// Sorted, each once.
+    /// Sorted and unique.
     pub(crate) slots: Vec<(PathSlot, Contender)>,
 }
 
 impl Registration {
-    /// What an Ingress claims, given what it asks for and brings.
     pub(crate) fn new(parsed: &Parsed, choices: Option<&TlsChoices>) -> Registration {
         let hosts = parsed.hosts().filter_map(|key| {
             let claim = parsed.domains.get(&key.domain)?;
@@ -39,7 +38,7 @@ impl Registration {
     }
 }
 
-/// A refused Ingress keeps what decides which requests are its own, and what protects; it loses what would serve.
+/// A rejected Ingress keeps the modes that affect matching or protect it, and loses those that serve traffic.
 fn wishes(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &DomainClaim) -> Wishes {
     let (annotations, referents) = (&parsed.annotations, choices.referents());
     let served = annotations.refusals.is_empty() && referents.refusals.is_empty();

@@ -1,10 +1,10 @@
-//! Whose an Ingress is: from its class to a fleet.
+//! The class of an Ingress decides whether this controller serves it, and in which fleet.
 
 use super::rules::FleetView;
 use crate::cluster::{BUILTIN_CLASS, FleetName, Settings, World};
 use crate::objects::{FLEET_GROUP, Ingress, IngressClass, NamespacedName};
 
-/// The annotation that came before `spec.ingressClassName`.
+/// The deprecated predecessor of `spec.ingressClassName`.
 const LEGACY: &str = "kubernetes.io/ingress.class";
 
 /// Read access to Ingresses and their classes.
@@ -17,21 +17,18 @@ pub(crate) trait ClassView: FleetView {
     fn is_declared(&self, fleet: &FleetName) -> bool;
 }
 
-/// Where an Ingress belongs.
+/// The result of resolving the class of an Ingress.
 pub(crate) enum Class {
-    /// To another controller, or to none.
+    /// The class is missing or belongs to another controller.
     NotOurs,
-    /// To this fleet.
     Fleet(FleetName),
-    /// To us, but its class names no fleet that there is.
+    /// The class belongs to this controller, but its fleet is missing or invalid.
     NoFleet(String),
 }
 
-/// How an Ingress says its class.
+/// How an Ingress selects its class.
 pub(crate) enum ClassChoice<'a> {
-    /// By name: the field, or else the annotation.
     Named(&'a str),
-    /// Not at all: the default class counts.
     Default,
 }
 
@@ -43,7 +40,7 @@ pub(crate) fn choice(ingress: &Ingress) -> ClassChoice<'_> {
     }
 }
 
-/// The fleet that an Ingress means by its class, given that class. None: it is not ours.
+/// Returns the fleet that a class selects, or `None` if it does not belong to this controller.
 fn meant(
     settings: &Settings,
     choice: &ClassChoice<'_>,
@@ -58,7 +55,7 @@ fn meant(
     }
 }
 
-/// The fleet that an Ingress means by its class, whether there is such a fleet or not. This is what it reads of fleets.
+/// Returns the name of the fleet that [`resolve`] reads, whether or not it exists.
 pub(crate) fn fleet_meant(world: &World, ingress: &Ingress) -> Option<FleetName> {
     let choice = choice(ingress);
     let class = match choice {
@@ -89,10 +86,7 @@ pub(crate) fn resolve(view: &dyn ClassView, ingress: &Ingress) -> Class {
     Class::NoFleet(format!("IngressClass {class} references ProxyFleet {name}, {why}"))
 }
 
-/// The fleet that an IngressClass of ours names.
-///
-/// # Errors
-/// Why its parameters name none.
+/// Returns the fleet of an IngressClass, or an error if its parameters do not refer to a ProxyFleet.
 pub(crate) fn fleet_of(settings: &Settings, class: &IngressClass) -> Result<FleetName, String> {
     match &class.spec.parameters {
         None => Ok(settings.default_fleet.clone()),

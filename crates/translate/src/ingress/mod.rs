@@ -26,7 +26,6 @@ use config::ObjectRef;
 
 use crate::objects::NamespacedName;
 
-/// The object that an Ingress is.
 pub(crate) fn object_ref(key: &NamespacedName) -> ObjectRef {
     ObjectRef { kind: "Ingress".to_owned(), namespace: key.namespace.to_string(), name: key.name.to_string() }
 }

@@ -3,7 +3,7 @@
 use crate::collections::{Map, Set, Table};
 use crate::model::{Claimant, HostKey};
 
-/// A path of a host: two matches with one slot can never both win.
+/// A path on a host. Only one route can win a slot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct PathSlot {
     pub(crate) host: HostKey,
@@ -16,15 +16,15 @@ pub(crate) struct PathSlot {
 pub(crate) enum PathKind {
     Exact,
     Prefix,
-    /// What a default backend fills in.
+    /// The fallback route of `spec.defaultBackend`.
     Default,
 }
 
-/// A match that wants a path.
+/// A route that claims a slot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Contender {
     pub(crate) claimant: Claimant,
-    /// The number of the match within its Ingress.
+    /// The position of the route in its Ingress.
     pub(crate) number: u32,
 }
 
@@ -35,7 +35,7 @@ pub(crate) struct PathClaims {
 }
 
 impl PathClaims {
-    /// The oldest of the namespace that owns the host, else the oldest of all.
+    /// Returns the oldest contender of the `owner` namespace, or else the oldest of all.
     pub(crate) fn winner(&self, slot: &PathSlot, owner: &str) -> Option<&Contender> {
         let namespaces = self.paths.get(slot)?;
         let first =
@@ -43,12 +43,11 @@ impl PathClaims {
         first.map(|(contender, ())| contender)
     }
 
-    /// Everybody who wants a path.
     pub(crate) fn contenders(&self, slot: &PathSlot) -> impl Iterator<Item = &Contender> {
         self.paths.get(slot).into_iter().flat_map(Map::values).flat_map(Set::keys)
     }
 
-    /// Tells whether the winner of the slot within the namespace is another now.
+    /// Adds a contender and returns whether the winner within its namespace changed.
     pub(crate) fn add_path(&mut self, slot: PathSlot, contender: Contender) -> bool {
         let namespaces = self.paths.or_default(&slot);
         let set = namespaces.or_default(contender.claimant.ingress.namespace.clone());
@@ -57,7 +56,7 @@ impl PathClaims {
         wins
     }
 
-    /// Tells whether the winner of the slot within the namespace is another now.
+    /// Removes a contender and returns whether the winner within its namespace changed.
     pub(crate) fn remove_path(&mut self, slot: &PathSlot, contender: &Contender) -> bool {
         let Some(namespaces) = self.paths.get_mut(slot) else { return false };
         let namespace = &contender.claimant.ingress.namespace;

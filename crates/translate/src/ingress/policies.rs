@@ -1,4 +1,4 @@
-//! Policies: those of a fleet, which all its Ingresses share, and which of them a route names.
+//! A route combines the policies of its fleet with the policy of its Ingress.
 
 use config::{ExternalAuth, ObjectRef, PolicyBody, Satisfy};
 
@@ -9,7 +9,7 @@ use crate::objects::IngressSettings;
 use crate::references::policy::Policy;
 use crate::references::pool;
 
-/// The policies of a fleet. Each stands by itself, so no `satisfy: any` of an Ingress reaches into it.
+/// The policies of a fleet. They are separate resources, so `satisfy: any` on an Ingress cannot bypass them.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct FleetPolicies {
     blocked: Option<Policy>,
@@ -42,18 +42,19 @@ impl FleetPolicies {
     }
 }
 
-/// External authentication with its pool.
+/// Completes external authentication with its pool.
 pub(crate) fn external(held: &mut Held, namespace: &str, external: &External, unverified: bool) -> ExternalAuth {
     let pool = external.server.as_ref().map(|server| pool::of_server(held, namespace, server, unverified));
     ExternalAuth { pool, ..external.auth.clone() }
 }
 
-/// Whether an allowed address stands in for credentials. The fleet's allow list is then part of the Ingress's own policy.
+/// Returns whether an allowed address replaces credentials. The fleet's allow list then moves into the Ingress's
+/// policy.
 pub(crate) fn address_suffices(access: &Access) -> bool {
     access.satisfy == Satisfy::Any && (access.basic.is_some() || access.external.is_some())
 }
 
-/// The policies of a route, which may be exempt from authentication. That of the fleet comes last, so that its headers count.
+/// Returns the policies of a route, which may be `exempt` from authentication. Global auth is last, so its headers win.
 pub(crate) fn of_route<'a>(
     fleet: &'a FleetPolicies,
     access: &Access,

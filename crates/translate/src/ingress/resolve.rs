@@ -1,6 +1,6 @@
-//! Before hosts are decided: the annotations of an Ingress together with the Secrets and ConfigMaps that they name.
+//! Annotations are resolved against the Secrets and ConfigMaps that they refer to.
 //!
-//! What cannot be used refuses the whole Ingress. It is served again as soon as that is mended.
+//! A missing or invalid object rejects the whole Ingress until it is fixed.
 
 use config::{BasicAuth, CertificateName, ClientAuth, ExternalAuth, PolicyBody};
 
@@ -16,24 +16,24 @@ use crate::references::files::{self, Files};
 use crate::references::policy::Policy;
 use crate::references::pool::Server;
 
-/// What the annotations of an Ingress come to once the objects that they name are read.
+/// The values that annotations take from referenced objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Referents {
-    /// Beyond those of the annotations themselves.
+    /// Additional to the rejections from parsing.
     pub(crate) refusals: Vec<Refusal>,
     pub(crate) findings: Vec<Finding>,
-    /// For its hosts. It is there whenever it can be used, even if something else refuses the Ingress.
+    /// Set whenever it is valid, even on a rejected Ingress, because it protects the whole host.
     pub(crate) client_auth: Option<(ClientAuth, SecretFile)>,
     pub(crate) response_headers: Vec<(String, String)>,
     pub(crate) backend_authorities: Option<SecretFile>,
     pub(crate) backend_certificate: Option<CertificateName>,
-    /// One for all its routes, so that they share its limits.
+    /// All routes use one policy, so that they share its rate limits.
     pub(crate) policy: Option<Policy>,
-    /// For the routes that the fleet exempts from authentication.
+    /// The policy of routes below `noAuthPaths`.
     pub(crate) policy_without_auth: Option<Policy>,
 }
 
-/// Those of an Ingress without annotations.
+/// The result for an Ingress without annotations.
 pub(crate) static NONE: Referents = Referents {
     refusals: Vec::new(),
     findings: Vec::new(),
@@ -45,11 +45,11 @@ pub(crate) static NONE: Referents = Referents {
     policy_without_auth: None,
 };
 
-/// None stands for [`NONE`].
+/// Resolves the annotations of an Ingress. Returns `None` instead of [`NONE`] to save memory.
 pub(crate) fn resolve(view: &dyn FleetView, parsed: &Parsed) -> Option<Box<Referents>> {
     let settings = &view.rules(parsed.fleet.as_ref()?)?.settings;
     let mut search = Search { view, parsed, settings, found: NONE.clone() };
-    // A canary has all this from its main Ingress.
+    // A canary inherits these settings from its main Ingress.
     if parsed.annotations.routing.canary.is_none() {
         search.all();
     }
@@ -78,7 +78,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Resolves the value of an annotation, if it has one. An error refuses the Ingress.
+    /// Resolves an annotation if it is set. An error rejects the Ingress.
     fn of<V, T>(
         &mut self,
         annotation: &str,
@@ -211,7 +211,7 @@ impl<'a> Search<'a> {
             if name != "host" {
                 config::text::changeable_header(&name).map_err(fault)?;
             }
-            // The reason may quote a part of the value, and values for such a service are often credentials.
+            // The parse error may quote the value, which is often a credential.
             let unread = |_| fault("its value is too long or contains an unknown variable".to_owned());
             let value = (!value.is_empty()).then(|| header_template(value)).transpose().map_err(unread)?;
             auth.request_headers.retain(|(other, _)| *other != name);

@@ -16,27 +16,27 @@ pub(crate) trait FleetView: ReferenceView {
     fn rules(&self, name: &FleetName) -> Option<&Rules>;
 }
 
-/// What holds for all Ingresses of a fleet.
+/// The settings that apply to all Ingresses of a fleet.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Rules {
     pub(crate) settings: IngressSettings,
-    /// The port by which clients reach the listener without TLS.
+    /// The public HTTP port.
     pub(crate) http_port: u16,
-    /// The port by which clients reach the listener with TLS: where redirects lead.
+    /// The public HTTPS port, used in redirects.
     pub(crate) https_port: u16,
-    /// The Service for what no rule matches and for error pages, and its port if that is not the first.
+    /// The Service and port for unmatched requests and error pages.
     pub(crate) default_backend: Option<(NamespacedName, Option<u16>)>,
     pub(crate) policies: FleetPolicies,
-    /// What of the settings is not used.
+    /// The invalid settings.
     pub(crate) bad: Vec<BadSetting>,
-    /// Why no Ingress is served: a setting that was to keep somebody out cannot be used.
+    /// Rejects every Ingress if an access control setting is invalid.
     pub(crate) closed: Option<Refusal>,
-    /// One for all Ingresses without annotations.
+    /// Shared by all Ingresses without annotations.
     pub(crate) plain: Arc<Annotations>,
 }
 
 impl Rules {
-    /// `public` are the ports by which clients reach the fleet, unless its settings name others.
+    /// Compiles the settings. `public` is the default for `publicPorts`.
     pub(crate) fn new(world: &Settings, name: &FleetName, object: Option<&ProxyFleet>, public: FleetSettings) -> Rules {
         let mut settings = object.map(|object| (*object.spec.ingress).clone()).unwrap_or_default();
         settings.tenancy.cross_namespace_paths |= world.cross_namespace_paths && world.fleets.contains_key(name);
@@ -70,7 +70,7 @@ impl Rules {
         }
     }
 
-    /// What the annotations of an Ingress of this namespace come to.
+    /// Parses the annotations of an Ingress in `namespace`.
     pub(crate) fn annotations(&self, texts: &Texts, namespace: &str) -> Arc<Annotations> {
         if !annotations::any(texts, &self.settings) {
             return Arc::clone(&self.plain);

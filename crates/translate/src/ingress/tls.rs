@@ -1,4 +1,4 @@
-//! Second stage: which certificates an Ingress brings for each of its hosts.
+//! Each host of an Ingress gets its certificates from `spec.tls`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,38 +11,35 @@ use crate::model::{Finding, reasons};
 use crate::objects::{FINDINGS_MAX, NamespacedName};
 use crate::references::certificate::{Certificate, CertificateState};
 
-/// The most certificates of one host: a client gets the first that it can use, so more than one per kind of key are useless.
+/// The limit per host. A client gets the first certificate that it supports, so one per key type is enough.
 const CERTIFICATES_MAX: usize = 8;
 
-/// The most Secrets of one Ingress that are searched for one that covers a host.
+/// The maximum number of Secrets that are searched for a fallback certificate.
 const SECRETS_MAX: usize = 256;
 
-/// What an Ingress brings.
+/// The certificates and resolved annotations of an Ingress.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TlsChoices {
-    /// Hosts that an entry names with a Secret that does not exist, and that Secret.
+    /// The hosts whose Secret does not exist, with that Secret.
     pub(crate) missing: Box<[(Domain, NamespacedName)]>,
-    /// By host; only hosts with TLS. Empty: no usable certificate.
+    /// The hosts with TLS. The list is empty if no certificate is usable.
     pub(crate) certificates: BTreeMap<Domain, Vec<CertificateName>>,
-    /// What is wrong with its Secrets, each thing once.
     pub(crate) findings: Vec<Finding>,
     referents: Option<Box<Referents>>,
 }
 
 impl TlsChoices {
-    /// What it brings by its annotations.
     pub(crate) fn referents(&self) -> &Referents {
         self.referents.as_deref().unwrap_or(&resolve::NONE)
     }
 }
 
-/// Entries that name the host literally come first. If none of them has a usable certificate that covers the host, the
-/// first other Secret of the Ingress that covers it is taken. Without any the host keeps TLS, with the default certificate.
+/// Chooses certificates. Entries that list the host come first, then the first other Secret of the Ingress that covers
+/// it. If there is none, the host uses the default certificate.
 pub(crate) fn choose(view: &dyn FleetView, parsed: &Parsed) -> TlsChoices {
     let mut search =
         Search { entries: Vec::new(), naming: BTreeMap::new(), said: BTreeSet::new(), findings: Vec::new() };
     for (i, entry) in parsed.tls.iter().enumerate() {
-        // Each Secret is looked at once, however many hosts and entries there are.
         search.entries.push(entry.secret.as_ref().map(|secret| (secret, usable(view, secret))));
         entry.hosts.iter().for_each(|host| search.naming.entry(host).or_default().push(i));
         if entry.hosts.is_empty() {
@@ -59,13 +56,12 @@ pub(crate) fn choose(view: &dyn FleetView, parsed: &Parsed) -> TlsChoices {
     TlsChoices { missing, certificates, findings: search.findings, referents: resolve::resolve(view, parsed) }
 }
 
-/// The search for the certificates of one Ingress.
 struct Search<'a> {
-    /// The Secret of each entry, and what it holds.
+    /// The Secret of each `spec.tls` entry and its certificate.
     entries: Vec<Option<(&'a NamespacedName, Result<&'a Certificate, Finding>)>>,
-    /// The entries that name a host.
+    /// The indexes of the entries that list each host.
     naming: BTreeMap<&'a Domain, Vec<usize>>,
-    /// The entries whose Secret was complained about.
+    /// The entries whose Secret has been reported.
     said: BTreeSet<usize>,
     findings: Vec<Finding>,
 }
@@ -77,7 +73,7 @@ impl Search<'_> {
         }
     }
 
-    /// The first Secret for a host that does not exist.
+    /// Returns the first missing Secret of a host.
     fn missing(&self, domain: &Domain) -> Option<&NamespacedName> {
         self.naming.get(domain)?.iter().find_map(|entry| match &self.entries[*entry] {
             Some((secret, Err(finding))) if finding.reason == reasons::SECRET_MISSING => Some(*secret),
@@ -85,7 +81,7 @@ impl Search<'_> {
         })
     }
 
-    /// Says what is wrong with the Secret of an entry, once.
+    /// Reports a problem with the Secret of an entry, at most once.
     fn complain(&mut self, entry: usize) {
         if let Some((_, Err(finding))) = &self.entries[entry]
             && self.said.insert(entry)

@@ -9,43 +9,42 @@ use crate::objects::NamespacedName;
 /// How much of an object is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Served {
-    /// All of it.
+    /// The whole object is served.
     Full,
-    /// Not all of it, maybe nothing: an older object has its host or path, or something that it names is missing. It is
-    /// served without a change of the object itself once that is mended. The findings say what is missing.
+    /// Some or all routes are not served, because of a conflict or a missing referenced object. See the findings.
     Partly,
-    /// Nothing of it, because of the object itself. A finding says [`reasons::REJECTED`], or a condition is not accepted.
+    /// The object is rejected, as reported by a `Rejected` finding or an `Accepted` condition.
     Refused,
 }
 
 /// A condition as in `metav1.Condition`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
-    /// Its type, such as `Accepted`.
+    /// The type, such as `Accepted`.
     pub kind: &'static str,
-    /// True or false.
+    /// Whether the condition is true.
     pub status: bool,
-    /// A stable word for programs.
+    /// A machine-readable reason.
     pub reason: &'static str,
-    /// A sentence for people.
+    /// A human-readable message.
     pub message: String,
-    /// For routes: the parent it is about, `namespace/gateway#section`.
+    /// For routes, the parent that the condition applies to: `namespace/gateway#section`.
     pub parent: Option<String>,
 }
 
-/// What is to be said about an object, before any proxy has answered.
+/// The status of an object as far as translation can determine it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Draft {
-    /// Its findings, in the order of its fields.
+    /// The findings to report as Events.
     pub findings: Vec<Finding>,
-    /// Its conditions. Ingresses have none.
+    /// The status conditions. Ingresses have none.
     pub conditions: Vec<Condition>,
-    /// How much of it is served.
+    /// How much of the object is served.
     pub served: Served,
-    /// The fleets that it is for, sorted.
+    /// The fleets that the object belongs to, sorted.
     pub fleets: Vec<FleetName>,
     /// The resources that must be live for the object to be live, sorted.
     pub resources: Vec<(FleetName, ResourceId)>,
-    /// Its hosts that are candidates for automatic issuance, sorted, each with the Secret that is missing.
+    /// The hosts that are candidates for automatic issuance, sorted, each with its missing Secret.
     pub uncertified: Box<[(Domain, NamespacedName)]>,
 }

@@ -1,24 +1,24 @@
 //! Findings describe problems with an object and become Kubernetes Events.
 
-/// How loud a finding is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// Something does not work as the object says: a Warning event.
+    /// The object does not work as specified. Becomes a Warning Event.
     Warning,
-    /// Worth knowing, everything works: a Normal event.
+    /// Informational. Becomes a Normal Event.
     Note,
 }
 
-/// Something to tell the owner of an object.
+/// A problem or note about an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// How loud.
+    /// Determines the type of the Event.
     pub severity: Severity,
-    /// A stable word for programs. See [`reasons`].
+    /// A machine-readable reason from [`reasons`].
     pub reason: &'static str,
     /// The path of the field, such as `spec.rules[0].host`.
     pub field: String,
-    /// A sentence for people: what, why, and the way out.
+    /// A human-readable description of the problem and its fix.
     pub message: String,
 }
 
@@ -52,13 +52,13 @@ impl Finding {
     }
 }
 
-/// Declares the reasons together with their list, so that none is missing from it.
+/// Defines the reasons together with `ALL`, so that the list is complete.
 macro_rules! reasons {
     ($($(#[$meaning:meta])* $name:ident = $word:literal;)*) => {
         /// The reasons of findings.
         pub mod reasons {
             $($(#[$meaning])* pub const $name: &str = $word;)*
-            /// All of them.
+            /// Every reason.
             pub const ALL: &[&str] = &[$($name),*];
         }
     };
@@ -69,11 +69,11 @@ reasons! {
     MORE = "MoreFindings";
     /// No class names the fleet, so it serves nothing.
     NO_CLASS = "NoClass";
-    /// The command line says which ports the proxies listen on, not the ProxyFleet.
+    /// The command line overrides the listener ports of the ProxyFleet.
     LISTENERS_FIXED = "ListenersFixed";
-    /// A setting of a ProxyFleet is unknown, or its value cannot be used.
+    /// A ProxyFleet setting is unknown or invalid.
     SETTING_INVALID = "SettingInvalid";
-    /// Nothing of the object is served.
+    /// The object is not served.
     REJECTED = "Rejected";
     /// A host belongs to another namespace.
     HOST_CONFLICT = "HostConflict";
@@ -83,37 +83,37 @@ reasons! {
     REGEX_MODE = "RegexMode";
     /// A path looks like a regular expression and is matched as text.
     PATH_LITERAL = "PathLiteral";
-    /// The host does its TLS in a way with which the Ingress cannot be served.
+    /// The TLS mode of the host is incompatible with the Ingress.
     TLS_MODE_CONFLICT = "TlsModeConflict";
-    /// Another Ingress asks for client certificates on the host.
+    /// Another Ingress requires client certificates on the host.
     CLIENT_CERTIFICATES = "ClientCertificates";
-    /// A path has no effect, because the TLS of its host is passed through.
+    /// A path has no effect because its host uses TLS passthrough.
     PASSTHROUGH = "Passthrough";
-    /// The namespace would be above a cap of the fleet.
+    /// The namespace would exceed a cap of the fleet.
     CAP_EXCEEDED = "CapExceeded";
-    /// A host is no DNS name.
+    /// A host is not a valid DNS name.
     HOST_INVALID = "HostInvalid";
     /// A path cannot be matched as it is written.
     PATH_INVALID = "PathInvalid";
-    /// A rewrite sends everything below a path to one and the same path.
+    /// A rewrite maps all requests below a path to a single path.
     PATH_REPLACED = "PathReplaced";
     /// A path of a canary gets no requests.
     CANARY_UNUSED = "CanaryUnused";
-    /// A host has more paths in one Ingress than travel in one resource.
+    /// The routes of an Ingress exceed a size limit.
     TOO_LARGE = "TooLarge";
     /// The Service does not exist.
     SERVICE_NOT_FOUND = "ServiceNotFound";
     /// The Service has no such port.
     PORT_NOT_FOUND = "PortNotFound";
-    /// The port was found by the port of the pods, not by that of the Service.
+    /// The port matched the Service's `targetPort` instead of its `port`.
     PORT_BY_TARGET = "PortByTarget";
-    /// The name of an ExternalName Service must not be reached.
+    /// An ExternalName Service points to a forbidden name.
     EXTERNAL_NAME_REFUSED = "ExternalNameRefused";
-    /// A backend that is no Service.
+    /// The backend is not a Service.
     RESOURCE_BACKEND = "ResourceBackendUnsupported";
-    /// Endpoints at addresses that must not be reached are left out.
+    /// Endpoints with forbidden addresses were excluded.
     ENDPOINT_REFUSED = "EndpointRefused";
-    /// Slices of the Service have no port of that name.
+    /// No EndpointSlice of the Service has a port with that name.
     ENDPOINT_PORT_MISMATCH = "EndpointPortMismatch";
     /// The Secret of a certificate does not exist.
     SECRET_MISSING = "SecretMissing";
@@ -125,17 +125,17 @@ reasons! {
     CERTIFICATE_CONFLICT = "CertificateConflict";
     /// No Secret covers the host; it is served with the default certificate.
     CERTIFICATE_DEFAULT = "CertificateDefault";
-    /// Plain http is redirected although the Ingress itself has no TLS.
+    /// HTTP is redirected although the Ingress itself has no TLS.
     REDIRECTED = "RedirectedToHttps";
     /// There is no annotation of that name.
     ANNOTATION_UNKNOWN = "AnnotationUnknown";
     /// An annotation has no effect.
     ANNOTATION_IGNORED = "AnnotationIgnored";
-    /// An annotation has a value that cannot be read.
+    /// An annotation has an invalid value.
     ANNOTATION_INVALID = "AnnotationInvalid";
 }
 
-/// At most 200 characters of a text, for a message.
+/// Truncates a string to 200 characters for use in a message.
 pub(crate) fn shorten(text: &str) -> String {
     let mut short: String = text.chars().take(200).collect();
     if short.len() < text.len() {

@@ -12,10 +12,10 @@ pub(crate) struct HostKey {
     pub(crate) domain: Domain,
 }
 
-/// An Ingress as a claimant. The smallest has the best claim: explicit ones first, then the oldest, then by name.
+/// An object that claims a host or path. The best claim sorts first: explicit, then oldest, then by name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Claimant {
-    /// The claim follows from a default backend beside rules; it yields to every explicit one.
+    /// Whether the claim is only implied, by the default backend of an object that also has rules.
     pub(crate) weak: bool,
     /// Creation time in seconds since 1970.
     pub(crate) created: i64,
@@ -33,17 +33,17 @@ pub(crate) struct HostClaim {
 }
 
 impl HostKey {
-    /// The catch-all of a fleet.
+    /// Returns the catch-all host of a fleet.
     pub(crate) fn any(fleet: &FleetName) -> HostKey {
         HostKey { fleet: fleet.clone(), domain: Domain::any() }
     }
 
-    /// Another name in the same fleet.
+    /// Returns another host in the same fleet.
     pub(crate) fn with(&self, domain: &Domain) -> HostKey {
         HostKey { fleet: self.fleet.clone(), domain: domain.clone() }
     }
 
-    /// The wildcard that covers this host, if it is no wildcard itself.
+    /// Returns the wildcard that covers this host, unless it is a wildcard itself.
     pub(crate) fn parent(&self) -> Option<HostKey> {
         if self.domain.is_wildcard() {
             return None;
@@ -54,7 +54,7 @@ impl HostKey {
     }
 }
 
-/// The names of a host's resources, on both listeners.
+/// Returns the IDs of a host's resources on the HTTP and HTTPS listeners.
 pub(crate) fn host_ids(key: &HostKey, listeners: &FleetSettings) -> [ResourceId; 2] {
     [listeners.http_port, listeners.https_port].map(|port| {
         let name = HostName { listener: ListenerName::tcp(port), domain: key.domain.clone() };

@@ -1,4 +1,4 @@
-//! What a unit keeps in its fleet beside its own resources. Each thing is there once, for as long as any unit holds it.
+//! A shared resource exists once per fleet, for as long as any unit refers to it.
 
 use config::{CertificateName, Kind, MemberSetName, PoolName, Resource, ResourceId, SecretDigest};
 
@@ -6,7 +6,7 @@ use super::Members;
 use crate::collections::{Map, Set};
 use crate::objects::SecretBytes;
 
-/// A file that travels beside the configuration and never in it: resources name it by its digest.
+/// A file that is sent separately from the configuration. Resources refer to it by digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SecretFile {
     pub(crate) digest: SecretDigest,
@@ -20,26 +20,26 @@ impl SecretFile {
     }
 }
 
-/// What one unit holds. Units that hold a thing of the same name must agree on what it is.
+/// The shared resources of one unit. Units that use the same name must agree on the contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Held {
-    /// The pools that follow a Service. The plain ones are made from it; variants are among the resources.
+    /// Pools that track a Service. Plain pools are built from the Service; variants are in [`Extras::resources`].
     pub(crate) pools: Set<PoolName>,
     pub(crate) rare: Option<Box<Rare>>,
 }
 
-/// What an Ingress without annotations never holds.
+/// Boxed separately because an Ingress without annotations needs none of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rare {
     pub(crate) certificates: Set<CertificateName>,
     pub(crate) resources: Map<ResourceId, Resource>,
     pub(crate) files: Map<SecretDigest, SecretBytes>,
-    /// Sets that do not follow endpoints.
+    /// Member sets that do not track endpoints.
     pub(crate) sets: Map<MemberSetName, Members>,
 }
 
 impl Held {
-    /// The certificate of a Secret, with its key. Some unit must read that Secret.
+    /// Adds a certificate and its key. Some unit must declare a read of its Secret.
     pub(crate) fn certificate(&mut self, name: CertificateName) {
         self.rare.get_or_insert_default().certificates.insert(name, ());
     }
@@ -56,7 +56,6 @@ impl Held {
         self.rare.get_or_insert_default().sets.insert(name, members);
     }
 
-    /// Holds what another holds, too.
     pub(crate) fn extend(&mut self, other: &Held) {
         copy(&mut self.pools, &other.pools);
         if let Some(other) = &other.rare {
@@ -68,7 +67,7 @@ impl Held {
         }
     }
 
-    /// The resources among it; one may come twice.
+    /// Returns the IDs of the resources, possibly with duplicates.
     pub(crate) fn ids(&self) -> impl Iterator<Item = ResourceId> {
         let pools = self.pools.keys().map(|pool| ResourceId { kind: Kind::Pool, name: pool.to_name() });
         pools.chain(self.rare.iter().flat_map(|rare| {

@@ -1,4 +1,4 @@
-//! What a translation gives: configuration by fleet, findings, and the drafts of statuses; and the difference of two.
+//! A translation is the configuration of every fleet and the status of every object; a delta is a change to it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,28 +9,28 @@ use super::Draft;
 use crate::cluster::FleetName;
 use crate::objects::{ObjectId, SecretBytes};
 
-/// The members of a set: `address:port`, IPv6 in brackets; sorted, each once.
+/// The members of a set as `address:port`, with IPv6 in brackets; sorted and unique.
 pub type Members = Arc<[Arc<str>]>;
 
-/// Everything that follows from a world.
+/// The result of translating a cluster state.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Translation {
     /// The configuration of every fleet.
     pub fleets: BTreeMap<FleetName, FleetConfig>,
-    /// What is to be said about objects that are ours. Objects that are none of our business have none.
+    /// The status drafts of the objects that this controller handles.
     pub drafts: BTreeMap<ObjectId, Arc<Draft>>,
-    /// Every Service port that an Ingress of ours refers to, with the addresses that may get traffic now.
+    /// Every referenced Service port, with the addresses that may receive traffic.
     pub backends: BTreeMap<BackendRef, Members>,
 }
 
 /// The configuration of one fleet.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct FleetConfig {
-    /// Its resources.
+    /// The resources, by ID.
     pub resources: BTreeMap<ResourceId, Resource>,
-    /// Its member sets.
+    /// The member sets, by name.
     pub members: BTreeMap<MemberSetName, Members>,
-    /// Its secrets, by digest.
+    /// The secret files, by digest.
     pub secrets: BTreeMap<SecretDigest, SecretBytes>,
 }
 
@@ -51,55 +51,54 @@ impl std::fmt::Display for BackendRef {
     }
 }
 
-/// What changed between two translations.
+/// The difference between two translations.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Delta {
-    /// By fleet; only fleets of which something changed.
+    /// The fleets that changed.
     pub fleets: BTreeMap<FleetName, FleetDelta>,
-    /// New drafts; none for objects that are gone or no longer ours.
+    /// Changed drafts; `None` if the object was deleted or is no longer handled.
     pub drafts: BTreeMap<ObjectId, Option<Arc<Draft>>>,
-    /// New addresses of backends; none for those that nothing refers to any more.
+    /// Changed backends; `None` if no longer referenced.
     pub backends: BTreeMap<BackendRef, Option<Members>>,
 }
 
-/// What changed in one fleet.
+/// The changes to one fleet.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct FleetDelta {
-    /// The fleet is none any more, and nothing else is said of it: whoever has its configuration is told no removals.
+    /// Whether the fleet was deleted or rejected. All other fields are then empty, so proxies get no removals.
     pub ended: bool,
     /// New or changed resources, sorted by id.
     pub puts: Vec<Resource>,
-    /// Resources that are gone, sorted.
+    /// Removed resources, sorted.
     pub removes: Vec<ResourceId>,
     /// New secrets.
     pub secrets_added: BTreeMap<SecretDigest, SecretBytes>,
-    /// Secrets that nothing names any more, sorted.
+    /// Secrets that are no longer referenced, sorted.
     pub secrets_removed: Vec<SecretDigest>,
-    /// Member sets that changed; none for those that are gone.
+    /// Changed member sets; `None` if removed.
     pub sets: BTreeMap<MemberSetName, Option<Members>>,
 }
 
 impl FleetDelta {
-    /// That a fleet is none any more.
     pub(crate) fn ended() -> FleetDelta {
         FleetDelta { ended: true, ..FleetDelta::default() }
     }
 
-    /// Whether nothing changed.
+    /// Returns whether nothing changed.
     pub fn is_empty(&self) -> bool {
         *self == FleetDelta::default()
     }
 }
 
 impl Delta {
-    /// Whether nothing changed.
+    /// Returns whether nothing changed.
     pub fn is_empty(&self) -> bool {
         self.fleets.is_empty() && self.drafts.is_empty() && self.backends.is_empty()
     }
 }
 
 impl Translation {
-    /// Takes in a delta.
+    /// Applies a delta.
     pub fn apply(&mut self, delta: &Delta) {
         for (name, change) in &delta.fleets {
             if change.ended {
@@ -125,7 +124,7 @@ impl Translation {
         apply_map(&mut self.backends, &delta.backends);
     }
 
-    /// What turns this translation into the other. Costs what both are large; the engine does it in the size of the change.
+    /// Returns the delta from `self` to `other`, by comparing both in full.
     pub fn difference(&self, other: &Translation) -> Delta {
         let empty = FleetConfig::default();
         let ended = self.fleets.keys().filter(|name| !other.fleets.contains_key(*name));

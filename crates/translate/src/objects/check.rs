@@ -1,8 +1,8 @@
-//! The checks of an API server that matter here (Kubernetes API reference; `pkg/apis/*/validation`).
+//! These checks repeat the API server validation that translation relies on (`pkg/apis/*/validation`).
 
 use super::{AddressType, Backend, EndpointSlice, Ingress, IngressClass, NamespacedName, ProxyFleet, Service};
 
-/// What a check found wrong: field, value, why.
+/// A validation error: field, value and reason.
 pub(super) type Fault = (String, String, String);
 
 fn fault(field: impl Into<String>, value: impl Into<String>, why: &str) -> Result<(), Fault> {
@@ -206,8 +206,7 @@ pub(super) fn endpoint_slice(object: &EndpointSlice) -> Result<(), Fault> {
     Ok(())
 }
 
-/// What its definition refuses, save for the listeners: about those there is a finding, and the fleet is none
-/// ([`crate::fleet::settings`]).
+/// Repeats the CRD validation. Invalid listeners are reported as a finding instead ([`crate::fleet::settings`]).
 pub(super) fn proxy_fleet(object: &ProxyFleet) -> Result<(), Fault> {
     let workload = &object.spec.workload;
     if !is_label(&workload.name) {

@@ -1,4 +1,4 @@
-//! From JSON to an object, refusing what an API server would have refused.
+//! Decoding turns JSON into objects and rejects what the API server would reject.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -12,18 +12,18 @@ use super::check::{self, Fault};
 use super::gateway::Whole;
 use super::{GatewayObjectSpec, NamespacedName, Object, ObjectMeta, ProxyFleet, Secret, SecretBytes};
 
-/// Why a document is no object of ours.
+/// An error from [`Object::from_value`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// A kind that is not read. It is ignored.
+    /// The kind is not used by translation, and can be ignored.
     #[error("{api_version} {kind} is not supported")]
     UnknownKind {
-        /// Its API group and version.
+        /// The API group and version.
         api_version: String,
-        /// Its kind.
+        /// The kind.
         kind: String,
     },
-    /// An API server would have refused it.
+    /// The API server would reject the object.
     #[error("{object}: {field}: {value}: {why}")]
     Invalid {
         /// `Kind/namespace/name`, as far as known.
@@ -32,12 +32,12 @@ pub enum DecodeError {
         field: String,
         /// The value, shortened; never a value of a Secret.
         value: String,
-        /// What is wrong and what would be right.
+        /// The problem and how to fix it.
         why: String,
     },
 }
 
-/// A kind that is read: its group and the versions of it that are read, the best first, and whether it lives in namespaces.
+/// A supported kind, its API versions (preferred first), and whether it is namespaced.
 type Known = (&'static str, &'static [&'static str], bool);
 
 const KINDS: [Known; 17] = [
@@ -60,13 +60,13 @@ const KINDS: [Known; 17] = [
     ("BackendTLSPolicy", GATEWAY_VERSIONS, true),
 ];
 
-/// The text of a kind. That of a kind that is read is there once.
+/// Returns the name of a kind, interned if the kind is supported.
 pub(super) fn shared_kind(name: &str) -> Arc<str> {
     static TEXTS: LazyLock<[Arc<str>; KINDS.len()]> = LazyLock::new(|| KINDS.map(|(kind, _, _)| kind.into()));
     TEXTS.iter().find(|kind| ***kind == *name).map_or_else(|| name.into(), Arc::clone)
 }
 
-/// What is read of the Gateway API has the same form in all of them.
+/// The fields that are decoded are the same in all these versions.
 const GATEWAY_VERSIONS: &[&str] = &[
     "gateway.networking.k8s.io/v1",
     "gateway.networking.k8s.io/v1beta1",
@@ -74,7 +74,7 @@ const GATEWAY_VERSIONS: &[&str] = &[
     "gateway.networking.k8s.io/v1alpha2",
 ];
 
-/// The beginning of a text of somebody's, with control characters escaped: it goes to terminals and logs.
+/// Truncates untrusted text and escapes control characters for terminals and logs.
 fn shown(text: &str, characters: usize) -> String {
     let mut out = String::new();
     for c in text.chars().take(characters) {
@@ -103,8 +103,7 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
     let group = |v: &str| v.rsplit_once('/').map_or(String::new(), |(g, _)| g.to_owned());
     let wanted = versions[0];
     if !versions.contains(&api_version.as_str()) {
-        // An old version of a group that is read, such as networking.k8s.io/v1beta1, is a mistake worth telling.
-        // The same kind in a foreign group is simply another kind.
+        // An old version such as networking.k8s.io/v1beta1 is an error. The same name in another group is another kind.
         if group(&api_version) == group(wanted) || (kind == "Ingress" && group(&api_version) == "extensions") {
             let name = value.pointer("/metadata/name").and_then(Value::as_str).unwrap_or("(unnamed)").to_owned();
             let why = format!("this API version is no longer served; use {wanted}");
@@ -147,7 +146,7 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
     Ok(decoded)
 }
 
-/// Fills in the namespace as `kubectl` would, and gives the name.
+/// Defaults the namespace as `kubectl` does, and returns the name.
 fn prepare_metadata(value: &mut Value, namespaced: bool) -> NamespacedName {
     let text = |value: &Value, at: &str| value.pointer(at).and_then(Value::as_str).unwrap_or_default().to_owned();
     let name = text(value, "/metadata/name");
@@ -177,7 +176,7 @@ fn typed<T: DeserializeOwned>(value: Value) -> Result<T, Fault> {
     })
 }
 
-/// A bad setting does not make the object unreadable: that would end the fleet, or leave it with an older, laxer version.
+/// Tolerates invalid settings, because failing would remove the fleet or keep an older, more permissive version.
 fn proxy_fleet(mut value: Value) -> Result<ProxyFleet, Fault> {
     let mut bad = value.pointer_mut("/spec/ingress").map(super::remove_bad_settings).unwrap_or_default();
     bad.extend(super::settings_check::misplaced_settings(&value["spec"]));
@@ -188,12 +187,12 @@ fn gateway<S: DeserializeOwned>(value: Value, wrap: fn(S) -> GatewayObjectSpec) 
     typed::<Whole<S>>(value).map(|whole| Object::Gateway(whole.object(wrap)))
 }
 
-/// Secrets are read by hand: their values are wiped from the JSON and never shown.
+/// Decodes a Secret without serde, so that values are zeroized and never appear in errors.
 fn secret(mut value: Value) -> Result<Secret, Fault> {
     let hidden = || "(not shown)".to_owned();
     let kind = value.get("type").and_then(Value::as_str).unwrap_or_default().to_owned();
     let mut data = BTreeMap::new();
-    // `stringData` is written over `data` by the API server.
+    // As in the API server, `stringData` overrides `data`.
     for (field, encoded) in [("data", true), ("stringData", false)] {
         let values = match value.get_mut(field).map(Value::take) {
             None | Some(Value::Null) => continue,
@@ -207,7 +206,7 @@ fn secret(mut value: Value) -> Result<Secret, Fault> {
                 _ => return Err((format!("{field}.{key}"), hidden(), "must be a string".to_owned())),
             };
             let bytes = if encoded {
-                // Line breaks inside of base64 are accepted by the API server.
+                // The API server accepts line breaks in base64.
                 let mut joined: String = text.chars().filter(|c| !matches!(c, '\n' | '\r')).collect();
                 let bytes = base64::engine::general_purpose::STANDARD.decode(&joined);
                 joined.zeroize();

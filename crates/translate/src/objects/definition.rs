@@ -1,4 +1,4 @@
-//! The definition of ProxyFleet for an API server (CustomResourceDefinition), made from the types that are read.
+//! The ProxyFleet CustomResourceDefinition is generated from the Rust types.
 
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::proxy_fleet::{GROUP, ProxyFleetSpec, ProxyFleetStatus, VERSION};
 
-/// What `kubectl explain proxyfleet` says first.
+/// The description in `kubectl explain proxyfleet`.
 const DESCRIPTION: &str = "ProxyFleet declares a set of proxy pods that share one configuration. It serves no routes \
                            until an IngressClass or GatewayClass references it in its parameters.";
 
@@ -21,7 +21,7 @@ const COLUMNS: [(&str, &str, &str); 7] = [
     ("AGE", "date", ".metadata.creationTimestamp"),
 ];
 
-/// The CustomResourceDefinition of ProxyFleet.
+/// Returns the CustomResourceDefinition of ProxyFleet.
 pub fn fleet_definition() -> Value {
     let (spec, status) = (schema::<ProxyFleetSpec>(), schema::<ProxyFleetStatus>());
     let columns = COLUMNS.map(|(name, kind, path)| json!({ "name": name, "type": kind, "jsonPath": path }));
@@ -63,7 +63,7 @@ pub fn fleet_definition() -> Value {
     })
 }
 
-/// The part of it that is about `spec.ingress`.
+/// Returns the OpenAPI schema of `spec.ingress`.
 pub fn settings_schema() -> Value {
     schema::<super::IngressSettings>()
 }
@@ -71,7 +71,7 @@ pub fn settings_schema() -> Value {
 fn schema<T: JsonSchema>() -> Value {
     let mut generator = SchemaSettings::openapi3()
         .with(|settings| {
-            // A structural schema refers to nothing (Kubernetes reference, "specifying a structural schema").
+            // A structural schema cannot contain `$ref`.
             settings.inline_subschemas = true;
             settings.meta_schema = None;
         })
@@ -81,14 +81,14 @@ fn schema<T: JsonSchema>() -> Value {
     schema
 }
 
-/// Takes out what says nothing to an API server: titles, and the values of what is left out, which would be written into objects.
+/// Adapts a schema for a CRD. Defaults are removed because the API server would write them into objects.
 fn make_structural(schema: &mut Value) {
     let Value::Object(fields) = schema else { return };
     for field in ["title", "default"] {
         fields.remove(field);
     }
     if let Some(Value::String(text)) = fields.get_mut("description") {
-        // A line break of a comment is none of the text.
+        // Undo the line wrapping of doc comments.
         *text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     }
     // Kubernetes has no unsigned numbers, and YAML tools keep only 53 bits.
@@ -112,7 +112,7 @@ fn make_structural(schema: &mut Value) {
 mod tests {
     use super::*;
 
-    /// Everything that the reference forbids in a structural schema, or that a reader of ours would not understand.
+    /// Collects missing descriptions and violations of the rules for structural schemas.
     fn faults(schema: &Value, at: &str, out: &mut Vec<String>) {
         let fields = schema.as_object().unwrap();
         for field in ["$ref", "allOf", "anyOf", "oneOf", "not", "nullable", "default", "title"] {

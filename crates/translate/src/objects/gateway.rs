@@ -1,4 +1,4 @@
-//! Objects of the Gateway API.
+//! One type wraps all Gateway API kinds.
 
 use gateway_types::{
     BackendTlsPolicySpec, GatewayClassSpec, GatewaySpec, GrpcRouteSpec, HttpRouteSpec, OtherRouteSpec, ParentReference,
@@ -11,37 +11,37 @@ use super::meta::ObjectMeta;
 /// An object of the Gateway API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GatewayObject {
-    /// Its metadata.
+    /// The metadata.
     pub metadata: ObjectMeta,
-    /// What it asks for.
+    /// The desired state.
     pub spec: GatewayObjectSpec,
 }
 
 /// The spec of an object of the Gateway API, by kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GatewayObjectSpec {
-    /// Of a GatewayClass.
+    /// The spec of a GatewayClass.
     GatewayClass(GatewayClassSpec),
-    /// Of a Gateway.
+    /// The spec of a Gateway.
     Gateway(GatewaySpec),
-    /// Of an HTTPRoute.
+    /// The spec of an HTTPRoute.
     HttpRoute(HttpRouteSpec),
-    /// Of a GRPCRoute.
+    /// The spec of a GRPCRoute.
     GrpcRoute(GrpcRouteSpec),
-    /// Of a TLSRoute.
+    /// The spec of a TLSRoute.
     TlsRoute(OtherRouteSpec),
-    /// Of a TCPRoute.
+    /// The spec of a TCPRoute.
     TcpRoute(OtherRouteSpec),
-    /// Of a UDPRoute.
+    /// The spec of a UDPRoute.
     UdpRoute(OtherRouteSpec),
-    /// Of a ReferenceGrant.
+    /// The spec of a ReferenceGrant.
     ReferenceGrant(ReferenceGrantSpec),
-    /// Of a BackendTLSPolicy.
+    /// The spec of a BackendTLSPolicy.
     BackendTlsPolicy(BackendTlsPolicySpec),
 }
 
 impl GatewayObject {
-    /// Its kind as in the manifest.
+    /// Returns the `kind`.
     pub fn kind(&self) -> &'static str {
         match &self.spec {
             GatewayObjectSpec::GatewayClass(_) => "GatewayClass",
@@ -56,7 +56,7 @@ impl GatewayObject {
         }
     }
 
-    /// For routes: where they want to attach.
+    /// Returns the `parentRefs` of a route, and `None` for other kinds.
     pub fn parents(&self) -> Option<&[ParentReference]> {
         match &self.spec {
             GatewayObjectSpec::HttpRoute(spec) => Some(&spec.parent_refs),
@@ -69,7 +69,7 @@ impl GatewayObject {
     }
 }
 
-/// The form that all kinds share in JSON.
+/// The JSON layout that all kinds share.
 #[derive(Deserialize)]
 pub(super) struct Whole<S> {
     metadata: ObjectMeta,

@@ -1,4 +1,4 @@
-//! Ingress and IngressClass (`networking.k8s.io/v1`).
+//! These types model Ingress and IngressClass (`networking.k8s.io/v1`).
 
 use serde::Deserialize;
 
@@ -7,9 +7,9 @@ use super::meta::{ObjectMeta, or_default};
 /// An Ingress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Ingress {
-    /// Its metadata.
+    /// The metadata.
     pub metadata: ObjectMeta,
-    /// What it asks for.
+    /// The desired state.
     #[serde(default, deserialize_with = "or_default")]
     pub spec: IngressSpec,
 }
@@ -21,7 +21,7 @@ pub struct IngressSpec {
     /// The name of its IngressClass.
     #[serde(default)]
     pub ingress_class_name: Option<String>,
-    /// For requests that no rule matches.
+    /// The backend for requests that match no rule.
     #[serde(default)]
     pub default_backend: Option<Box<Backend>>,
     /// Certificates.
@@ -36,7 +36,7 @@ pub struct IngressSpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct IngressTls {
-    /// The hosts that it is for.
+    /// The hosts that use this certificate.
     #[serde(default, deserialize_with = "or_default")]
     pub hosts: Vec<String>,
     /// The Secret with certificate and key, in the namespace of the Ingress.
@@ -58,7 +58,7 @@ pub struct Rule {
 /// The paths of a rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct HttpRule {
-    /// At least one.
+    /// The paths; never empty.
     #[serde(default, deserialize_with = "or_default")]
     pub paths: Vec<HttpPath>,
 }
@@ -73,11 +73,11 @@ pub struct HttpPath {
     /// `Exact`, `Prefix` or `ImplementationSpecific`.
     #[serde(default, deserialize_with = "or_default")]
     pub path_type: String,
-    /// Where requests go.
+    /// The backend that receives matching requests.
     pub backend: Backend,
 }
 
-/// Where requests go: a Service or a resource, exactly one.
+/// Exactly one of a Service and a resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Backend {
     /// A Service.
@@ -93,7 +93,7 @@ pub struct Backend {
 pub struct ServiceBackend {
     /// The name of the Service.
     pub name: String,
-    /// Its port.
+    /// The port.
     #[serde(default, deserialize_with = "or_default")]
     pub port: PortRef,
 }
@@ -101,10 +101,10 @@ pub struct ServiceBackend {
 /// A port by name or number, exactly one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Deserialize)]
 pub struct PortRef {
-    /// Its name.
+    /// The name.
     #[serde(default, deserialize_with = "or_default")]
     pub name: String,
-    /// Its number; 0 when the name is given.
+    /// The port number; 0 if `name` is set.
     #[serde(default, deserialize_with = "or_default")]
     pub number: u16,
 }
@@ -115,13 +115,13 @@ impl std::fmt::Display for PortRef {
     }
 }
 
-/// An object that is no Service (`TypedLocalObjectReference`).
+/// A backend other than a Service (`TypedLocalObjectReference`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct ResourceBackend {
-    /// Its kind.
+    /// The kind.
     #[serde(default, deserialize_with = "or_default")]
     pub kind: String,
-    /// Its name.
+    /// The name.
     #[serde(default, deserialize_with = "or_default")]
     pub name: String,
 }
@@ -129,9 +129,9 @@ pub struct ResourceBackend {
 /// An IngressClass.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct IngressClass {
-    /// Its metadata.
+    /// The metadata.
     pub metadata: ObjectMeta,
-    /// What it says.
+    /// The desired state.
     #[serde(default, deserialize_with = "or_default")]
     pub spec: IngressClassSpec,
 }
@@ -142,7 +142,7 @@ pub struct IngressClassSpec {
     /// The controller that serves it.
     #[serde(default, deserialize_with = "or_default")]
     pub controller: String,
-    /// The fleet that serves it; the default fleet when not given.
+    /// Refers to the ProxyFleet. If unset, the default fleet serves the class.
     #[serde(default)]
     pub parameters: Option<ClassParameters>,
 }
@@ -163,7 +163,7 @@ pub struct ClassParameters {
     /// The namespace of the fleet.
     #[serde(default, deserialize_with = "or_default")]
     pub namespace: String,
-    /// `Namespace`; `Cluster` when not given.
+    /// Must be `Namespace` for a ProxyFleet. Defaults to `Cluster`.
     #[serde(default, deserialize_with = "or_default")]
     pub scope: String,
 }

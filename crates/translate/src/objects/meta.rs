@@ -1,4 +1,4 @@
-//! Object metadata, and the name that tells an object from others of its kind.
+//! These types model object metadata and names.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,9 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer};
 
-/// Namespace and name. The namespace is empty for cluster-scoped kinds.
-///
-/// All copies share one text: an object is named in dozens of places.
+/// A namespace and name, cheap to clone. The namespace is empty for cluster-scoped kinds.
 #[derive(Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct NamespacedName(Arc<NameParts>);
 
@@ -23,7 +21,7 @@ pub struct NameParts {
 }
 
 impl NamespacedName {
-    /// Of these two.
+    /// Creates a name.
     pub fn new(namespace: impl AsRef<str>, name: impl AsRef<str>) -> NamespacedName {
         NamespacedName::of(namespace.as_ref().into(), name.as_ref().into())
     }
@@ -60,7 +58,7 @@ fn no_time() -> i64 {
     NO_TIME
 }
 
-/// What every object carries (`metadata`).
+/// The `metadata` of an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(from = "Written")]
 pub struct ObjectMeta {
@@ -68,8 +66,7 @@ pub struct ObjectMeta {
     pub key: NamespacedName,
     /// The UID; empty without an API server.
     pub uid: Box<str>,
-    /// When it was created, in seconds since 1970. Objects without a time ([`NO_TIME`]) are equally old, and younger than all
-    /// others: an API server gives a new object the time at which it came.
+    /// The creation time in Unix seconds. Objects without one get [`NO_TIME`], which makes them the newest.
     pub creation_timestamp: i64,
     /// The generation of its spec; 0 without an API server.
     pub generation: i64,
@@ -79,7 +76,6 @@ pub struct ObjectMeta {
     pub annotations: Texts,
 }
 
-/// Metadata as they are written.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Written {
@@ -113,29 +109,29 @@ impl From<Written> for ObjectMeta {
 }
 
 impl ObjectMeta {
-    /// The name.
+    /// Returns the name.
     pub fn name(&self) -> &str {
         &self.key.name
     }
 
-    /// The namespace; empty for cluster-scoped kinds.
+    /// Returns the namespace, which is empty for cluster-scoped kinds.
     pub fn namespace(&self) -> &str {
         &self.key.namespace
     }
 }
 
-/// Texts by name, as labels and annotations are: few, and looked up rarely.
+/// A compact, immutable string map for labels and annotations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Texts(Box<[(Box<str>, Box<str>)]>);
 
 impl Texts {
-    /// The text of a name.
+    /// Returns the value of `name`.
     pub fn get(&self, name: &str) -> Option<&str> {
         let at = self.0.binary_search_by(|(known, _)| (**known).cmp(name)).ok()?;
         Some(&self.0[at].1)
     }
 
-    /// All names and texts, sorted by name.
+    /// Iterates over the entries, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, text)| (&**name, &**text))
     }
@@ -161,7 +157,7 @@ fn timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error
     parse_timestamp(&text).ok_or_else(|| serde::de::Error::custom("not an RFC 3339 timestamp"))
 }
 
-/// Reads an RFC 3339 time into seconds since 1970. Fractions are cut off; a leap second counts as the one before.
+/// Parses an RFC 3339 timestamp into Unix seconds. Fractions are truncated and a leap second is clamped.
 pub(super) fn parse_timestamp(text: &str) -> Option<i64> {
     let bytes = text.as_bytes();
     let number = |from: usize, to: usize| -> Option<i64> {

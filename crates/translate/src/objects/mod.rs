@@ -1,4 +1,4 @@
-//! The cluster objects that are read, reduced to the fields that count, and their strict decoding.
+//! These are the Kubernetes objects that translation reads, reduced to the fields that it needs.
 
 mod check;
 mod decode;
@@ -68,16 +68,16 @@ pub enum Object {
 }
 
 impl Object {
-    /// Reads an object as the API server would store it.
+    /// Decodes and validates an object.
     ///
     /// # Errors
-    /// [`DecodeError::UnknownKind`] for kinds that are not read; [`DecodeError::Invalid`] for what an API server would
-    /// have refused: wrong types, missing required fields, bad names.
+    /// [`DecodeError::UnknownKind`] for an unsupported kind; [`DecodeError::Invalid`] for wrong types, missing required
+    /// fields or invalid names.
     pub fn from_value(value: serde_json::Value) -> Result<Object, DecodeError> {
         decode::decode(value)
     }
 
-    /// Its kind as in the manifest.
+    /// Returns the `kind`.
     pub fn kind(&self) -> &'static str {
         match self {
             Object::Ingress(_) => "Ingress",
@@ -92,7 +92,7 @@ impl Object {
         }
     }
 
-    /// Its metadata.
+    /// Returns the metadata.
     pub fn metadata(&self) -> &ObjectMeta {
         match self {
             Object::Ingress(o) => &o.metadata,
@@ -107,23 +107,23 @@ impl Object {
         }
     }
 
-    /// Kind, namespace and name.
+    /// Returns the kind, namespace and name as owned strings.
     pub fn reference(&self) -> ObjectRef {
         self.id().reference()
     }
 
-    /// Kind, namespace and name, as everything that keeps many of them does: without a copy of any text.
+    /// Returns the kind, namespace and name without allocating.
     pub fn id(&self) -> ObjectId {
         ObjectId::new(self.kind(), self.key().clone())
     }
 
-    /// Namespace and name.
+    /// Returns the namespace and name.
     pub fn key(&self) -> &NamespacedName {
         &self.metadata().key
     }
 }
 
-/// Which object, for whoever keeps many of them: copies share all texts. Its order is that of [`ObjectRef`].
+/// Identifies an object and is cheap to clone. Sorts like [`ObjectRef`].
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ObjectId {
     kind: Arc<str>,
@@ -131,22 +131,22 @@ pub struct ObjectId {
 }
 
 impl ObjectId {
-    /// Of a kind, as in the manifest, and a name.
+    /// Creates an ID from a `kind` and a name.
     pub fn new(kind: &str, key: NamespacedName) -> ObjectId {
         ObjectId { kind: decode::shared_kind(kind), key }
     }
 
-    /// Its kind as in the manifest.
+    /// Returns the `kind`.
     pub fn kind(&self) -> &str {
         &self.kind
     }
 
-    /// Its namespace and name.
+    /// Returns the namespace and name.
     pub fn key(&self) -> &NamespacedName {
         &self.key
     }
 
-    /// The same in texts of its own.
+    /// Converts the ID to owned strings.
     pub fn reference(&self) -> ObjectRef {
         let (namespace, name) = (self.key.namespace.to_string(), self.key.name.to_string());
         ObjectRef { kind: self.kind.to_string(), namespace, name }
@@ -171,8 +171,8 @@ impl fmt::Debug for ObjectId {
     }
 }
 
-/// An object that many may hold.
+/// A reference-counted object.
 pub type SharedObject = Arc<Object>;
 
-/// The most findings of one object; an object with ten thousand faults is mended by its first ones.
+/// The maximum number of findings that one stage reports for an object.
 pub(crate) const FINDINGS_MAX: usize = 100;

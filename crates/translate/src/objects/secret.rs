@@ -1,4 +1,4 @@
-//! Secret, ConfigMap and Namespace (`v1`).
+//! These types model Secret, ConfigMap and Namespace (`v1`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,22 +10,22 @@ use zeroize::Zeroizing;
 
 use super::meta::{ObjectMeta, Texts, or_default};
 
-/// Bytes that must not be seen: shared, wiped when the last holder lets go, and never printed.
+/// Reference-counted secret bytes, which are zeroized on drop and hidden from `Debug`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SecretBytes(Arc<Zeroizing<Vec<u8>>>);
 
 impl SecretBytes {
-    /// Takes the bytes.
+    /// Wraps `bytes`.
     pub fn new(bytes: Vec<u8>) -> SecretBytes {
         SecretBytes(Arc::new(Zeroizing::new(bytes)))
     }
 
-    /// The bytes.
+    /// Returns the bytes.
     pub fn as_slice(&self) -> &[u8] {
         &self.0
     }
 
-    /// The bytes for another holder.
+    /// Returns another reference to the bytes.
     pub fn shared(&self) -> Arc<Zeroizing<Vec<u8>>> {
         Arc::clone(&self.0)
     }
@@ -40,19 +40,18 @@ impl fmt::Debug for SecretBytes {
 /// A Secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Secret {
-    /// Its metadata.
+    /// The metadata.
     pub metadata: ObjectMeta,
-    /// Its type, such as `kubernetes.io/tls`.
+    /// The type, such as `kubernetes.io/tls`.
     pub kind: String,
     /// The decoded values: those of [`Secret::VALUES`], and hashes of passwords under any key.
     pub data: BTreeMap<String, SecretBytes>,
-    /// How many more it has.
+    /// The number of values that were discarded.
     pub other_values: usize,
 }
 
 impl Secret {
-    /// The values that translation reads by name. All others are let go of when they are decoded: most Secrets of a cluster have
-    /// nothing to do with us, and those of Helm releases are large.
+    /// The keys that are kept. Others are discarded to save memory; Helm release Secrets in particular are large.
     pub const VALUES: [&str; 5] = ["auth", "ca.crl", "ca.crt", "tls.crt", "tls.key"];
 }
 
@@ -60,23 +59,22 @@ impl Secret {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(from = "WrittenMap")]
 pub struct ConfigMap {
-    /// Its metadata.
+    /// The metadata.
     pub metadata: ObjectMeta,
-    /// Its values, of [`ConfigMap::VALUES`] only.
+    /// The values of the keys in [`ConfigMap::VALUES`].
     pub data: BTreeMap<String, String>,
-    /// All its keys and values if they can be headers; else why not, without any value.
+    /// All entries as HTTP headers, or why they are invalid. The error never contains a value.
     pub headers: Result<Texts, Box<str>>,
-    /// The bytes of all its keys and values.
+    /// The total size of all keys and values.
     pub bytes: usize,
 }
 
 impl ConfigMap {
-    /// The value that translation may read by name: the certificates that a BackendTLSPolicy trusts
-    /// (`spec.validation.caCertificateRefs`).
+    /// The keys that are kept: the CA bundle of a BackendTLSPolicy (`spec.validation.caCertificateRefs`).
     pub const VALUES: [&str; 1] = ["ca.crt"];
 }
 
-/// The most keys and bytes of a ConfigMap with headers. Nothing of a larger one is kept.
+/// The size limits of a ConfigMap that is used for headers.
 const HEADERS_MAX: usize = 64;
 const HEADER_BYTES_MAX: usize = 16 << 10;
 
@@ -102,7 +100,7 @@ fn headers(data: &BTreeMap<String, String>, bytes: usize) -> Result<Texts, Strin
     }
     let (mut headers, mut names) = (BTreeMap::new(), BTreeSet::new());
     for (key, value) in data {
-        // A block of YAML ends with a line break.
+        // A YAML block scalar ends with a line break.
         let (name, value) = (key.to_ascii_lowercase(), value.trim_ascii());
         let why = if text::header_name(&name).is_err() {
             "is not a valid header name"
@@ -122,6 +120,6 @@ fn headers(data: &BTreeMap<String, String>, bytes: usize) -> Result<Texts, Strin
 /// A Namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Namespace {
-    /// Its metadata.
+    /// The metadata.
     pub metadata: ObjectMeta,
 }

@@ -1,21 +1,21 @@
-//! Service (`v1`) and EndpointSlice (`discovery.k8s.io/v1`).
+//! These types model Service (`v1`) and EndpointSlice (`discovery.k8s.io/v1`).
 
 use serde::Deserialize;
 
 use super::meta::{NamespacedName, ObjectMeta, or_default};
 
-/// The label that says which Service a slice belongs to.
+/// The label that links an EndpointSlice to its Service.
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 
 /// A Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Service {
-    /// Its metadata.
+    /// The metadata.
     pub metadata: ObjectMeta,
-    /// What it offers.
+    /// The desired state.
     #[serde(default, deserialize_with = "or_default")]
     pub spec: ServiceSpec,
-    /// What it was given.
+    /// The observed state.
     #[serde(default, deserialize_with = "or_default")]
     pub status: ServiceStatus,
 }
@@ -24,7 +24,7 @@ pub struct Service {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceStatus {
-    /// Its load balancer.
+    /// The load balancer.
     #[serde(default, deserialize_with = "or_default")]
     pub load_balancer: LoadBalancerStatus,
 }
@@ -32,18 +32,18 @@ pub struct ServiceStatus {
 /// `Service.status.loadBalancer`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct LoadBalancerStatus {
-    /// Where it takes traffic.
+    /// The ingress points of the load balancer.
     #[serde(default, deserialize_with = "or_default")]
     pub ingress: Box<[LoadBalancerIngress]>,
 }
 
-/// Where a load balancer takes traffic.
+/// An ingress point of a load balancer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct LoadBalancerIngress {
-    /// Its IP address, or empty.
+    /// The IP address, or empty.
     #[serde(default, deserialize_with = "or_default")]
     pub ip: String,
-    /// Its DNS name, or empty.
+    /// The DNS name, or empty.
     #[serde(default, deserialize_with = "or_default")]
     pub hostname: String,
 }
@@ -52,22 +52,22 @@ pub struct LoadBalancerIngress {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceSpec {
-    /// `ClusterIP` when not given.
+    /// The `type`. Defaults to `ClusterIP`.
     #[serde(default, rename = "type", deserialize_with = "or_default")]
     pub kind: String,
-    /// The name outside of the cluster, for `ExternalName`.
+    /// The DNS name of an `ExternalName` Service.
     #[serde(default, deserialize_with = "or_default")]
     pub external_name: String,
-    /// Its ports.
+    /// The ports.
     #[serde(default, deserialize_with = "or_default")]
     pub ports: Vec<ServicePort>,
     /// `None` for headless Services.
     #[serde(default, rename = "clusterIP", deserialize_with = "or_default")]
     pub cluster_ip: String,
-    /// The same, of each IP family.
+    /// The cluster IP of each IP family.
     #[serde(default, rename = "clusterIPs", deserialize_with = "or_default")]
     pub cluster_ips: Box<[String]>,
-    /// Addresses that somebody routes to the nodes for it.
+    /// Additional addresses on which nodes accept traffic for the Service.
     #[serde(default, rename = "externalIPs", deserialize_with = "or_default")]
     pub external_ips: Box<[String]>,
 }
@@ -76,24 +76,24 @@ pub struct ServiceSpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ServicePort {
-    /// Its name; empty when the Service has only one port.
+    /// The name; empty when the Service has only one port.
     #[serde(default, deserialize_with = "or_default")]
     pub name: String,
-    /// Its number.
+    /// The number.
     pub port: u16,
-    /// The port of the pods; the same number when not given.
+    /// The port on the pods. Defaults to `port`.
     #[serde(default)]
     pub target_port: Option<IntOrString>,
-    /// `TCP` when not given.
+    /// Defaults to `TCP`.
     #[serde(default, deserialize_with = "or_default")]
     pub protocol: String,
-    /// What is spoken on it.
+    /// The application protocol.
     #[serde(default, deserialize_with = "or_default")]
     pub app_protocol: String,
 }
 
 impl ServicePort {
-    /// Whether it carries TCP.
+    /// Returns whether the protocol is TCP.
     pub fn is_tcp(&self) -> bool {
         self.protocol.is_empty() || self.protocol == "TCP"
     }
@@ -109,7 +109,7 @@ pub enum IntOrString {
     String(String),
 }
 
-/// What the addresses of a slice are.
+/// `EndpointSlice.addressType`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 pub enum AddressType {
     /// IPv4 addresses.
@@ -117,7 +117,7 @@ pub enum AddressType {
     IPv4,
     /// IPv6 addresses.
     IPv6,
-    /// Names. Not used.
+    /// DNS names. Such slices are ignored.
     FQDN,
 }
 
@@ -125,9 +125,9 @@ pub enum AddressType {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EndpointSlice {
-    /// Its metadata.
+    /// The metadata.
     pub metadata: ObjectMeta,
-    /// What its addresses are.
+    /// The type of all addresses in the slice.
     pub address_type: AddressType,
     /// The endpoints.
     #[serde(default, deserialize_with = "or_default")]
@@ -138,7 +138,7 @@ pub struct EndpointSlice {
 }
 
 impl EndpointSlice {
-    /// The Service that it belongs to, if it says so.
+    /// Returns the Service named by the `kubernetes.io/service-name` label.
     pub fn service(&self) -> Option<NamespacedName> {
         let name = self.metadata.labels.get(SERVICE_NAME_LABEL)?;
         Some(NamespacedName::new(self.metadata.namespace(), name))
@@ -148,13 +148,13 @@ impl EndpointSlice {
 /// One endpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Endpoint {
-    /// Its addresses, each as good as the other.
+    /// Interchangeable addresses of the endpoint.
     #[serde(default, deserialize_with = "or_default")]
     pub addresses: Vec<String>,
-    /// Its state.
+    /// The state.
     #[serde(default, deserialize_with = "or_default")]
     pub conditions: EndpointConditions,
-    /// What runs there. It is only shown: nothing is routed by it.
+    /// The object behind the endpoint, for display only.
     #[serde(default, rename = "targetRef")]
     pub target_ref: Option<TargetRef>,
 }
@@ -162,7 +162,7 @@ pub struct Endpoint {
 /// The object behind an endpoint, usually a Pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct TargetRef {
-    /// Its name.
+    /// The name.
     #[serde(default, deserialize_with = "or_default")]
     pub name: String,
 }
@@ -170,13 +170,13 @@ pub struct TargetRef {
 /// The state of an endpoint.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct EndpointConditions {
-    /// Not given means ready.
+    /// Whether the endpoint is ready. Defaults to true.
     #[serde(default)]
     pub ready: Option<bool>,
-    /// Whether it answers, even while it ends; not given means as `ready`.
+    /// Whether the endpoint accepts traffic, even while terminating. Defaults to `ready`.
     #[serde(default)]
     pub serving: Option<bool>,
-    /// Whether it is about to end; not given means no.
+    /// Whether the endpoint is terminating. Defaults to false.
     #[serde(default)]
     pub terminating: Option<bool>,
 }
@@ -187,16 +187,16 @@ pub struct EndpointPort {
     /// The name of the Service's port that it belongs to.
     #[serde(default, deserialize_with = "or_default")]
     pub name: String,
-    /// The number; not given means every port.
+    /// The port number. Unset means all ports.
     #[serde(default)]
     pub port: Option<u16>,
-    /// `TCP` when not given.
+    /// Defaults to `TCP`.
     #[serde(default, deserialize_with = "or_default")]
     pub protocol: String,
 }
 
 impl EndpointPort {
-    /// Whether it carries TCP.
+    /// Returns whether the protocol is TCP.
     pub fn is_tcp(&self) -> bool {
         self.protocol.is_empty() || self.protocol == "TCP"
     }

@@ -1,4 +1,4 @@
-//! Holds `spec.ingress` against its schema, as an API server does. A bad setting is taken out, and the fleet goes on.
+//! `spec.ingress` is validated against its schema; invalid settings are removed instead of failing the fleet.
 
 use std::sync::LazyLock;
 
@@ -10,8 +10,8 @@ use super::definition::settings_schema;
 use super::settings_schema::RULES;
 use super::{BadSetting, FINDINGS_MAX};
 
-/// Settings whose default may let in whom the fleet's owner meant to keep out, and their names in ingress-nginx. Without the
-/// last three every client has the address of the load balancer, which allow lists often hold.
+/// Settings that fail closed, including their ingress-nginx names. Without the last three, every client has the address
+/// of the load balancer, which allow lists often contain.
 const GUARDS: [&str; 11] = [
     "annotationsPrefix",
     "blockedSources",
@@ -28,7 +28,7 @@ const GUARDS: [&str; 11] = [
 
 static SCHEMA: LazyLock<Value> = LazyLock::new(settings_schema);
 
-/// Takes out of `spec.ingress` what its schema refuses or does not know, and tells of it, guards first.
+/// Removes invalid and unknown settings from `spec.ingress` and returns them, access control first.
 pub fn remove_bad_settings(settings: &mut Value) -> Vec<BadSetting> {
     let mut bad = Vec::new();
     if !keeps("spec.ingress", settings, &SCHEMA, &mut bad) {
@@ -39,7 +39,7 @@ pub fn remove_bad_settings(settings: &mut Value) -> Vec<BadSetting> {
     bad
 }
 
-/// Settings that stand beside `spec.ingress`, or under a mistyped name of it.
+/// Returns the settings that are directly in `spec` or below a misspelled `ingress`.
 pub(super) fn misplaced_settings(spec: &Value) -> Vec<BadSetting> {
     let others = spec.as_object().into_iter().flatten().filter(|(name, _)| *name != "ingress");
     let misplaced = others.filter_map(|(name, value)| {
@@ -53,7 +53,7 @@ pub(super) fn misplaced_settings(spec: &Value) -> Vec<BadSetting> {
     misplaced.take(FINDINGS_MAX).collect()
 }
 
-/// Whether a field stays. A list stays whole or not at all: half a list means something else.
+/// Returns whether to keep a field. A list is dropped as a whole, because a partial list has a different meaning.
 fn keeps(field: &str, value: &mut Value, schema: &Value, bad: &mut Vec<BadSetting>) -> bool {
     if let Value::Object(fields) = value
         && schema["type"] == "object"
@@ -110,7 +110,7 @@ fn check(value: &Value, schema: &Value) -> Result<(), String> {
     value.as_array().into_iter().flatten().try_for_each(|item| check(item, &schema["items"]))
 }
 
-/// Long texts are URLs and values of headers, which may hold credentials.
+/// Formats a value for a message. Long strings are URLs or header values, which may hold credentials.
 fn shown(value: &Value, schema: &Value) -> String {
     match value {
         Value::Bool(_) | Value::Number(_) => value.to_string(),

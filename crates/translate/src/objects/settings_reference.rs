@@ -1,10 +1,10 @@
-//! The table of all settings of a fleet, for people, from their schema and their defaults.
+//! The reference table of fleet settings is generated from their schema and defaults.
 
 use serde_json::{Value, json};
 
 use super::{IngressSettings, settings_schema};
 
-/// The table in Markdown: setting, what is allowed, default, meaning, and the name in ingress-nginx.
+/// Returns the settings table of `docs/reference/proxy-fleet.md`.
 pub fn settings_markdown() -> String {
     let head = "| setting | allowed | default | description | in ingress-nginx |\n|---|---|---|---|---|\n";
     head.to_owned() + &rows("", &settings_schema(), &json!(IngressSettings::default()))

@@ -1,4 +1,4 @@
-//! The forms of the settings of a fleet that their Rust types do not say. Each rule in CEL has its twin in Rust beside it.
+//! These schemas constrain fleet settings beyond their Rust types; each CEL rule has a Rust equivalent.
 
 use config::Network;
 use config::text::changeable_header;
@@ -11,13 +11,13 @@ pub(super) const LABEL: &str = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$";
 pub(super) const SUBDOMAIN: &str = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
 /// The name of a header.
 pub(super) const HEADER: &str = "^[-A-Za-z0-9_.]+$";
-/// A URL of http or https without white space.
+/// An HTTP or HTTPS URL without whitespace.
 pub(super) const URL: &str = "^(https?|[$]scheme)://[!-~]+$";
 
 /// A rule that an API server checks in CEL.
 pub(super) struct Rule {
     pub(super) message: &'static str,
-    /// The same, for where there is no API server.
+    /// The equivalent check for manifests that bypass the API server.
     pub(super) holds: fn(&Value) -> bool,
 }
 
@@ -34,7 +34,7 @@ const NAMES: Rule = Rule {
     holds: |value| value.as_object().is_some_and(|headers| headers.keys().all(|name| is_changeable(name))),
 };
 
-/// All rules; a schema names them by their messages.
+/// All rules. A schema identifies a rule by its message.
 pub(super) const RULES: [Rule; 3] = [NETWORK, NAME, NAMES];
 
 fn is_changeable(name: &str) -> bool {
@@ -64,7 +64,7 @@ pub(super) fn header_names(_: &mut SchemaGenerator) -> Schema {
     list(64, ruled_text(256, &changeable("self"), &NAME))
 }
 
-/// Values of visible ASCII (RFC 9110 section 5.5). The bounds keep a listener below the size of a resource.
+/// Allows visible ASCII (RFC 9110 section 5.5). The bounds keep a listener within the resource size limit.
 pub(super) fn header_values(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",

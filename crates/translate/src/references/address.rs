@@ -1,10 +1,10 @@
-//! Addresses and names that a tenant must not make the proxy connect to.
+//! To prevent server-side request forgery, tenants cannot make the proxy connect to these addresses and names.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Why an address is left alone. None: it may be reached.
+/// Returns why an address is forbidden, or `None` if it is allowed.
 pub(crate) fn refused(address: IpAddr, allow_loopback: bool) -> Option<&'static str> {
-    // An IPv4 address written as IPv6 (RFC 4291 section 2.5.5.2) reaches the same place.
+    // An IPv4-mapped address (RFC 4291 section 2.5.5.2) reaches the IPv4 host.
     let address = match address {
         IpAddr::V6(v6) => v6.to_ipv4_mapped().map_or(address, IpAddr::V4),
         IpAddr::V4(_) => address,
@@ -46,7 +46,7 @@ pub(crate) fn refused(address: IpAddr, allow_loopback: bool) -> Option<&'static 
     }
 }
 
-/// Why the name of an ExternalName Service is refused before anybody resolves it. The proxy also checks what it resolves to.
+/// Returns why a host name is forbidden. The proxy also checks the addresses that it resolves to.
 pub(crate) fn refused_name(name: &str) -> Option<&'static str> {
     let name = name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
     if name == "localhost" || name.ends_with(".localhost") || name == "localhost.localdomain" {
@@ -61,7 +61,7 @@ pub(crate) fn refused_name(name: &str) -> Option<&'static str> {
         Ok(IpAddr::V6(_)) => return Some("it is not a DNS name"),
         Err(_) => {}
     }
-    // `127.1`, `0x7f.1` and `2130706433` are addresses for many resolvers.
+    // Many resolvers treat `127.1`, `0x7f.1` and `2130706433` as addresses.
     let numeric = |label: &str| {
         label.bytes().all(|b| b.is_ascii_digit())
             || label.strip_prefix("0x").is_some_and(|hex| hex.bytes().all(|b| b.is_ascii_hexdigit()))

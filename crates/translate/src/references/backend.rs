@@ -1,4 +1,4 @@
-//! What a Service offers: its ports, and behind each port the endpoints that may get traffic now.
+//! A Service and its EndpointSlices resolve to ports and the endpoints that may receive traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -11,41 +11,39 @@ use crate::objects::{
     AddressType, EndpointConditions, EndpointSlice, IntOrString, NamespacedName, PortRef, Service, ServicePort,
 };
 
-/// A Service with its endpoints. Endpoints come and go; what the Ingresses of the Service look at changes rarely.
+/// A Service, split into the part that rarely changes and its endpoints.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct BackendState {
-    /// None: there is no such Service.
+    /// `None` if the Service does not exist.
     pub(crate) shape: Option<Arc<Shape>>,
-    /// By number of the Service's port.
+    /// By Service port.
     pub(crate) members: Map<u16, Members>,
 }
 
-/// What the Ingresses of a Service look at.
+/// The part of a Service that routes depend on.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Shape {
-    /// For ExternalName: the name.
+    /// The target of an ExternalName Service.
     pub(crate) external: Option<String>,
-    /// None for a Service that is headless, or whose address must not be reached.
+    /// `None` if the Service is headless or its address is forbidden.
     pub(crate) cluster_ip: Option<IpAddr>,
     pub(crate) ports: Vec<ServicePort>,
-    /// By port: endpoints that must not be reached, and why.
+    /// The forbidden endpoints of each port, with the reason.
     pub(crate) left_out: BTreeMap<u16, BTreeMap<String, &'static str>>,
-    /// Ports that no slice has, though there are slices with endpoints.
+    /// Ports that appear in no EndpointSlice, although the Service has endpoints.
     pub(crate) mismatched: BTreeSet<u16>,
 }
 
-/// A port that was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Found {
     /// The Service's port.
     pub(crate) port: u16,
-    /// It was found by the port of the pods.
+    /// Whether the reference matched `targetPort`.
     pub(crate) by_target: bool,
 }
 
 impl Shape {
-    /// Finds a port by number or name. As in ingress-nginx the port of the pods is accepted too, because many manifests
-    /// name that one; a port of the Service itself always wins.
+    /// Finds a port by number or name. Like ingress-nginx, falls back to `targetPort`, which many manifests use.
     pub(crate) fn find(&self, wanted: &PortRef) -> Option<Found> {
         let tcp = || self.ports.iter().filter(|port| port.is_tcp());
         let exact = |port: &&ServicePort| {
@@ -62,12 +60,12 @@ impl Shape {
         if let Some(port) = tcp().find(target) {
             return Some(Found { port: port.port, by_target: true });
         }
-        // The API needs no declared port on an ExternalName Service.
+        // An ExternalName Service does not have to declare ports.
         let undeclared = self.external.is_some() && wanted.name.is_empty();
         undeclared.then_some(Found { port: wanted.number, by_target: false })
     }
 
-    /// The port to connect to at an external name: the target port if it is a number, else the Service's port.
+    /// Returns the port to connect to for an ExternalName Service: a numeric `targetPort`, or else `port`.
     pub(crate) fn external_port(&self, port: u16) -> u16 {
         let declared = self.ports.iter().find(|p| p.is_tcp() && p.port == port);
         match declared.and_then(|p| p.target_port.as_ref()) {
@@ -77,7 +75,7 @@ impl Shape {
     }
 }
 
-/// The port of a default backend; the first if none is named. The error is the reason of a finding, and what it says of the Service.
+/// Resolves a default backend, by default to its first port. The error is the reason and text of a finding.
 pub(crate) fn default_port(
     shape: Option<&Arc<Shape>>,
     number: Option<u16>,
@@ -133,14 +131,12 @@ struct Gathered {
     mismatched: bool,
 }
 
-/// Whether an endpoint may get traffic, by its conditions (EndpointSlice API reference).
+/// The readiness of an endpoint, derived from its conditions (EndpointSlice API reference).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum State {
-    /// Starting or broken.
     No,
-    /// About to end, and still answering: used only when nothing is ready (as kube-proxy does).
+    /// Terminating but still serving. As in kube-proxy, used only if no endpoint is ready.
     Draining,
-    /// Ready.
     Ready,
 }
 
@@ -164,7 +160,7 @@ fn gather(slices: &[&EndpointSlice], port: &ServicePort, allow_loopback: bool) -
         joined |= !numbers.is_empty();
         for endpoint in &slice.endpoints {
             let state = state(endpoint.conditions);
-            // Each address of an endpoint is as good as the other; taking one keeps the shares of the pods equal.
+            // The addresses are interchangeable. Using one gives all pods the same weight.
             let Some(address) = endpoint.addresses.first().and_then(|text| text.parse::<IpAddr>().ok()) else {
                 continue;
             };
@@ -186,7 +182,7 @@ fn gather(slices: &[&EndpointSlice], port: &ServicePort, allow_loopback: bool) -
     Gathered { members: members.into_iter().collect(), left_out, mismatched: endpoints && !joined }
 }
 
-/// The numbers that a port of the Service has in a slice. Ports are joined by their names.
+/// Returns the endpoint ports for a Service port, matched by name.
 fn numbers(slice: &EndpointSlice, port: &ServicePort) -> BTreeSet<u16> {
     let target = || match &port.target_port {
         None => Some(port.port),
@@ -194,20 +190,20 @@ fn numbers(slice: &EndpointSlice, port: &ServicePort) -> BTreeSet<u16> {
         Some(IntOrString::String(_)) => None,
     };
     if slice.ports.is_empty() {
-        // Slices written by hand for a headless Service may have no ports; then a numeric target port is meant.
+        // Hand-written slices of a headless Service may have no ports; use the numeric target port.
         return target().into_iter().collect();
     }
     let tcp: Vec<_> = slice.ports.iter().filter(|p| p.is_tcp()).collect();
     let mut same: Vec<_> = tcp.iter().filter(|p| p.name == port.name).collect();
     if same.is_empty() && port.name.is_empty() && tcp.len() == 1 {
-        // The only port of the Service has no name, so the only port of the slice is meant.
+        // An unnamed Service port matches the only port of the slice.
         same.extend(tcp.iter());
     }
-    // A port without a number stands for every port.
+    // An unset number means all ports.
     same.into_iter().filter_map(|p| p.port.or_else(target)).collect()
 }
 
-/// A port of a Service that may be reached.
+/// A resolved Service port that the proxy may connect to.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Target {
     pub(crate) service: NamespacedName,

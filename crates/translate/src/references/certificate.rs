@@ -1,4 +1,4 @@
-//! A certificate and its key out of a Secret: read laxly, checked strictly, written in one form.
+//! TLS Secrets are parsed leniently, validated strictly and written in a canonical form.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 use super::pem;
 use crate::objects::{NamespacedName, ObjectId, Secret, SecretBytes};
 
-/// The longest chain that is served, in PEM. Real ones have a few kilobytes, and clients take at most some 64 KiB.
+/// The size limit of a PEM chain. Real chains have a few kilobytes, and clients accept about 64 KiB.
 const CHAIN_BYTES_MAX: usize = 256 << 10;
 
 /// A chain and its key, ready to be served.
@@ -24,23 +24,19 @@ pub(crate) struct Certificate {
     pub(crate) digest: SecretDigest,
     /// The key file: one PEM block.
     pub(crate) key: SecretBytes,
-    /// What its leaf says.
     pub(crate) leaf: Leaf,
 }
 
-/// What a Secret holds for us. Missing Secrets and unusable ones differ in what is said about them.
+/// The result of reading a TLS Secret.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum CertificateState {
-    /// There is no such Secret.
     Missing,
-    /// It cannot be served, and why. Never says anything of the key but its form.
+    /// Why the Secret is unusable. Never contains key material.
     Invalid(String),
-    /// It can be served.
     Usable(Arc<Certificate>),
 }
 
 impl Certificate {
-    /// Whether the leaf covers a domain.
     pub(crate) fn covers(&self, domain: &Domain) -> bool {
         self.leaf.covers(domain)
     }
@@ -63,7 +59,7 @@ fn usable(secret: &Secret) -> Result<Certificate, String> {
         bytes.ok_or_else(|| format!("{key} is missing or empty"))
     };
     let key = private_key(value("tls.key")?)?;
-    // Only certificates may leave the Secret with the chain, whatever else stands in tls.crt.
+    // The chain is not treated as secret, so drop everything else in tls.crt, such as a private key.
     let blocks = pem::parse(value("tls.crt")?).map_err(|why| format!("tls.crt: {why}"))?;
     let chain: Vec<Vec<u8>> = blocks
         .into_iter()
@@ -96,7 +92,7 @@ fn usable(secret: &Secret) -> Result<Certificate, String> {
     let key = pem::write(&key.label, &key.der);
     let digest = SecretDigest(blake3::hash(key.as_bytes()).to_hex().as_str().into());
     let body = CertificateBody { chain: text, key: digest };
-    // The very bytes that a proxy gets, through the very code that it loads them with.
+    // Validate the final bytes with the code that loads them in the proxy.
     body.with_key(key.as_bytes())?;
     let leaf = body.leaf()?;
     Ok(Certificate { chain: body.chain, digest: body.key, key: SecretBytes::new(key.as_bytes().to_vec()), leaf })
@@ -105,11 +101,11 @@ fn usable(secret: &Secret) -> Result<Certificate, String> {
 struct Key {
     label: String,
     der: Zeroizing<Vec<u8>>,
-    /// As SubjectPublicKeyInfo.
+    /// The DER-encoded SubjectPublicKeyInfo.
     public: Vec<u8>,
 }
 
-/// The only private key in a file.
+/// Parses a file that must contain exactly one private key.
 fn private_key(bytes: &[u8]) -> Result<Key, String> {
     let blocks = pem::parse(bytes).map_err(|why| format!("tls.key: {why}"))?;
     let mut keys = blocks.into_iter().filter(|block| block.label.ends_with("PRIVATE KEY"));
@@ -132,7 +128,7 @@ fn private_key(bytes: &[u8]) -> Result<Key, String> {
     Ok(Key { label: block.label, der: block.der, public })
 }
 
-/// What tells how the certificates of a chain hang together.
+/// The fields that are needed to order a chain.
 struct Link {
     public_key: Vec<u8>,
     subject: Vec<u8>,
@@ -149,8 +145,8 @@ impl Link {
     }
 }
 
-/// The leaf first (RFC 8446 section 4.4.2). A chain that already begins with it stays as it is; else each certificate is
-/// followed by the one that issued it, and what hangs on nothing comes last.
+/// Puts the leaf first (RFC 8446 section 4.4.2), then each issuer, then unrelated certificates. A chain that already
+/// starts with the leaf is unchanged.
 fn order(links: &[Link], leaf: usize) -> Vec<usize> {
     if leaf == 0 {
         return (0..links.len()).collect();
@@ -167,14 +163,12 @@ fn order(links: &[Link], leaf: usize) -> Vec<usize> {
     out
 }
 
-/// A certificate.
 pub(crate) fn resource(name: &CertificateName, certificate: &Certificate) -> Resource {
     let body = CertificateBody { chain: certificate.chain.clone(), key: certificate.digest.clone() };
     let id = ResourceId { kind: Kind::Certificate, name: name.to_name() };
     Envelope::with_body(id, vec![ObjectId::new("Secret", secret_of(name)).reference()], None, &Body::Certificate(body))
 }
 
-/// The Secret that a certificate comes from.
 pub(crate) fn secret_of(certificate: &CertificateName) -> NamespacedName {
     NamespacedName::new(&certificate.namespace, &certificate.name)
 }
@@ -261,7 +255,7 @@ mod tests {
     #[test]
     fn keys_of_the_older_form_are_read() {
         let c = chain(&["h.x.io"]);
-        // PKCS #8 holds the older form (RFC 5915) in an octet string at its end.
+        // PKCS #8 ends with the SEC1 key (RFC 5915) in an octet string.
         let outer = c.key.serialize_der();
         let older = (1..outer.len()).filter(|at| outer[*at] == 0x30).find_map(|at| {
             let text = pem::write("EC PRIVATE KEY", &outer[at..]);
@@ -281,7 +275,7 @@ mod tests {
 
     #[test]
     fn an_rsa_key_in_pkcs_1_is_read() {
-        // From files, since ring makes no RSA keys.
+        // ring cannot generate RSA keys.
         let read = read_ok(include_str!("../../tests/pairs/pkcs1.crt"), include_str!("../../tests/pairs/pkcs1.key"));
         assert!(read.key.as_slice().starts_with(b"-----BEGIN RSA PRIVATE KEY-----"));
         assert_eq!(read.leaf.not_after - read.leaf.not_before, 86_400);

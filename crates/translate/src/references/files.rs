@@ -1,4 +1,4 @@
-//! Users and authorities out of a Secret, each as a file that has nothing else of the Secret in it.
+//! Password files and CA bundles are extracted from a Secret without any of its other contents.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,31 +9,31 @@ use super::pem;
 use crate::model::SecretFile;
 use crate::objects::{Secret, SecretBytes};
 
-/// What an API server lets a Secret hold, in bytes. A folder of manifests has no such bound.
+/// The API server's size limit for a Secret, which a manifest directory does not enforce.
 const FILE_BYTES_MAX: usize = 1 << 20;
 
-/// What a Secret holds for annotations. It is read once, however many Ingresses name it. No error shows a value.
+/// The files in a Secret, parsed once for all Ingresses. Errors never contain a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Files {
-    /// Of the key `auth`.
+    /// From the key `auth`.
     pub(crate) htpasswd: Result<Users, String>,
-    /// Each key as a user.
+    /// From all keys, each as a user name.
     pub(crate) user_map: Result<Users, String>,
-    /// Of `ca.crt` and `ca.crl`; none without the first.
+    /// From `ca.crt` and `ca.crl`; `None` without `ca.crt`.
     pub(crate) authorities: Option<Result<SecretFile, String>>,
     pub(crate) has_private_key: bool,
 }
 
-/// At least one user.
+/// A non-empty password file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Users {
     /// Lines of `user:hash`.
     pub(crate) file: SecretFile,
-    /// How many others there are, who can never pass.
+    /// The number of users that were dropped for an invalid name or hash.
     pub(crate) left_out: usize,
 }
 
-/// What is said of users who can never pass.
+/// Describes the supported hashes in messages.
 pub(crate) const HASHES: &str = "a supported hash: bcrypt (cost up to 14), apr1, md5-crypt, SHA or sha-crypt (up to \
     a million rounds); create one with `htpasswd -B`";
 
@@ -52,14 +52,14 @@ impl Files {
     }
 }
 
-/// Lines of `user:hash`, with or without `:comment`.
+/// Parses lines of `user:hash[:comment]`.
 fn htpasswd(bytes: &[u8]) -> Result<Users, String> {
     let lines = bytes.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
     let entries = lines.filter(|line| !line.is_empty() && !line.starts_with(b"#")).map(|line| {
         let mut parts = line.split(|byte| *byte == b':');
         (parts.next().unwrap_or_default(), parts.next().unwrap_or_default())
     });
-    // The first line of a user counts, also if it locks the user out.
+    // The first line for a user wins, even if it locks the user out.
     let mut seen = BTreeSet::new();
     users(entries.filter(|(user, _)| seen.insert(*user)), 0)
 }
@@ -94,7 +94,7 @@ fn authorities(certificates: &[u8], revoked: Option<&[u8]>) -> Result<SecretFile
     }
 }
 
-/// The blocks of one label, at least one. They are added to the text.
+/// Appends the PEM blocks with `label` to `text`. Fails if there are none.
 fn blocks(key: &str, bytes: &[u8], label: &str, text: &mut String) -> Result<(), String> {
     let mut blocks = pem::parse(bytes).map_err(|why| format!("{key}: {why}"))?;
     blocks.retain(|block| block.label == label);

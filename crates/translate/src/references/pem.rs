@@ -1,25 +1,23 @@
-//! PEM as it is found in Secrets: without a last line break, with CRLF, or with blocks glued together (RFC 7468, lax).
+//! This lenient PEM parser accepts CRLF, a missing final newline and concatenated blocks (RFC 7468).
 
 use base64::Engine as _;
 use zeroize::Zeroizing;
 
-/// One block.
 pub(crate) struct Block {
-    /// What stands after `BEGIN`.
+    /// The label after `BEGIN`.
     pub(crate) label: String,
     /// Whether it has encryption headers (RFC 1421 section 4.6.1.1).
     pub(crate) encrypted: bool,
-    /// The content.
     pub(crate) der: Zeroizing<Vec<u8>>,
 }
 
 const BEGIN: &str = "-----BEGIN ";
 const DASHES: &str = "-----";
 
-/// Reads every block. Text between blocks is skipped.
+/// Parses all blocks and skips the text between them.
 ///
 /// # Errors
-/// When a block does not end or holds no base64: a chain must never be served cut short.
+/// Fails on an unterminated block or invalid base64, so that a truncated chain is never served.
 pub(crate) fn parse(bytes: &[u8]) -> Result<Vec<Block>, String> {
     let text = std::str::from_utf8(bytes).map_err(|_| "not valid UTF-8".to_owned())?;
     let mut blocks = Vec::new();
@@ -44,7 +42,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Vec<Block>, String> {
             }
         }
         if encrypted {
-            // The header block may end in a line of its own that is no base64; the content is not needed.
+            // The contents are not needed, and the headers may leave a line that is not base64.
             encoded.clear();
         }
         let der = base64::engine::general_purpose::STANDARD
@@ -59,7 +57,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Vec<Block>, String> {
 /// Writes one block in the strict form of RFC 7468.
 pub(crate) fn write(label: &str, der: &[u8]) -> Zeroizing<String> {
     let encoded = Zeroizing::new(base64::engine::general_purpose::STANDARD.encode(der));
-    // Room for everything at once, so that no copy of a key is left behind by growing.
+    // Allocate once, because reallocating would leave a copy of the key in memory.
     let mut out = Zeroizing::new(String::with_capacity(encoded.len() + encoded.len() / 64 + 2 * label.len() + 40));
     out.push_str(BEGIN);
     out.push_str(label);

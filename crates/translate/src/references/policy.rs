@@ -4,16 +4,15 @@ use config::{Body, Disabled, Envelope, Kind, ObjectRef, PolicyBody, PolicyName, 
 
 use crate::model::Held;
 
-/// A policy, ready to be named by routes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Policy {
     pub(crate) name: PolicyName,
-    /// Its resource, and all that this names.
+    /// The policy resource and everything that it refers to.
     pub(crate) held: Held,
 }
 
 impl Policy {
-    /// None if the body asks for nothing. The error says why no proxy would load it.
+    /// Returns `None` if the body has no rules, and an error if a proxy could not load it.
     pub(crate) fn new(
         origin: &ObjectRef,
         variant: &str,
@@ -32,7 +31,7 @@ impl Policy {
         Ok(Some(Policy { name, held }))
     }
 
-    /// One that is never live, so that its routes answer 503.
+    /// Returns a policy that is never live, so that its routes return 503.
     pub(crate) fn disabled(origin: &ObjectRef, variant: &str, why: &str) -> Policy {
         let (name, id) = names(origin, variant);
         let reason = Disabled { code: "SettingRefused".to_owned(), message: config::text::sanitize(why, 200) };

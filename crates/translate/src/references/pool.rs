@@ -1,4 +1,4 @@
-//! Pools. The variant in a name tells the way to the members, so routes share a pool exactly if they agree on that.
+//! The name of a pool encodes its connection options, so routes share a pool exactly if their options match.
 
 use std::net::SocketAddr;
 
@@ -11,23 +11,23 @@ use super::backend::Shape;
 use crate::model::{Held, SecretFile};
 use crate::objects::NamespacedName;
 
-/// Begins the variant of a pool that sends to the cluster IP.
+/// The variant prefix of a pool that connects to the cluster IP.
 const CLUSTER_IP: &str = "ip";
 
-/// How the members of a Service are spoken to. The default is the plain pool.
+/// How the proxy connects to a Service. The default gives the plain pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Way<'a> {
     pub(crate) protocol: UpstreamProtocol,
-    /// To the cluster IP, if the Service has one.
+    /// Whether to connect to the cluster IP, if the Service has one.
     pub(crate) cluster_ip: bool,
-    /// Without its authorities.
+    /// Lacks the CA bundle.
     pub(crate) tls: Option<BackendTls>,
-    /// The name of the Secret with the authorities, and they.
+    /// The name of the Secret with the CA bundle, and the bundle.
     pub(crate) authorities: Option<(&'a str, &'a SecretFile)>,
 }
 
 impl Way<'_> {
-    /// Of the authorities only the name counts, so that no route changes when they are renewed.
+    /// Hashes the name of the CA Secret rather than its contents, so that rotating the CA changes no route.
     fn variant(&self) -> String {
         let protocol = match self.protocol {
             UpstreamProtocol::Http1 => None,
@@ -43,9 +43,9 @@ impl Way<'_> {
     }
 }
 
-/// The member set that a pool draws on.
+/// Returns the name of the member set that a pool uses.
 pub fn set_name(pool: &PoolName) -> MemberSetName {
-    // No Service has a dot in its name.
+    // Service names cannot contain dots, so this cannot collide.
     let ending = if pool.variant.starts_with(CLUSTER_IP) { ".cluster-ip" } else { "" };
     MemberSetName {
         namespace: pool.namespace.clone(),
@@ -55,7 +55,7 @@ pub fn set_name(pool: &PoolName) -> MemberSetName {
     }
 }
 
-/// Holds a pool over the port of a Service, with all that it names.
+/// Adds the pool for a Service port and its dependencies to `shared`.
 pub(crate) fn of_service(
     held: &mut Held,
     service: &NamespacedName,
@@ -87,7 +87,7 @@ pub(crate) fn of_service(
     name
 }
 
-/// The pool over the port of a Service that has no variant.
+/// Builds the pool for a Service port with default options.
 pub(crate) fn plain(name: &PoolName, shape: &Shape) -> Resource {
     over(name, shape, Way::default())
 }
@@ -102,7 +102,7 @@ fn over(name: &PoolName, shape: &Shape, way: Way<'_>) -> Resource {
     resource(name, vec![origin], PoolBody { members, protocol: way.protocol, tls: way.tls })
 }
 
-/// Holds the pool of a server that a URL names. Namespaces share no connection.
+/// Adds the pool for a server to `shared`. Pools are per namespace, so that tenants share no connections.
 pub(crate) fn of_server(held: &mut Held, namespace: &str, server: &Server, unverified: bool) -> PoolName {
     let Server { https, host, port } = server.clone();
     let variant = match (https, unverified) {
@@ -122,17 +122,17 @@ fn resource(name: &PoolName, origin: Vec<ObjectRef>, body: PoolBody) -> Resource
     Envelope::with_body(ResourceId { kind: Kind::Pool, name: name.to_name() }, origin, None, &Body::Pool(body))
 }
 
-/// A server that a URL names.
+/// The scheme, host and port of a URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Server {
     pub(crate) https: bool,
-    /// A DNS name in normal form, or an IPv4 address.
+    /// A normalized DNS name or an IPv4 address.
     pub(crate) host: String,
     pub(crate) port: u16,
 }
 
 impl Server {
-    /// What it is asked for as Host.
+    /// Returns the value of the Host header.
     pub(crate) fn authority(&self) -> String {
         if self.port == usual_port(self.https) { self.host.clone() } else { format!("{}:{}", self.host, self.port) }
     }

@@ -1,4 +1,4 @@
-//! The resources that do not belong to one Ingress: hosts and certificates.
+//! Host resources combine the results of several units: owner, aliases, passthrough and default backend.
 
 use config::{Body, Envelope, HostBody, HostTls, Resource, UnknownName};
 
@@ -6,8 +6,7 @@ use super::Stages;
 use crate::ingress::object_ref;
 use crate::model::{HostKey, host_ids};
 
-/// A name on both listeners, if it is served. Over TLS it is reached in any case: without a certificate of its own with the
-/// default one, as clients of ingress-nginx know it.
+/// Returns the resources of a host. As in ingress-nginx, a host without TLS serves HTTPS with the default certificate.
 pub(crate) fn host(stages: &Stages, key: &HostKey) -> Vec<Resource> {
     let unmatched = stages.unmatched(&key.fleet);
     let Some(state) = stages.served(key) else {

@@ -6,55 +6,46 @@ use crate::model::HostKey;
 use crate::objects::NamespacedName;
 use crate::tenancy::caps::Tenant;
 
-/// Something that a unit may read. Reading that it is absent counts as reading.
+/// An object or an earlier result. Observing that it is absent counts as a read.
 ///
-/// The settings have no key: whoever changes them translates everything anew.
+/// The settings have no key, because changing them causes a full translation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Key {
-    /// The object.
     ProxyFleet(FleetName),
     /// Whether a class names a fleet.
     Consent(FleetName),
-    /// What a fleet is like.
+    /// The ports and rules of a fleet.
     Fleet(FleetName),
-    /// The object.
     Ingress(NamespacedName),
-    /// The object.
     Class(Box<str>),
-    /// The IngressClass that is the default.
     DefaultClass,
-    /// The object.
     Service(NamespacedName),
     /// All slices of a Service.
     Slices(NamespacedName),
-    /// The object.
     Secret(NamespacedName),
-    /// The object.
     ConfigMap(NamespacedName),
-    /// What a Service offers.
+    /// A resolved Service.
     Backend(NamespacedName),
-    /// What a Secret holds.
+    /// The certificate in a Secret.
     Certificate(NamespacedName),
-    /// The users and authorities of a Secret.
+    /// The password files and CA bundle in a Secret.
     Files(NamespacedName),
-    /// What an Ingress asks for.
+    /// An Ingress after parsing and admission.
     Parsed(NamespacedName),
-    /// Which certificates an Ingress brings.
+    /// The certificates and resolved annotations of an Ingress.
     Tls(NamespacedName),
-    /// Who claims a host.
     Claims(HostKey),
-    /// What a canary is answered.
+    /// The decisions of main Ingresses for a canary.
     Answers(NamespacedName),
-    /// Who claims a path of a host, and which canaries bid for it.
+    /// The contenders and canary candidates for a path.
     Path(PathSlot),
-    /// Who owns a host.
+    /// The owner and modes of a host.
     Host(HostKey),
-    /// Which hosts ask for a name as a further one.
     Applicants(HostKey),
-    /// Which of them has it.
+    /// The winner of an alias.
     Alias(HostKey),
-    /// The names that a certificate covers which some Ingress brings.
+    /// The names covered by a certificate that an Ingress already reads.
     Coverage(NamespacedName),
-    /// What the Ingresses of a namespace with caps ask for.
+    /// The Ingresses of a capped namespace before admission.
     Demands(Tenant),
 }

@@ -1,4 +1,4 @@
-//! What the units have made so far.
+//! The result of each unit is stored for the units after it.
 
 use std::sync::Arc;
 
@@ -24,10 +24,9 @@ use crate::tenancy::claims::Claims;
 /// The results of all units.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stages {
-    /// Every fleet that is declared.
     pub(crate) fleets: Table<FleetName, FleetState>,
     pub(crate) fleet_outputs: Table<FleetName, FleetOutput>,
-    /// Everything of one Ingress stands in one place, so that a change of it looks for it once.
+    /// One entry holds all results of an Ingress, which saves lookups.
     pub(crate) ingresses: Table<NamespacedName, IngressStages>,
     pub(crate) backends: Table<NamespacedName, BackendState>,
     pub(crate) certificates: Table<NamespacedName, CertificateState>,
@@ -37,29 +36,28 @@ pub(crate) struct Stages {
     pub(crate) requests: RequestIndex,
     pub(crate) paths: PathClaims,
     pub(crate) hosts: Table<HostKey, Arc<HostState>>,
-    /// Who asks for a name as a further one of a host.
     pub(crate) applicants: Table<HostKey, Set<Applicant>>,
     pub(crate) aliases: Table<HostKey, AliasState>,
-    /// Only of namespaces with caps.
+    /// Only namespaces with caps have an entry.
     pub(crate) demands: Table<Tenant, Demands>,
 }
 
-/// What the units of one Ingress have made.
+/// The results of the units of one Ingress.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct IngressStages {
-    /// What stands among the demands, if its namespace has caps. `parsed` is what they leave of it.
+    /// The Ingress before admission, if its namespace has caps.
     pub(crate) asked: Option<Arc<Parsed>>,
     pub(crate) parsed: Option<Arc<Parsed>>,
     pub(crate) tls: Option<Arc<TlsChoices>>,
     pub(crate) output: Option<Arc<Output>>,
-    /// What stands in the indexes of claims: all that [`Registration::new`] makes of these.
+    /// The inputs from which the current entries in the claim indexes were built.
     pub(crate) registered: Option<(Arc<Parsed>, Option<Arc<TlsChoices>>)>,
-    /// What its units declare to read, as far as that is indexed, sorted: to parse, for certificates, for its output.
+    /// The sorted, indexed reads of the `Parse`, `Tls` and `Output` units.
     pub(crate) reads: [Box<[Key]>; 3],
 }
 
 impl Stages {
-    /// The members behind a port; none while the Service has no such port.
+    /// Returns the members of a Service port; empty if the port does not exist.
     pub(crate) fn members(&self, service: &NamespacedName, port: u16) -> Members {
         let known = self.backends.get(service).and_then(|state| state.members.get(&port));
         known.cloned().unwrap_or_else(|| Members::from([]))
@@ -73,7 +71,7 @@ impl Stages {
         self.ingresses.get(key)?.tls.as_ref()
     }
 
-    /// How a name is served: as a further name of a host, else as a host. Not at all if its owner claims only the wildcard above it.
+    /// Returns the state of a name as an alias, or else as a host. `None` if its owner claims only the wildcard.
     pub(crate) fn served(&self, key: &HostKey) -> Option<&Arc<HostState>> {
         match self.aliases.get(key) {
             Some(AliasState::Granted(_, state)) => Some(state),
@@ -81,7 +79,7 @@ impl Stages {
         }
     }
 
-    /// Every name that may be served: hosts, and further names of them.
+    /// Returns all claimed hosts and aliases.
     pub(crate) fn names(&self) -> impl Iterator<Item = &HostKey> {
         self.claims.host_keys().chain(self.aliases.sorted().into_iter().map(|(key, _)| key))
     }
@@ -90,7 +88,7 @@ impl Stages {
         self.fleet_outputs.get(fleet).map(|output| &output.unmatched)
     }
 
-    /// The Ingresses of ours, sorted.
+    /// Returns the Ingresses of this controller, sorted.
     pub(crate) fn ours(&self) -> impl Iterator<Item = (&NamespacedName, &Arc<Parsed>)> {
         self.ingresses.sorted().into_iter().filter_map(|(key, stages)| Some((key, stages.parsed.as_ref()?)))
     }

@@ -13,37 +13,37 @@ use crate::objects::{NamespacedName, Object};
 use crate::references::certificate;
 use crate::tenancy::caps::Tenant;
 
-/// A unit of work. Units run in the order of the variants; each reads only what earlier ones made.
+/// A unit of work. Units run in variant order and read only the results of earlier units.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Unit {
-    /// One fleet to what it is like.
+    /// Computes the ports and rules of a fleet.
     Fleet(FleetName),
-    /// One Ingress to what it asks for.
+    /// Parses an Ingress.
     Parse(NamespacedName),
-    /// One namespace with caps to what its Ingresses may ask for.
+    /// Admits the Ingresses of a namespace with caps.
     Caps(Tenant),
-    /// One Service with its slices to what it offers.
+    /// Resolves a Service and its EndpointSlices.
     Backend(NamespacedName),
-    /// One Secret to what it holds.
+    /// Reads the certificate in a Secret.
     Certificate(NamespacedName),
-    /// One Secret to its users and authorities.
+    /// Reads the password files and CA bundle in a Secret.
     Files(NamespacedName),
-    /// One Ingress to the certificates that it brings, its referents and its bids.
+    /// Resolves the references of an Ingress, and registers its claims and canary routes.
     Tls(NamespacedName),
-    /// One host to its owner. Wildcards come before the hosts that they cover (`false` before `true`).
+    /// Decides the owner of a host. Wildcards (`false`) run before the hosts that they cover.
     Host(bool, HostKey),
-    /// One further name to the host that has it.
+    /// Assigns an alias to a host.
     Alias(HostKey),
-    /// One Ingress to its fragments and its draft.
+    /// Builds the fragments and draft of an Ingress.
     Output(NamespacedName),
-    /// The output of a canary once more, when all main Ingresses have answered.
+    /// Builds the output of a canary again, after all main Ingresses have decided.
     Canary(NamespacedName),
-    /// One fleet to its listeners, its default backend, and the draft of its ProxyFleet.
+    /// Builds the listeners, default backend and draft of a fleet.
     FleetOutput(FleetName),
 }
 
 impl Key {
-    /// The only unit that reads the key, where the key itself tells it.
+    /// Returns the only reader of the key, if it follows from the key itself.
     pub(crate) fn reader(&self) -> Option<Unit> {
         match self {
             Key::ProxyFleet(name) | Key::Consent(name) => Some(Unit::Fleet(name.clone())),
@@ -58,9 +58,8 @@ impl Key {
         }
     }
 
-    /// Whether this reader of the key must be looked up. All others are known: from the key itself, because they are
-    /// later units of one Ingress, because whoever reads the state of a host or path has a claim to it, or because whoever
-    /// reads what a fleet is like reads a class that names it.
+    /// Returns whether this read must be stored in the reader index. Other readers are found through the key itself,
+    /// the claims for a host or path, or the classes of a fleet.
     pub(crate) fn is_indexed_for(&self, reader: &Unit) -> bool {
         match self {
             Key::Class(_) | Key::DefaultClass | Key::Backend(_) | Key::Certificate(_) => true,
@@ -70,7 +69,7 @@ impl Key {
         }
     }
 
-    /// The unit that makes what the key stands for, for units that exist only while somebody asks.
+    /// Returns the on-demand unit that produces the key. Such a unit runs only while the key has readers.
     pub(crate) fn source(&self) -> Option<Unit> {
         match self {
             Key::Backend(key) => Some(Unit::Backend(key.clone())),
@@ -82,7 +81,7 @@ impl Key {
 }
 
 impl Unit {
-    /// What the unit makes, for units that exist only while somebody asks.
+    /// Returns the key that an on-demand unit produces.
     pub(crate) fn product(&self) -> Option<Key> {
         match self {
             Unit::Backend(key) => Some(Key::Backend(key.clone())),
@@ -92,12 +91,11 @@ impl Unit {
         }
     }
 
-    /// The unit of a host.
     pub(crate) fn host(key: HostKey) -> Unit {
         Unit::Host(!key.domain.is_wildcard(), key)
     }
 
-    /// Every key that the unit may read, worked out from its object and from what earlier units made of it. Sorted, each once.
+    /// Returns every key that the unit may read, sorted and unique.
     pub(crate) fn refs(&self, world: &World, stages: &Stages) -> Vec<Key> {
         let mut keys = Vec::new();
         match self {
@@ -176,7 +174,7 @@ impl Unit {
     }
 }
 
-/// What [`resolve`] may read beside the fleet.
+/// Returns the keys of the objects that annotations refer to.
 pub(crate) fn annotation_reads(
     Annotations { access, routing, upstream, .. }: &Annotations,
 ) -> impl Iterator<Item = Key> {
@@ -192,14 +190,14 @@ pub(crate) fn annotation_reads(
     keys.into_iter().flatten()
 }
 
-/// The Secret and the Service that [`output`] reads.
+/// Returns the keys of a fleet's default backend and default certificate.
 pub(crate) fn fleet_reads(name: &FleetName, state: Option<&FleetState>) -> Vec<Key> {
     let Some(rules) = state.and_then(FleetState::rules) else { return Vec::new() };
     let service = rules.default_backend.iter().map(|(service, _)| Key::Backend(service.clone()));
     service.chain(fleet::default_certificate(name, rules).map(Key::Certificate)).collect()
 }
 
-/// How Ingresses read the classes that mean a fleet.
+/// Returns the keys through which Ingresses read the classes of a fleet.
 pub(crate) fn class_reads(world: &World, name: &FleetName) -> Vec<Key> {
     let settings = world.settings();
     let classes = world.classes().filter(|class| matches!(class, Object::IngressClass(_)));

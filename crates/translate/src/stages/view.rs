@@ -1,4 +1,4 @@
-//! What a unit of work may read. Every unit declares its keys beforehand; a test that reads another key panics.
+//! Units read through a view, which in debug builds panics on a key that the unit did not declare.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use crate::references::files::Files;
 use crate::tenancy::caps::Tenant;
 use crate::tenancy::claims::HostClaims;
 
-/// Reads for one unit.
+/// The read access of one unit. It implements the view traits of all lower modules.
 pub(crate) struct View<'a> {
     world: &'a World,
     stages: &'a Stages,
@@ -34,7 +34,6 @@ pub(crate) struct View<'a> {
 }
 
 impl<'a> View<'a> {
-    /// For this unit. Declarations are checked in builds with debug assertions.
     pub(crate) fn new(world: &'a World, stages: &'a Stages, unit: &Unit) -> View<'a> {
         let declared = cfg!(debug_assertions).then(|| (unit.clone(), unit.refs(world, stages)));
         View { world, stages, declared }

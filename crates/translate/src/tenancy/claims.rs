@@ -1,29 +1,29 @@
-//! Who claims which host and which path, oldest first: indexes by host and by path.
+//! This index lists the claims for each host, best first.
 
 use config::CertificateName;
 
 use crate::collections::{Map, Set, Table};
 use crate::model::{Claimant, HostClaim, HostKey};
 
-/// Everything claimed for one host.
+/// All claims for one host.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HostClaims {
     all: Set<Claimant>,
     by_namespace: Map<Box<str>, NamespaceClaims>,
 }
 
-/// What one namespace claims of a host.
+/// The claims of one namespace for one host.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NamespaceClaims {
     all: Set<Claimant>,
-    /// How many of them have a rule for it.
+    /// The number of claims with a rule.
     rules: usize,
-    /// Those with a rule first, and among them those that bring a certificate.
+    /// The claims with TLS. Those with a rule sort first, and among them those with a certificate.
     tls: Map<(bool, bool, Claimant), Vec<CertificateName>>,
 }
 
 impl NamespaceClaims {
-    /// The best claim.
+    /// Returns the best claim.
     pub(crate) fn first(&self) -> Option<&Claimant> {
         self.all.keys().next()
     }
@@ -32,7 +32,7 @@ impl NamespaceClaims {
         self.rules > 0
     }
 
-    /// The claim that decides TLS, and its certificates. One without a rule must not change how the rules of others are reached.
+    /// Returns the claim that decides TLS. A claim without a rule must not change TLS for the rules of others.
     pub(crate) fn tls(&self) -> Option<(&Claimant, &Vec<CertificateName>)> {
         let ((without_rule, _, claimant), certificates) = self.tls.first()?;
         (!without_rule || !self.has_rule()).then_some((claimant, certificates))
@@ -58,12 +58,12 @@ impl NamespaceClaims {
 }
 
 impl HostClaims {
-    /// The best claim of all.
+    /// Returns the best claim.
     pub(crate) fn first(&self) -> Option<&Claimant> {
         self.all.first().map(|(claimant, ())| claimant)
     }
 
-    /// All claims, the best first.
+    /// Returns all claims, best first.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Claimant> {
         self.all.keys()
     }
@@ -78,7 +78,7 @@ impl HostClaims {
     }
 }
 
-/// Both indexes.
+/// The claims for all hosts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Claims {
     hosts: Table<HostKey, HostClaims>,
@@ -89,7 +89,7 @@ impl Claims {
         self.hosts.get(key)
     }
 
-    /// Every host that somebody claims, sorted.
+    /// Returns all claimed hosts, sorted.
     pub(crate) fn host_keys(&self) -> impl Iterator<Item = &HostKey> {
         self.hosts.sorted().into_iter().map(|(key, _)| key)
     }

@@ -7,43 +7,41 @@ use crate::cluster::FleetSettings;
 use crate::model::{Claimant, HostKey};
 use crate::objects::NamespacedName;
 
-/// The state of a host that somebody claims.
+/// The owner and certificates of a claimed host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ownership {
-    /// The listeners that it is on.
     pub(crate) listeners: FleetSettings,
-    /// The claim that decides. Its namespace owns the host.
+    /// The winning claim, whose namespace owns the host.
     pub(crate) owner: Claimant,
-    /// The wildcard that the deciding claim is for, if it is not for this host itself.
+    /// Set if the winning claim is for a wildcard that covers this host.
     pub(crate) covered_by: Option<Domain>,
-    /// The best claim of the owning namespace to this very host. None: nothing is served here.
+    /// The owning namespace's best claim for this exact host. If `None`, the host is not served.
     pub(crate) first: Option<NamespacedName>,
-    /// None: no TLS of its own; it is served over TLS with the default certificate.
+    /// `None` if the host has no TLS configuration and uses the default certificate.
     pub(crate) tls: Option<HostTlsChoice>,
-    /// The owning namespace has a rule for it. See [`Offer::has_rule`].
+    /// Whether the owning namespace has a rule for the host.
     pub(crate) has_rule: bool,
 }
 
-/// How a host with TLS does it.
+/// The certificates of a host with TLS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HostTlsChoice {
-    /// The Ingress that brings the certificates. None: nobody does.
+    /// The object that supplies the certificates, if there are any.
     pub(crate) source: Option<NamespacedName>,
     pub(crate) certificates: Vec<CertificateName>,
-    /// The wildcard host that it is taken over from.
+    /// The wildcard host from which they are inherited.
     pub(crate) inherited: Option<Domain>,
 }
 
 impl Ownership {
-    /// The namespace that owns the host.
+    /// Returns the namespace that owns the host.
     pub(crate) fn namespace(&self) -> &str {
         &self.owner.ingress.namespace
     }
 }
 
-/// The oldest claim decides, be it for the host itself or for the wildcard that covers it; all others of its namespace
-/// share the host. Ingresses that are not served count: refusing one must never hand its host to somebody else.
-/// The catch-all covers nothing, it is only what is left.
+/// Gives a host to the namespace with the oldest claim for it or for its `parent` wildcard. The catch-all is not a
+/// parent. Rejected objects count too, so that a rejection never hands a host to another namespace.
 pub(crate) fn decide(
     key: &HostKey,
     listeners: FleetSettings,
@@ -68,8 +66,8 @@ pub(crate) fn decide(
             certificates: certificates.clone(),
             inherited: None,
         }),
-        // As clients of ingress-nginx know it: a host without TLS under a wildcard with TLS uses that. Here only
-        // within one namespace, so that nobody changes how another's host is reached.
+        // As in ingress-nginx, a host without TLS inherits it from its wildcard. This is limited to one namespace, so
+        // that a tenant cannot change the TLS of another.
         None => parent.filter(|parent| parent.namespace() == &**namespace).and_then(|parent| {
             let tls = parent.tls.clone()?;
             Some(HostTlsChoice { inherited: parent_key.map(|key| key.domain), ..tls })

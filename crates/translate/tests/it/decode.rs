@@ -1,4 +1,4 @@
-//! What an API server would refuse is refused with its field, and what it would take is taken.
+//! Decoding accepts and rejects the same objects as the API server.
 
 use serde_json::{Value, json};
 use translate::{DecodeError, Object};

@@ -1,4 +1,4 @@
-//! The engine equals the definition, whatever happens in whatever order.
+//! The incremental engine matches the full translation for any sequence of changes.
 
 use std::collections::BTreeSet;
 
@@ -83,7 +83,7 @@ proptest! {
         changes.iter().filter(|c| !matches!(c, Change::Settings(_))).for_each(|change| world.apply(change));
         let whole = translate(&world);
         for (fleet, config) in &whole.fleets {
-            // What is left when everything of other fleets goes: their Ingresses, and every object that only they name.
+            // Leave out the Ingresses of other fleets.
             let mut closure = World::new(world.settings().clone());
             let ours: Vec<_> = whole.drafts.iter().filter(|(_, draft)| draft.fleets.contains(fleet)).map(|(r, _)| r).collect();
             for object in world.iter() {
@@ -107,11 +107,11 @@ proptest! {
     }
 }
 
-/// The world with nothing in it but what a fleet may see: itself, the classes that mean it, its Ingresses, and what these name.
+/// Returns only the objects that a fleet may see: its ProxyFleet, classes, Ingresses and their referenced objects.
 fn closure(world: &World, whole: &Translation, fleet: &FleetName) -> World {
     let mut settings = world.settings().clone();
     settings.fleets.retain(|name, _| name == fleet);
-    // To leave out another fleet's class must not bring back the one that it hides.
+    // Omitting another fleet's class must not restore the built-in class that it hides.
     let hides =
         |object: &Object| object.kind() == "IngressClass" && object.metadata().name() == translate::BUILTIN_CLASS;
     settings.builtin_classes &= !world.iter().any(|object| hides(object));
@@ -186,7 +186,7 @@ fn the_first_delta_holds_everything() {
     assert!(engine.apply(Vec::new()).is_empty());
 }
 
-/// Its host stays as it is, so nothing but the Secret can wake the alias. Random worlds seldom come here.
+/// The host is unchanged, so only the Secret can invalidate the alias. Random changes rarely reach this case.
 #[test]
 fn an_alias_loses_a_certificate_that_no_longer_covers_it() {
     let ingress = serde_json::json!({

@@ -1,4 +1,4 @@
-//! Fleets that objects declare: they come, change and go, and nothing of another fleet does.
+//! Creating, changing or deleting a ProxyFleet affects no other fleet.
 
 use config::{Kind, ObjectRef};
 use proptest::collection::vec;
@@ -54,7 +54,7 @@ fn settings() -> Settings {
     Settings { builtin_classes: false, fleets_are_fixed: false, ..Settings::local(80, 443) }
 }
 
-/// Two fleets, each with a class and so many Ingresses on the same hosts, beside the default one.
+/// Creates two fleets besides the default one, with `first` and `second` Ingresses on the same hosts.
 fn world(first: usize, second: usize) -> Engine {
     let mut engine = Engine::new(settings());
     let mut changes = vec![
@@ -78,14 +78,14 @@ fn served(translation: &Translation, ingress: &str) -> Served {
     translation.drafts[&(&id).into()].served
 }
 
-/// What is said of a ProxyFleet: how much is served, and the reasons.
+/// Returns how much of a ProxyFleet is served and the reasons of its findings.
 fn said(translation: &Translation, name: &str) -> (Served, Vec<&'static str>) {
     let id = ObjectRef { kind: "ProxyFleet".to_owned(), namespace: "proxies".to_owned(), name: name.to_owned() };
     let draft = &translation.drafts[&(&id).into()];
     (draft.served, draft.findings.iter().map(|finding| finding.reason).collect())
 }
 
-/// The step, which touches no other fleet and leads where the definition does.
+/// Applies changes, and checks that they match the full translation and affect only the `touched` fleet.
 fn apply(engine: &mut Engine, touched: &str, changes: Vec<Change>) -> FleetDelta {
     let mut delta: Delta = engine.apply(changes);
     assert_eq!(engine.translation(), translate(engine.world()));
@@ -232,7 +232,7 @@ fn a_redirect_never_names_the_port_of_the_pod() {
     assert!(text.contains(r#""toHttps":{"status":308,"port":443"#), "{text}");
 }
 
-/// Every change that concerns the default backend or the default certificate of the first fleet.
+/// Returns changes that affect the default backend or default certificate of the first fleet.
 fn changes_of_defaults() -> Vec<Change> {
     let of = |kind: &str, mut object: Value| {
         object["apiVersion"] = json!(if kind == "Ingress" { "networking.k8s.io/v1" } else { "v1" });
@@ -274,7 +274,7 @@ proptest::proptest! {
     }
 }
 
-/// Holds the end of a file, from a mark on, against what the types say; writes it with `UPDATE_DOCS`.
+/// Compares the part of a file after `mark` with `wanted`, or rewrites it if `UPDATE_DOCS` is set.
 fn ends_with(file: &str, mark: &str, wanted: &str) {
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(file);
     let text = std::fs::read_to_string(&path).unwrap();
@@ -287,7 +287,7 @@ fn ends_with(file: &str, mark: &str, wanted: &str) {
 
 #[test]
 fn the_reference_and_the_chart_know_every_setting() {
-    // Helm would pass a mistyped setting on, and the API server would drop it with a mere warning.
+    // Otherwise Helm accepts a misspelled setting, and the API server drops it with only a warning.
     fn strict(schema: &mut Value) {
         let fields = schema.as_object_mut().unwrap();
         fields.retain(|keyword, _| !["format", "x-kubernetes-validations"].contains(&keyword.as_str()));

@@ -1,4 +1,4 @@
-//! What a change costs does not grow with the world, and what is very large hurts only itself.
+//! The cost of a change does not grow with the cluster, and an oversized object affects only itself.
 
 use config::State;
 use serde_json::{Value, json};
@@ -32,7 +32,7 @@ fn put(value: Value) -> Change {
     Change::Put(object(value))
 }
 
-/// Engines over `n` Ingresses, each with a host of its own, or all on one host.
+/// Creates an engine with `n` Ingresses, on one host each or all on the same.
 fn engine(n: usize, one_host: bool) -> Engine {
     let mut engine = Engine::new(Settings::local(80, 443));
     let mut changes = Vec::new();
@@ -50,7 +50,7 @@ fn resources(delta: &Delta) -> usize {
     delta.fleets.values().map(|fleet| fleet.puts.len() + fleet.removes.len() + fleet.sets.len()).sum()
 }
 
-/// Units run and resources sent for each kind of point change, in the middle of the world.
+/// Returns the units run and resources sent for each kind of single-object change.
 fn costs(n: usize, one_host: bool) -> Vec<(usize, usize)> {
     let mut engine = engine(n, one_host);
     let host = if one_host { "all.x.io".to_owned() } else { format!("h{}.x.io", n / 2) };

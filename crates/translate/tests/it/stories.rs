@@ -1,14 +1,14 @@
-//! Stories: small worlds in YAML with what must come out, read by one runner.
+//! Stories are YAML files with a few objects and their expected translation.
 //!
-//! A file is one story, or has `stories` by their titles; then all else in the file holds for each story that does not say
-//! it itself. A story gives `services` (port 80 named `http`, target 8080, one slice with these addresses), `certificates`
-//! (a Secret for these names), `secrets` and `configMaps` (their values; `CERTIFICATE` and `KEY` stand for a
-//! pair), `fleet` (`spec.ingress` of the ProxyFleet), `ingresses` in short form (annotations without their prefix), and any
-//! other `objects` as manifests.
+//! A file is one story, or has `stories` by title, for which its other keys are defaults. The inputs are:
 //!
-//! `expect` says the whole of each part that it mentions; findings that it does not mention must not be there. Of `actions`
-//! (by `host kind path`), `resources` (bodies by id) and `needs` (resources by object) it says only what matters: `null` is
-//! what must not be there, and a text or key that ends with `...` is a beginning.
+//! - `services`: endpoint addresses, behind port 80 (`http`) with target port 8080.
+//! - `certificates`: TLS Secrets, by the names that they cover.
+//! - `secrets`, `configMaps`: values; `CERTIFICATE` and `KEY` are replaced by a generated pair.
+//! - `fleet` (`spec.ingress`), `ingresses` (short form, annotations without prefix) and `objects` (manifests).
+//!
+//! Each part of `expect` must match exactly, and unlisted findings fail. `actions`, `resources` and `needs` match
+//! partially: `null` means absent, and a string or key that ends with `...` is a prefix.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,7 +20,7 @@ use translate::{Change, Engine, Object, Severity, Translation, World, translate}
 
 use crate::support;
 
-/// `name/space` to the two halves.
+/// Splits `namespace/name`.
 fn halves(text: &str) -> (&str, &str) {
     text.split_once('/').unwrap_or_else(|| panic!("{text:?} is not namespace/name"))
 }
@@ -145,7 +145,7 @@ fn route(path: &PathMatch, action: Option<&config::RouteAction>) -> String {
     format!("{path} -> {target}{https}")
 }
 
-/// What a translation says, as far as people compare it.
+/// Summarizes a translation in the format of `expect`.
 fn summary(translation: &Translation) -> Map<String, Value> {
     let mut hosts: BTreeMap<String, Map<String, Value>> = BTreeMap::new();
     let mut routes = BTreeMap::new();
@@ -248,7 +248,7 @@ fn findings(translation: &Translation) -> Vec<String> {
     all.collect()
 }
 
-/// Whether all that is wanted is there.
+/// Returns whether `got` partially matches `wanted`.
 fn has(got: &Value, wanted: &Value) -> bool {
     let fits =
         |got: &str, wanted: &str| wanted.strip_suffix("...").map_or(got == wanted, |start| got.starts_with(start));
@@ -275,7 +275,7 @@ fn stories(file: &Path) -> Vec<(String, Value)> {
     several.into_iter().map(|(title, own)| (format!("{name}: {title}"), whole(own))).collect()
 }
 
-/// What the world of a story comes to. The engine must agree at each step: while the objects come, and without each of them.
+/// Translates a story, comparing the engine with the full translation as each object is added and removed.
 fn translated(name: &str, story: &Value) -> Translation {
     let mut settings = support::settings(true, false);
     settings.allow_loopback_endpoints = story.get("loopback").is_some_and(|v| v == true);
@@ -317,7 +317,7 @@ fn check(name: &str, story: &Value) -> Vec<String> {
             }
         }
     }
-    // A wanted finding is `start ... part of the message`.
+    // An expected finding is `prefix ... part of the message`.
     let wanted: Vec<String> = story["expect"].get("findings").map_or_else(Vec::new, |list| {
         list.as_array().unwrap().iter().map(|text| text.as_str().unwrap().to_owned()).collect()
     });

@@ -1,4 +1,4 @@
-//! The unit of a namespace with caps.
+//! This unit applies the caps of one namespace.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::stages::{Key, Unit, View};
 use crate::tenancy::caps::Tenant;
 
 impl Engine {
-    /// Replaces what an Ingress asks of the caps of its namespace.
+    /// Replaces the entry of an Ingress in the admission queue of its namespace.
     pub(super) fn demand(&mut self, key: &NamespacedName, new: Option<(Tenant, Arc<Parsed>)>) {
         let asked = new.as_ref().map(|(_, parsed)| Arc::clone(parsed));
         if let Some(old) = std::mem::replace(&mut self.stages.ingresses.or_default(key).asked, asked)

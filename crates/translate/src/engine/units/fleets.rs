@@ -1,4 +1,4 @@
-//! The two units of a fleet: the first of all, and the last.
+//! A fleet has two units, which run before and after all others.
 
 use crate::cluster::FleetName;
 use crate::engine::Engine;
@@ -56,7 +56,7 @@ impl Engine {
         }
     }
 
-    /// Only a default backend concerns other hosts than the catch-all.
+    /// Emits the catch-all host again, and all other hosts if there is or was a default backend.
     fn emit_unmatched(&mut self, name: &FleetName, old: Option<&Unmatched>, new: &Unmatched) {
         for id in old.iter().flat_map(|old| old.ids(name)) {
             self.ledger.resource(name, &id, None);

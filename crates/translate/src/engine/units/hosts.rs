@@ -1,4 +1,4 @@
-//! The indexes of claims, and the units of a host and of a further name.
+//! These units index claims and decide hosts and aliases.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::objects::NamespacedName;
 use crate::stages::{Key, Unit, View, emit};
 
 impl Engine {
-    /// Brings the indexes of claims up to date with one Ingress.
+    /// Updates the claim indexes for one Ingress.
     pub(super) fn register(&mut self, key: &NamespacedName) {
         let Some(ingress) = self.stages.ingresses.get_mut(key) else { return };
         let new = ingress.parsed.clone().map(|parsed| (parsed, ingress.tls.clone()));
@@ -100,7 +100,7 @@ impl Engine {
         self.touch(&Key::Alias(key.clone()));
     }
 
-    /// Replaces the resources of a name, and what they hold.
+    /// Replaces the resources of a host name and their references.
     fn serve(&mut self, key: &HostKey, old: Option<&HostState>) {
         if let Some(new) = self.stages.served(key) {
             self.needs.hold(&key.fleet, &new.held(), true);
@@ -116,7 +116,7 @@ impl Engine {
         self.emit_host(key);
     }
 
-    /// A host that is passed through comes here again when its Ingress has found the pool.
+    /// Writes the resources of a host. For TLS passthrough it runs again once the Ingress has resolved its pool.
     pub(super) fn emit_host(&mut self, key: &HostKey) {
         for resource in emit::host(&self.stages, key) {
             let id = resource.id.clone();

@@ -1,4 +1,4 @@
-//! The units of one Ingress.
+//! These units parse an Ingress, resolve its references and build its output.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ impl Engine {
         }
     }
 
-    /// Gives the later stages what an Ingress asks for.
+    /// Stores the parsed Ingress and queues its later units if it changed.
     pub(super) fn pass_on(&mut self, key: &NamespacedName, new: Option<Arc<Parsed>>) {
         let ours = new.is_some();
         let ingress = self.stages.ingresses.or_default(key);
@@ -106,7 +106,7 @@ impl Engine {
         output.backends.iter().for_each(|backend| self.needs.backend(backend, more));
     }
 
-    /// Forgets an Ingress of which nothing is left.
+    /// Removes the entry of an Ingress once it is empty.
     fn prune(&mut self, key: &NamespacedName) {
         if self.stages.ingresses.get(key).is_some_and(|ingress| *ingress == IngressStages::default()) {
             self.stages.ingresses.remove(key);

@@ -1,4 +1,4 @@
-//! Which units a change concerns.
+//! A changed object or result queues the units that read it.
 
 use crate::cluster::{Change, FleetName};
 use crate::collections::Set;
@@ -9,7 +9,7 @@ use crate::tenancy::claims::HostClaims;
 use crate::{fleet, gateway};
 
 impl Engine {
-    /// Takes in one change and wakes the units that read what it changes.
+    /// Applies a change to the cluster state and queues the affected units.
     pub(crate) fn take(&mut self, change: &Change) {
         let (id, new): (ObjectId, _) = match change {
             Change::Settings(_) => return,
@@ -35,7 +35,7 @@ impl Engine {
                 Object::IngressClass(class) => {
                     self.touch(&Key::Class(class.metadata.name().into()));
                     self.touch(&Key::DefaultClass);
-                    // A class of the name of the one that exists by itself takes its place.
+                    // The class may replace the built-in class, which refers to the default fleet.
                     self.touch(&Key::Consent(self.world.settings().default_fleet.clone()));
                 }
                 Object::Service(_) => self.touch(&Key::Service(key)),
@@ -51,10 +51,10 @@ impl Engine {
         }
     }
 
-    /// Wakes every unit that reads a key.
+    /// Queues every unit that reads `key`.
     pub(super) fn touch(&mut self, key: &Key) {
         if let Some(unit) = key.reader() {
-            // Services that nobody asks for have no unit.
+            // Unreferenced Services are not translated.
             if unit.product().is_none_or(|product| self.dependents.contains_key(&product)) {
                 self.queue.insert(unit);
             }
@@ -91,8 +91,7 @@ impl Engine {
         }
     }
 
-    /// Who reads what a fleet is like: Ingresses whose class names it, with their hosts. A class that named it before and does
-    /// not now has woken its Ingresses itself.
+    /// Returns the units of a fleet's Ingresses and hosts. A class that left the fleet has queued its own Ingresses.
     fn readers_of_fleet(&self, name: &FleetName) -> Vec<Unit> {
         let mut readers = Vec::new();
         let classes = class_reads(&self.world, name);
@@ -107,7 +106,7 @@ impl Engine {
         readers
     }
 
-    /// Where the indexed reads of a unit are kept.
+    /// Returns where the indexed reads of a unit are stored.
     pub(crate) fn reads(&mut self, unit: &Unit) -> &mut Box<[Key]> {
         let (key, number) = match unit {
             Unit::Parse(key) => (key, 0),

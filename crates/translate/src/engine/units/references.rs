@@ -1,4 +1,4 @@
-//! The units of the objects that Ingresses name.
+//! These units read the Services and Secrets that other objects refer to.
 
 use crate::engine::Engine;
 use crate::objects::NamespacedName;
@@ -19,7 +19,7 @@ impl Engine {
         if old.as_ref() != Some(&new) {
             self.needs.service_changed(key);
         }
-        // Ingresses look at the shape alone: endpoints that come and go wake none of them.
+        // Endpoint changes must not rerun Ingresses.
         if old.is_none_or(|old| old.shape != new.shape) {
             self.touch(&Key::Backend(key.clone()));
         }

@@ -1,4 +1,4 @@
-//! Annotations that say who may use an Ingress, how often, and from which origins.
+//! These annotations configure address lists, authentication, rate limits and CORS.
 
 use std::collections::BTreeMap;
 
@@ -10,47 +10,47 @@ use super::table::{self as a, Annotation};
 use crate::objects::{GlobalAuth, IngressSettings, NamespacedName, Texts};
 use crate::references::pool::Server;
 
-/// What the Ingress itself says; the fleet's lists and its authentication are not in it.
+/// The access control of one Ingress, without that of the fleet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Access {
-    /// In place of the fleet's default, as `deny` is.
+    /// Replaces the fleet's default list, as does `deny`.
     pub(crate) allow: Option<Vec<Network>>,
     pub(crate) deny: Option<Vec<Network>>,
     pub(crate) basic: Option<Basic>,
     pub(crate) external: Option<External>,
-    /// Whether the fleet's external authentication, if it has one, must be passed too.
+    /// Whether the fleet's external authentication also applies.
     pub(crate) global_auth: bool,
     pub(crate) satisfy: Satisfy,
-    /// For its hosts.
+    /// Applies to all hosts of the Ingress.
     pub(crate) client_certificates: Option<ClientCertificates>,
     pub(crate) limits: Option<Limits>,
     pub(crate) cors: Option<Cors>,
 }
 
-/// Users with passwords.
+/// Basic authentication (RFC 7617).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Basic {
     pub(crate) secret: NamespacedName,
-    /// Each key of the Secret is a user. Otherwise its key `auth` is an htpasswd file.
+    /// Whether each key of the Secret is a user. Otherwise the key `auth` holds an htpasswd file.
     pub(crate) is_map: bool,
     pub(crate) realm: String,
 }
 
-/// A service that decides.
+/// External authentication (`auth-url`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct External {
-    /// None: the host of the request itself.
+    /// `None` for `$host`, the host of the request.
     pub(crate) server: Option<Server>,
-    /// Whole but for its pool and the headers of the ConfigMap.
+    /// Lacks the pool and the headers from the ConfigMap, which are resolved later.
     pub(crate) auth: ExternalAuth,
-    /// A ConfigMap with more headers for the service.
+    /// A ConfigMap with additional headers for the authentication request.
     pub(crate) headers: Option<NamespacedName>,
 }
 
-/// Client certificates.
+/// Client certificate authentication (`auth-tls-*`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClientCertificates {
-    /// With `ca.crt`, and maybe `ca.crl`.
+    /// Contains `ca.crt` and optionally `ca.crl`.
     pub(crate) secret: NamespacedName,
     pub(crate) verify: ClientVerify,
     pub(crate) depth: Option<u8>,
@@ -73,12 +73,12 @@ impl Access {
         }
     }
 
-    /// Whether a client must show something that only a proxy which ends TLS can see.
+    /// Returns whether clients need credentials, which the proxy can check only if it terminates TLS.
     pub(crate) fn asks_for_credentials(&self) -> bool {
         self.basic.is_some() || self.external.is_some() || self.client_certificates.is_some()
     }
 
-    /// Whether it has every access control of another, and no way around them that the other lacks.
+    /// Returns whether `self` enforces every control of `other` and adds no way to bypass them.
     pub(crate) fn includes(&self, other: &Access) -> bool {
         fn has<T: PartialEq>(own: &Option<T>, other: &Option<T>, and_no_more: bool) -> bool {
             own == other || (other.is_none() && !and_no_more)
@@ -94,7 +94,7 @@ impl Access {
                 && (!any || other.satisfy == Satisfy::Any))
     }
 
-    /// Whether anybody is kept out. An allow list of all addresses, as ACME solvers have it, keeps nobody out.
+    /// Returns whether any client can be denied. An allow list of all addresses, as on ACME solvers, denies none.
     pub(crate) fn keeps_out(&self) -> bool {
         let narrow = |allow: &Vec<Network>| allow.iter().filter(|network| network.is_all()).count() < 2;
         self.asks_for_credentials() || self.deny.is_some() || self.allow.as_ref().is_some_and(narrow)
@@ -102,7 +102,7 @@ impl Access {
 }
 
 impl External {
-    /// That of a fleet, by the rules of the annotations.
+    /// Parses `globalAuth` with the rules of the `auth-*` annotations.
     pub(crate) fn global(global: &GlobalAuth) -> Result<External, String> {
         let settings = IngressSettings::default();
         let texts = [
@@ -121,7 +121,7 @@ impl External {
     }
 }
 
-/// A list that has two names; the newer counts.
+/// Reads a list annotation that has two names. The newer name wins.
 fn either(given: &mut Given<'_>, newer: &Annotation<Networks>, older: &Annotation<Networks>) -> Option<Vec<Network>> {
     let (first, second) = (given.take(newer), given.take(older));
     if first.is_some() && second.is_some() && first != second {
@@ -159,7 +159,7 @@ fn external(given: &mut Given<'_>) -> Option<External> {
     Some(External { server, auth, headers: given.object(&a::AUTH_PROXY_SET_HEADERS) })
 }
 
-/// The sign-in page is told where the client wanted to go, unless its URL says so already.
+/// Adds the original URL as a query parameter, unless the sign-in URL already has that parameter.
 fn with_way_back(mut url: UrlTemplate, parameter: &str) -> UrlTemplate {
     let has = |part: &str| url.target.0.iter().any(|piece| matches!(piece, Piece::Text(text) if text.contains(part)));
     if !has(&format!("?{parameter}=")) && !has(&format!("&{parameter}=")) {
@@ -222,7 +222,7 @@ fn cors(given: &mut Given<'_>) -> Option<Cors> {
         headers: list(&a::CORS_ALLOW_HEADERS),
         expose: given.take(&a::CORS_EXPOSE_HEADERS),
         max_age: given.take(&a::CORS_MAX_AGE).unwrap_or(1_728_000),
-        // The defaults of these two are the laxest values: a slip of the pen must not lead to them.
+        // The defaults of these two are the most permissive values, so a typo must not select them.
         credentials: given.take(&a::CORS_ALLOW_CREDENTIALS).unwrap_or(!given.has(&a::CORS_ALLOW_CREDENTIALS)),
         origins: if given.has(&a::CORS_ALLOW_ORIGIN) {
             given.take(&a::CORS_ALLOW_ORIGIN)?

@@ -1,23 +1,23 @@
-//! The classes of values, each with its one rule. A rule is about the whole text.
+//! Each class of annotation value has one parser, which must match the whole value.
 
 use config::{
     AuthMethod, ClientVerify, Domain, Network, Pattern, Retry, SameSite, Satisfy, TlsVersions, UpstreamProtocol, text,
 };
 
-/// The most bytes of a value, and of a list of networks; the API server takes 256 KiB for all annotations together.
+/// Size limits of a value and of a CIDR list. The API server allows 256 KiB for all annotations together.
 const VALUE_BYTES_MAX: usize = 4 << 10;
 const NETWORKS_BYTES_MAX: usize = 256 << 10;
-/// The most entries of a list of names.
+/// The maximum length of a list of names.
 pub(super) const NAMES_MAX: usize = 128;
 
-/// A class of values, for people.
+/// Describes a class of values in messages and in the reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Class {
-    /// Its name, such as `SIZE`.
+    /// The name, such as `SIZE`.
     pub name: &'static str,
-    /// What is allowed.
+    /// A description of the valid values.
     pub allowed: &'static str,
-    /// A value that is.
+    /// A valid value.
     pub example: &'static str,
 }
 
@@ -39,7 +39,7 @@ pub(crate) enum Invalid {
 /// The result of parsing an annotation value.
 pub(super) type Read<T> = Result<T, Invalid>;
 
-/// A class of values, for the code.
+/// The parser of a class of values.
 pub(super) trait Grammar {
     type Value;
     const CLASS: Class;
@@ -61,7 +61,7 @@ macro_rules! classes {
 }
 pub(super) use classes;
 
-/// Classes that are one of a few words, in any case. The first word is the example.
+/// Defines classes of case-insensitive keywords. The first keyword is the example.
 macro_rules! words {
     ($($class:ident -> $value:ty { $first:literal = $one:expr $(, $word:literal = $other:expr)* })*) => {$(
         classes! {
@@ -138,7 +138,7 @@ fn one_of<T, const N: usize>(text: &str, words: [(&str, T); N]) -> Read<T> {
     words.into_iter().find(|(word, _)| word.eq_ignore_ascii_case(text)).map(|(_, value)| value).ok_or(Invalid::Syntax)
 }
 
-/// A text without the white space that a block of YAML leaves around it.
+/// Trims the whitespace that a YAML block scalar leaves around a value.
 fn trimmed(text: &str) -> &str {
     text.trim_matches([' ', '\t', '\n'])
 }
@@ -147,7 +147,7 @@ fn bounded(text: &str, bytes_max: usize) -> Read<&str> {
     if text.len() > bytes_max { Err(Invalid::Reason(format!("longer than {bytes_max} bytes"))) } else { Ok(text) }
 }
 
-/// One line: bounded, not empty, and without control characters (CVE-2024-7646).
+/// Accepts one non-empty line of bounded length without control characters (CVE-2024-7646).
 pub(super) fn line(text: &str) -> Read<&str> {
     let text = trimmed(bounded(text, VALUE_BYTES_MAX)?);
     if text.contains(char::is_control) {
@@ -156,7 +156,7 @@ pub(super) fn line(text: &str) -> Read<&str> {
     only(!text.is_empty(), text)
 }
 
-/// At least one entry. One bad entry makes the list bad: half a list means something else.
+/// Parses a non-empty list. One invalid entry fails it, because a partial list has a different meaning.
 fn entries<T>(text: &str, read: impl Fn(&str) -> Read<T>) -> Read<Vec<T>> {
     let texts = text.split(',').map(trimmed).filter(|one| !one.is_empty());
     let values = texts.map(|one| read(one).map_err(|_| Invalid::Entry(one.to_owned())));
@@ -168,7 +168,7 @@ fn list<T>(text: &str, read: impl Fn(&str) -> Read<T>) -> Read<Vec<T>> {
     if values.len() > NAMES_MAX { Err(Invalid::Reason(format!("more than {NAMES_MAX} entries"))) } else { Ok(values) }
 }
 
-/// The words of Go's `strconv.ParseBool`, no others.
+/// Accepts the same input as Go's `strconv.ParseBool`.
 fn boolean(text: &str) -> Read<bool> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
@@ -177,7 +177,7 @@ fn boolean(text: &str) -> Read<bool> {
     }
 }
 
-/// As Go's `strconv.Atoi`, within bounds.
+/// Accepts the same input as Go's `strconv.Atoi`, within `min..=max`.
 fn integer<T: TryFrom<i32>>(text: &str, min: i32, max: i32) -> Read<T> {
     let number = text.parse().ok().filter(|number| (min..=max).contains(number));
     number.and_then(|number| T::try_from(number).ok()).ok_or(Invalid::Syntax)
@@ -213,13 +213,13 @@ fn header(text: &str) -> Read<String> {
     text::changeable_header(&name).map(|()| name).map_err(Invalid::Reason)
 }
 
-/// The list as it is written, on one line: it is sent as it is.
+/// Validates a list and joins it into one line, to be sent as a header value.
 fn tokens(text: &str) -> Read<String> {
     list(text, |one| if one == "*" { Ok(()) } else { token(one).map(drop) })?;
     Ok(text.split_ascii_whitespace().collect::<Vec<_>>().join(" "))
 }
 
-/// A DNS label in lower case (RFC 1123 section 2.1), as the names of Services and namespaces are.
+/// Accepts a lowercase DNS label (RFC 1123 section 2.1), the format of Service and namespace names.
 fn label(text: &str) -> Read<String> {
     only(text.len() <= 63 && !text.contains('.'), object_name(text)?)
 }
@@ -279,7 +279,7 @@ fn regex(text: &str) -> Read<String> {
         .map_err(|why| Invalid::Reason(why.replace(&format!(" {text:?}"), "")))
 }
 
-/// Older versions may stand beside these; they are never spoken (RFC 8996).
+/// TLS 1.0 and 1.1 may be listed but are never negotiated (RFC 8996).
 fn versions(text: &str) -> Read<TlsVersions> {
     let minor = |word: &str| one_of(word, [("TLSv1", 0), ("TLSv1.1", 1), ("TLSv1.2", 2), ("TLSv1.3", 3)]);
     let named = list(&line(text)?.replace(' ', ","), minor)?;

@@ -1,4 +1,4 @@
-//! The reference of the annotations, generated from their table.
+//! The annotation reference is generated from the table.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -22,7 +22,7 @@ listed, the behavior matches ingress-nginx. The fleet owner can change [the pref
 - An unknown annotation is ignored with a Warning. If it resembles access control, the Ingress is rejected.
 ";
 
-/// `docs/reference/annotations.md`.
+/// Returns the contents of `docs/reference/annotations.md`.
 pub fn reference_markdown() -> String {
     let mut out = INTRODUCTION.to_owned();
     for group in TABLE {
@@ -40,7 +40,7 @@ pub fn reference_markdown() -> String {
     out
 }
 
-/// Classes whose bounds differ from annotation to annotation.
+/// Returns whether the valid values of a class differ between annotations.
 fn is_spelled_out(class: &str) -> bool {
     class == "ENUM" || class == "INT"
 }

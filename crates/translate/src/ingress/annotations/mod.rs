@@ -1,7 +1,7 @@
-//! The annotations of ingress-nginx: from their texts to typed values, or to the reason why an Ingress is not served.
+//! The ingress-nginx annotations are parsed into typed values, without reading any other object.
 //!
-//! [`TABLE`] decides what happens to each name, `grammar` and `variables` read each class of value, and `given` holds the one rule
-//! for a value that cannot be read. `access`, `routing` and `upstream` put the values together. Nothing here looks at another object.
+//! To add one, give it a row in `table.rs` and read it in `access.rs`, `routing.rs` or `upstream.rs`. `grammar.rs` and
+//! `variables.rs` parse values; `reader.rs` reports invalid, unused and unknown annotations.
 
 mod access;
 mod grammar;
@@ -24,28 +24,28 @@ use crate::model::Finding;
 use crate::objects::{IngressSettings, Texts};
 use reader::Given;
 
-/// What the annotations of an Ingress come to, with the defaults of its fleet.
+/// The annotations of an Ingress, merged with the defaults of its fleet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Annotations {
     pub(crate) routing: Routing,
     pub(crate) access: Access,
     pub(crate) upstream: Upstream,
-    /// Why the Ingress must not be served. What could be read is there all the same: it says what the Ingress claims.
+    /// Why the Ingress must not be served. The other fields are still set, because they determine its claims.
     pub(crate) refusals: Vec<Refusal>,
-    /// Everything else worth saying.
+    /// Problems that do not reject the Ingress.
     pub(crate) findings: Vec<Finding>,
 }
 
 /// One reason why an Ingress is not served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
-    /// The annotation, with its prefix; empty where the reason is a setting of the fleet.
+    /// The annotation with its prefix; empty if the cause is a fleet setting.
     pub(crate) annotation: String,
-    /// What is wrong, and the way out.
+    /// The problem and how to fix it.
     pub(crate) why: String,
 }
 
-/// Reads the annotations of an Ingress of this namespace.
+/// Parses the annotations of an Ingress in `namespace`.
 pub(crate) fn read(texts: &Texts, namespace: &str, settings: &IngressSettings) -> Annotations {
     let mut given = Given::new(texts, namespace, settings);
     let access = Access::read(&mut given);
@@ -55,7 +55,7 @@ pub(crate) fn read(texts: &Texts, namespace: &str, settings: &IngressSettings) -
     Annotations { routing, access, upstream, refusals, findings }
 }
 
-/// Whether [`read`] would find anything.
+/// Returns whether any annotation is relevant to [`read`].
 pub(crate) fn any(texts: &Texts, settings: &IngressSettings) -> bool {
     texts.iter().any(|(name, _)| name.starts_with(&settings.annotations_prefix) || reader::is_of_a_relative(name))
 }

@@ -1,4 +1,4 @@
-//! The annotations that an Ingress has, while they are read: the one place that says what a bad, idle or unknown one leads to.
+//! The reader hands out annotation values and reports those that are invalid, unused or unknown.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use super::table::{Annotation, Entry, OnBad, Treatment, entries, entry};
 use crate::model::{Finding, reasons};
 use crate::objects::{FINDINGS_MAX, IngressSettings, NamespacedName, Texts};
 
-/// The most characters of a name or value in a message.
+/// The maximum number of characters of a name or value in a message.
 const SHOWN_MAX: usize = 120;
-/// Prefixes of controllers whose annotations are easily taken for those of ingress-nginx.
+/// Prefixes of other controllers that are often confused with ingress-nginx.
 const RELATIVES: [&str; 2] = ["nginx.org/", "nginx.com/"];
 /// The prefix of ingress-nginx before 0.9.
 const OLD_PREFIX: &str = "ingress.kubernetes.io/";
 
-/// The annotations that nobody has taken yet, and what is to be said about the others.
+/// Tracks which annotations have been read, and collects their findings.
 pub(super) struct Given<'a> {
     pub(super) namespace: &'a str,
     pub(super) settings: &'a IngressSettings,
@@ -42,18 +42,17 @@ impl<'a> Given<'a> {
         }
     }
 
-    /// Whether the Ingress has the annotation with any value.
     pub(super) fn has<G>(&self, annotation: &Annotation<G>) -> bool {
         self.text(&annotation.entry).is_some()
     }
 
-    /// An empty value is as none, but where that would switch a protection off.
+    /// Returns the raw value. An empty value counts as absent, unless that would turn off access control.
     fn text(&self, entry: &Entry) -> Option<&'a str> {
         let guards = matches!(entry.treatment, Treatment::Honoured(OnBad::Guard));
         self.all.get(entry.name).copied().filter(|text| guards || !text.trim_ascii().is_empty())
     }
 
-    /// The value, if there is one and it can be read. If it cannot, that is said.
+    /// Parses an annotation. Returns `None` if it is absent or invalid, and reports the latter.
     pub(super) fn take<G: Grammar>(&mut self, annotation: &Annotation<G>) -> Option<G::Value> {
         let entry = &annotation.entry;
         let text = self.text(entry)?;
@@ -74,18 +73,18 @@ impl<'a> Given<'a> {
         None
     }
 
-    /// Those entries of a list that can be read by themselves.
+    /// Returns the valid entries of a list.
     pub(super) fn good_entries<G: Grammar<Value = Vec<T>>, T>(&self, annotation: &Annotation<G>) -> Vec<T> {
         let texts = self.text(&annotation.entry).unwrap_or_default().split([',', ' ']).filter(|one| !one.is_empty());
         texts.take(NAMES_MAX).filter_map(|one| G::read(one).ok()).flatten().collect()
     }
 
-    /// A switch that is off unless it is given.
+    /// Reads a boolean that defaults to false.
     pub(super) fn on(&mut self, annotation: &Annotation<Bool>) -> bool {
         self.take(annotation).unwrap_or(false)
     }
 
-    /// A Secret or ConfigMap. One of another namespace refuses the Ingress: its owner has not agreed.
+    /// Reads a reference to a Secret or ConfigMap. A reference to another namespace rejects the Ingress.
     pub(super) fn object(&mut self, annotation: &Annotation<Reference>) -> Option<NamespacedName> {
         let (namespace, name) = self.take(annotation)?;
         if let Some(other) = namespace.filter(|namespace| namespace != self.namespace) {
@@ -99,7 +98,7 @@ impl<'a> Given<'a> {
         self.refuse_name(annotation.entry.name, why.to_owned());
     }
 
-    /// Says that a good value has no effect.
+    /// Reports that a valid value has no effect.
     pub(super) fn ignore<G>(&mut self, annotation: &Annotation<G>, why: &str) {
         self.ignore_name(annotation.entry.name, why);
     }
@@ -128,7 +127,7 @@ impl<'a> Given<'a> {
         }
     }
 
-    /// Judges every annotation that nobody took.
+    /// Reports every annotation that was not read.
     pub(super) fn finish(mut self) -> (Vec<Refusal>, Vec<Finding>) {
         let left: Vec<&str> = self.all.keys().copied().filter(|name| !self.taken.contains(name)).collect();
         for name in left {
@@ -156,7 +155,7 @@ impl<'a> Given<'a> {
             }
             // The value is never shown: snippets often hold credentials.
             Treatment::Snippet | Treatment::Refused => self.refuse_name(entry.name, entry.meaning.to_owned()),
-            // What it needs is there, but switched off or complained about already.
+            // The prerequisite is present, but is turned off or has been reported already.
             Treatment::Honoured(_) if super::entry(entry.needs).is_some_and(|lead| self.text(lead).is_some()) => {}
             Treatment::Honoured(_) if entry.name.starts_with("auth-") => {
                 self.refuse_name(
@@ -188,7 +187,7 @@ impl<'a> Given<'a> {
         }
     }
 
-    /// ingress-nginx does not read these either, so nothing changes for who comes from it.
+    /// Notes annotations of similar controllers. ingress-nginx ignores them too.
     fn relatives(&mut self) {
         let prefix = &self.settings.annotations_prefix;
         let mut names = self.texts.iter().map(|(name, _)| name).filter(|name| !name.starts_with(prefix));
@@ -201,7 +200,6 @@ impl<'a> Given<'a> {
     }
 }
 
-/// Whether a whole name is of a controller that is easily taken for ingress-nginx.
 pub(super) fn is_of_a_relative(name: &str) -> bool {
     RELATIVES.iter().any(|prefix| name.starts_with(prefix)) || name.strip_prefix(OLD_PREFIX).and_then(entry).is_some()
 }
@@ -211,7 +209,7 @@ fn controls_access(name: &str) -> bool {
     beginnings.iter().any(|beginning| name.starts_with(beginning)) || name.contains("source-range")
 }
 
-/// A value for a message: quoted, escaped, short, and without the parts of a URL where credentials stand.
+/// Quotes and truncates a value for a message, omitting URL userinfo and query, which may hold credentials.
 fn shown(text: &str) -> String {
     let front = text.split_inclusive(['?', '\n']).next().unwrap_or_default();
     let (before, kept) = front.rsplit_once('@').map_or(("", front), |(_, kept)| ("…@", kept));

@@ -1,4 +1,4 @@
-//! Annotations that say which requests are an Ingress's, and what is done in place of forwarding them as they are.
+//! These annotations configure path matching, rewrites, redirects, aliases, canaries and request logging.
 
 use config::{CanaryHeader, CanaryRule, Domain, Piece, Recording, Span, Template, UrlTemplate};
 
@@ -8,29 +8,28 @@ use super::table as a;
 use super::variables::Rewrite;
 use crate::objects::NamespacedName;
 
-/// Matching, rewriting and redirecting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Routing {
-    /// All its paths are regular expressions. See [`Routing::is_regex`].
+    /// Whether all paths are regular expressions. See [`Routing::is_regex`].
     use_regex: bool,
     rewrite: Option<Rewrite>,
     /// `X-Forwarded-Prefix`, for the paths that are rewritten.
     pub(crate) forwarded_prefix: Option<Template>,
-    /// In place of forwarding: status and location.
+    /// The status and location of a redirect that replaces forwarding.
     pub(crate) redirect: Option<(u16, UrlTemplate)>,
-    /// Where `/` of its hosts leads, with 302.
+    /// The target of a 302 redirect from `/`.
     pub(crate) app_root: Option<UrlTemplate>,
-    /// Redirect http to https where the host has TLS.
+    /// Whether to redirect to HTTPS if the host has TLS.
     pub(crate) ssl_redirect: bool,
-    /// Redirect http to https in any case.
+    /// Whether to redirect to HTTPS even if the host has no TLS.
     pub(crate) force_ssl_redirect: bool,
     pub(crate) preserve_trailing_slash: bool,
     pub(crate) from_to_www: bool,
     pub(crate) aliases: Vec<Domain>,
     pub(crate) passthrough: bool,
-    /// The Ingress is a canary: its paths belong to the Ingress that it shadows.
+    /// Set on a canary, whose paths belong to its main Ingress.
     pub(crate) canary: Option<CanaryRule>,
-    /// A ConfigMap with headers for every answer.
+    /// A ConfigMap with response headers.
     pub(crate) custom_headers: Option<NamespacedName>,
     pub(crate) recording: Recording,
 }
@@ -45,7 +44,7 @@ impl Routing {
             given.refuse(&a::SSL_PASSTHROUGH, "the proxy cannot authenticate passthrough connections; remove this annotation or the auth-* annotations");
         }
         Routing {
-            // Refused for its target, an Ingress still claims what its expressions match.
+            // An Ingress with an invalid target still claims what its regular expressions match.
             use_regex: use_regex(given, access) || (rewrite.is_none() && given.has(&a::REWRITE_TARGET)),
             forwarded_prefix: rewrite.as_ref().and_then(|_| given.take(&a::X_FORWARDED_PREFIX)),
             rewrite,
@@ -57,7 +56,7 @@ impl Routing {
                 .take(&a::PRESERVE_TRAILING_SLASH)
                 .unwrap_or(defaults.preserve_trailing_slash),
             from_to_www: given.on(&a::FROM_TO_WWW_REDIRECT),
-            // And refused for one alias, it still claims the others.
+            // An Ingress with one invalid alias still claims the others.
             aliases: given.take(&a::SERVER_ALIAS).unwrap_or_else(|| given.good_entries(&a::SERVER_ALIAS)),
             passthrough,
             canary: canary(given),
@@ -66,13 +65,13 @@ impl Routing {
         }
     }
 
-    /// How a path, as it is written, is rewritten: not at all if the target is the same text.
+    /// Returns the rewrite of a path, or `None` if the target equals the path.
     pub(crate) fn rewrite(&self, written: &str) -> Option<&Rewrite> {
         let same = |rewrite: &Rewrite| matches!(rewrite, Rewrite::Forward { path, query: None } if path.literal() == Some(written));
         self.rewrite.as_ref().filter(|rewrite| !same(rewrite))
     }
 
-    /// Whether a path, as it is written, is a regular expression, and so puts its host into regex mode.
+    /// Returns whether a path is a regular expression, which puts its host into regex mode.
     pub(crate) fn is_regex(&self, written: &str) -> bool {
         self.use_regex || self.rewrite(written).is_some()
     }
@@ -132,7 +131,7 @@ fn canary(given: &mut Given<'_>) -> Option<CanaryRule> {
         } else {
             CanaryHeader::AlwaysOrNever
         };
-        // nginx finds a header under both spellings, and drops those that are sent with '_'.
+        // nginx treats '_' in the name as '-', and drops request headers that contain '_'.
         Some((name.to_ascii_lowercase().replace('_', "-"), wanted))
     });
     let total = given.take(&a::CANARY_WEIGHT_TOTAL).unwrap_or(100);

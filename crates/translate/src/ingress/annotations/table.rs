@@ -1,4 +1,7 @@
-//! Every annotation of ingress-nginx, and what happens to it. Reading, the reference and `scalwsctl migrate` all go by this.
+//! This table lists every annotation, and drives parsing, the reference page and `scalwsctl migrate`.
+//!
+//! To add an annotation, add a row, read its constant in `access.rs`, `routing.rs` or `upstream.rs`, and run `cargo
+//! xtask docs`.
 
 use std::marker::PhantomData;
 
@@ -8,73 +11,73 @@ use super::variables::*;
 /// One annotation.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry {
-    /// Its name without prefix.
+    /// The name without its prefix.
     pub name: &'static str,
-    /// What happens to it.
+    /// How the annotation is handled.
     pub treatment: Treatment,
-    /// The class of its value; none if the value is never read.
+    /// The class of the value; `None` if the value is not parsed.
     pub class: Option<Class>,
-    /// What it does; if it is not honoured, why not and what to write instead.
+    /// What the annotation does or, if it is unsupported, why and what to use instead.
     pub meaning: &'static str,
-    /// The value that holds without it, unless the fleet says otherwise; may be empty.
+    /// The default, unless the fleet overrides it; may be empty.
     pub default: &'static str,
-    /// What it has no effect without; may be empty.
+    /// The annotation that this one requires; may be empty.
     pub needs: &'static str,
-    /// How it differs from ingress-nginx on purpose; may be empty.
+    /// Intentional differences from ingress-nginx; may be empty.
     pub difference: &'static str,
-    /// The first release that treats it so.
+    /// The first release with this behavior.
     pub since: &'static str,
 }
 
-/// What happens to an annotation.
+/// How an annotation is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Treatment {
-    /// It has its effect.
+    /// The annotation takes effect.
     Honoured(OnBad),
-    /// It has none, and no client can tell.
+    /// Ignored, with no difference that clients can observe.
     Harmless,
-    /// It has none, and a Warning says so.
+    /// Ignored with a warning.
     Ignored,
-    /// The Ingress is not served, unless the fleet's owner has such annotations ignored.
+    /// Rejects the Ingress, unless its namespace is in `tenancy.ignoreSnippets`.
     Snippet,
-    /// The Ingress is not served.
+    /// Rejects the Ingress.
     Refused,
 }
 
-/// What a value leads to that cannot be read.
+/// The consequence of an invalid value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnBad {
-    /// The default, and a Warning.
+    /// The default is used, with a warning.
     Default,
-    /// The feature is off, and a Warning.
+    /// The feature is turned off, with a warning.
     Off,
-    /// The Ingress is not served: the value is about who gets in, or where requests go.
+    /// The Ingress is rejected, because the value affects access control or routing.
     Refuse,
-    /// The same, and an empty value is a bad one.
+    /// Like `Refuse`, and an empty value is invalid too.
     Guard,
 }
 
-/// Annotations about one thing.
+/// A section of the table.
 #[derive(Clone, Copy, Debug)]
 pub struct Group {
-    /// What they are about.
+    /// The heading in the reference.
     pub title: &'static str,
-    /// They.
+    /// The annotations in this section.
     pub entries: &'static [Entry],
 }
 
-/// An annotation that is honoured, with the grammar of its value.
+/// A supported annotation whose value is parsed by `G`.
 pub(super) struct Annotation<G> {
     pub(super) entry: Entry,
     grammar: PhantomData<G>,
 }
 
-/// All annotations.
+/// Returns all annotations.
 pub fn entries() -> impl Iterator<Item = &'static Entry> {
     TABLE.iter().flat_map(|group| group.entries)
 }
 
-/// An annotation by its name without prefix.
+/// Looks up an annotation by its name without the prefix.
 pub fn entry(name: &str) -> Option<&'static Entry> {
     entries().find(|entry| entry.name == name)
 }
@@ -83,7 +86,7 @@ const fn bare(name: &'static str, treatment: Treatment, class: Option<Class>) ->
     Entry { name, treatment, class, meaning: "", default: "", needs: "", difference: "", since: "0.1.0" }
 }
 
-/// Makes a typed constant of each annotation that is honoured, and the list of all.
+/// Defines [`TABLE`] and a typed constant for each supported annotation.
 macro_rules! table {
     ($($title:literal {
         $($constant:ident = $name:literal: $grammar:ty, $on_bad:ident $(, $field:ident: $text:expr)*;)*
@@ -94,7 +97,7 @@ macro_rules! table {
             grammar: PhantomData,
         };)*)*
 
-        /// All annotations, by what they are about.
+        /// All annotations, grouped by topic.
         pub static TABLE: &[Group] = &[$(Group {
             title: $title,
             entries: &[$($constant.entry,)* $(Entry { meaning: $why, ..bare($other, Treatment::$treatment, None) },)*],

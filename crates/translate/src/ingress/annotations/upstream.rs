@@ -1,4 +1,4 @@
-//! Annotations that say how requests get to the backend.
+//! These annotations configure forwarding: protocol, TLS, timeouts, retries, buffering and load balancing.
 
 use config::limits::{RESPONSE_HEAD_BYTES_MAX, RETRIES_MAX};
 use config::{
@@ -14,38 +14,36 @@ use super::variables::HostText;
 use crate::objects::NamespacedName;
 use crate::references::pool::Server;
 
-/// The head of an answer that every route takes, in bytes.
+/// The size of the response head that every route accepts.
 const RESPONSE_HEAD_BYTES: u32 = 64 << 10;
 
-/// How requests get to the backend.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Upstream {
     pub(crate) protocol: UpstreamProtocol,
     pub(crate) tls: Option<UpstreamTls>,
-    /// No certificate is verified, be it of the backend, the authentication service or the mirror. The fleet's owner allows it.
+    /// Whether to skip certificate verification for the backend, the authentication service and the mirror.
     pub(crate) unverified: bool,
-    /// To the cluster IP of the Service, not to its endpoints.
+    /// Whether to connect to the Service's cluster IP instead of its endpoints.
     pub(crate) service_upstream: bool,
     pub(crate) host: Option<HostText>,
     pub(crate) timeouts: Timeouts,
     pub(crate) retries: u8,
-    /// Whole but for what depends on a path or names a pool. An empty path of a cookie stands for that of the route.
+    /// Lacks what depends on a path or pool. An empty cookie path means the path of the route.
     pub(crate) options: ForwardOptions,
     pub(crate) mirror: Option<Mirror>,
     /// The Service for error pages, and for requests while the backend has no endpoint.
     pub(crate) default_backend: Option<NamespacedName>,
-    /// That of the fleet, and its port if that is not the first; only if there are error pages to make.
+    /// The fleet's default backend and its port; set only if `error_statuses` is not empty.
     pub(crate) fleet_backend: Option<(NamespacedName, Option<u16>)>,
-    /// Statuses whose answers come from the default backend.
+    /// Statuses whose responses are replaced by those of the default backend.
     pub(crate) error_statuses: Vec<u16>,
-    /// Only when the proxy made them.
+    /// Whether to replace only errors that the proxy generated.
     pub(crate) only_own_errors: bool,
 }
 
-/// TLS to the backend.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UpstreamTls {
-    /// With `ca.crt`, or `tls.crt` and `tls.key`, or all three.
+    /// Contains `ca.crt`, or `tls.crt` and `tls.key`, or all three.
     pub(crate) secret: Option<NamespacedName>,
     pub(crate) name: Option<String>,
     pub(crate) depth: Option<u8>,
@@ -53,11 +51,10 @@ pub(crate) struct UpstreamTls {
     pub(crate) versions: TlsVersions,
 }
 
-/// Where copies of requests go.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mirror {
     pub(crate) server: Server,
-    /// In place of that of the server.
+    /// Overrides the Host header.
     pub(crate) host: Option<HostText>,
     pub(crate) target: Template,
     pub(crate) without_body: bool,
@@ -72,7 +69,7 @@ impl Upstream {
         let auth_server = access.external.iter().flat_map(|external| &external.server);
         let any_tls =
             has_tls || auth_server.chain(mirror.iter().map(|mirror| &mirror.server)).any(|server| server.https);
-        // 0 tries are as many as there may be.
+        // 0 selects the maximum.
         let tries = given.take(&a::PROXY_NEXT_UPSTREAM_TRIES).unwrap_or(defaults.proxy_next_upstream_tries);
         Upstream {
             protocol,
@@ -91,12 +88,12 @@ impl Upstream {
         }
     }
 
-    /// Takes note of the default backend of the fleet.
+    /// Uses the fleet's default backend for error pages.
     pub(crate) fn fall_back_on(&mut self, backend: Option<&(NamespacedName, Option<u16>)>) {
         self.fleet_backend = backend.filter(|_| !self.error_statuses.is_empty()).cloned();
     }
 
-    /// The Services that may make its error pages.
+    /// Returns the Services that may serve error pages.
     pub(crate) fn error_services(&self) -> impl Iterator<Item = NamespacedName> {
         self.default_backend.iter().chain(self.fleet_backend.iter().map(|(name, _)| name)).cloned()
     }
@@ -148,7 +145,7 @@ fn options(given: &mut Given<'_>, protocol: UpstreamProtocol) -> ForwardOptions 
     let buffers_request = given.take(&a::PROXY_REQUEST_BUFFERING).unwrap_or(defaults.proxy_request_buffering);
     ForwardOptions {
         body_bytes: (body_bytes != BODY_BYTES_DEFAULT).then_some(body_bytes),
-        // A client of gRPC may wait for an answer before it ends its request.
+        // A gRPC client may wait for a response before it finishes the request.
         stream_request: !buffers_request || protocol == UpstreamProtocol::H2,
         buffer_response: given.take(&a::PROXY_BUFFERING).unwrap_or(defaults.proxy_buffering),
         response_head_bytes: head_bytes
@@ -179,7 +176,7 @@ fn location(given: &mut Given<'_>) -> Option<Replace> {
     Some(Replace { from, to: given.take(&a::PROXY_REDIRECT_TO).filter(|to| to.literal() != Some("off"))? })
 }
 
-/// Affinity comes before hashing, and that before `load-balance`.
+/// Cookie affinity takes precedence over hashing, and hashing over `load-balance`.
 fn balancing(given: &mut Given<'_>) -> Balancing {
     let round_robin = given.take(&a::LOAD_BALANCE).unwrap_or(given.settings.defaults.round_robin);
     match (affinity(given), given.take(&a::UPSTREAM_HASH_BY)) {

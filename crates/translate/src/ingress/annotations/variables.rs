@@ -1,17 +1,17 @@
-//! The classes of values with variables of nginx in them. The variables are a closed list, and each becomes a typed piece.
+//! Values with nginx variables are parsed into typed templates; only a fixed list of variables is accepted.
 
 use config::{Piece, Replace, Template, UrlTemplate, text};
 
 use super::grammar::{Class, Grammar, Invalid, Read, classes, host_name, line, only};
 use crate::references::pool::{self, Server};
 
-/// The most pieces of a value; some are added later.
+/// Leaves room for the pieces that later stages add.
 const PIECES_MAX: usize = config::limits::PIECES_MAX / 2;
 
-/// The most bytes of a Host with its variables. Filled with the longest names, it is still the value of a header.
+/// Keeps a Host template within the limit of a header value after the longest names are substituted.
 const HOST_BYTES_MAX: usize = 300;
 
-/// The variables, for people.
+/// The list of variables for the reference page.
 pub(super) const VARIABLES: &str = "`$1` to `$9`, `$scheme`, `$pass_access_scheme`, `$host`, `$http_host`, `$best_http_host`, \
     `$server_name` (as `$host`), `$request_method`, `$request_uri`, `$escaped_request_uri`, `$uri`, `$is_args`, `$args`, `$query_string`, `$remote_addr`, \
     `$binary_remote_addr`, `$http_NAME`, `$cookie_NAME` and `$arg_NAME`";
@@ -30,7 +30,7 @@ classes! {
     Pair("PAIR", "off, or a value and its replacement separated by a space, without ~regexes", "/ /app") -> Option<Replace> = pair;
 }
 
-/// What the variables stand for that a route fixes.
+/// The values of the variables that are constant for a route.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Names<'a> {
     pub(crate) namespace: &'a str,
@@ -39,7 +39,7 @@ pub(crate) struct Names<'a> {
     pub(crate) port: u16,
 }
 
-/// A Host for the upstream, checked. It may differ from route to route.
+/// A validated template for the upstream Host header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HostText(String);
 
@@ -50,9 +50,9 @@ impl HostText {
         check_authority(&sample).map(|()| host)
     }
 
-    /// The Host of one route.
+    /// Returns the Host header of one route.
     pub(crate) fn template(&self, names: Names<'_>) -> Template {
-        // It was filled when it was read, and no name can make that fail.
+        // Expansion succeeded during parsing, and does not depend on the values.
         self.fill(names).unwrap_or_default()
     }
 
@@ -69,12 +69,12 @@ impl HostText {
     }
 }
 
-/// What `rewrite-target` says.
+/// A parsed `rewrite-target`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Rewrite {
-    /// The upstream gets this path, and this query if one is given.
+    /// Replaces the path, and the query if one is given.
     Forward { path: Template, query: Option<Template> },
-    /// The client is sent there, with 302.
+    /// Redirects with 302.
     Redirect(UrlTemplate),
 }
 
@@ -99,7 +99,7 @@ fn variable(name: &str) -> Option<Vec<Piece>> {
     }])
 }
 
-/// Cuts a text at `$name`, `${name}` and `$1`.
+/// Splits a string at `$name`, `${name}` and `$1`.
 fn pieces(mut text: &str, variable: impl Fn(&str) -> Option<Vec<Piece>>) -> Read<Template> {
     let mut out = Template::default();
     while let Some((before, after)) = text.split_once('$') {
@@ -116,12 +116,12 @@ fn pieces(mut text: &str, variable: impl Fn(&str) -> Option<Vec<Piece>>) -> Read
     if out.0.len() > PIECES_MAX { Err(Invalid::Reason("too many variables".to_owned())) } else { Ok(out) }
 }
 
-/// The value of a header, with variables.
+/// Parses a header value with variables.
 pub(crate) fn header_template(text: &str) -> Read<Template> {
     pieces(line(text)?, variable)
 }
 
-/// Variables between characters of a URL (RFC 3986 section 2). `;` and `'` are none, as in ingress-nginx.
+/// Parses variables and URL characters (RFC 3986 section 2), except `;` and `'`, as in ingress-nginx.
 fn template(text: &str) -> Read<Template> {
     let template = pieces(text, variable)?;
     for piece in &template.0 {
@@ -136,7 +136,7 @@ fn template(text: &str) -> Read<Template> {
     Ok(template)
 }
 
-/// A template up to the first of some characters in its texts or the first piece that `ends`, and from there on.
+/// Splits a template before the first character in `at` or the first piece for which `ends` is true.
 fn cut(template: Template, at: &[char], ends: fn(&Piece) -> bool) -> (Template, Template) {
     let (mut front, mut back) = (Template::default(), Template::default());
     for piece in template.0 {
@@ -152,7 +152,7 @@ fn cut(template: Template, at: &[char], ends: fn(&Piece) -> bool) -> (Template, 
     (front, back)
 }
 
-/// Whatever host a request is for, the pieces make an authority.
+/// Checks that the template yields a valid URL authority for every request.
 fn check_authority(authority: &Template) -> Read<()> {
     let sample = authority.0.iter().map(|piece| match piece {
         Piece::Text(text) => Ok(text.as_str()),
@@ -164,7 +164,7 @@ fn check_authority(authority: &Template) -> Read<()> {
     text::sent_authority(&sample).map_err(|_| Invalid::Reason("invalid host or port".to_owned()))
 }
 
-/// Scheme, authority and the rest; none if the text does not begin with a scheme of HTTP.
+/// Splits an HTTP or HTTPS URL into scheme, authority and target. Returns `None` for other input.
 fn absolute(text: &str) -> Read<Option<(Piece, Template, Template)>> {
     let (scheme, rest) = match text.split_once("://") {
         Some((scheme @ ("http" | "https"), rest)) => (Piece::Text(scheme.to_owned()), rest),
@@ -188,7 +188,7 @@ fn url(text: &str) -> Read<UrlTemplate> {
     Ok(UrlTemplate { origin, target })
 }
 
-/// No server: the host of the request itself.
+/// Parses the URL of a service. The server is `None` for `$host`.
 fn service_url(text: &str) -> Read<(Option<Server>, Template)> {
     let text = line(text)?;
     let (scheme, authority, target) = absolute(only(!text.contains('#'), text)?)?.ok_or(Invalid::Syntax)?;
@@ -212,7 +212,7 @@ fn path(text: &str) -> Read<Template> {
     template(only(text.starts_with('/') && !text.starts_with("//"), text)?)
 }
 
-/// As the directive `rewrite` of nginx: the request's query follows that of the target, unless the target ends with `?`.
+/// Follows the nginx `rewrite` directive: the request's query is appended unless the target ends with `?`.
 fn rewrite(text: &str) -> Read<Rewrite> {
     let written = line(text)?;
     let text = written.strip_suffix('?').unwrap_or(written);
@@ -237,7 +237,7 @@ fn rewrite(text: &str) -> Read<Rewrite> {
     {
         return Err(Invalid::Reason("fragments, dot segments and control characters are not allowed".to_owned()));
     }
-    // The query stays by itself, so it is not put into the path as well.
+    // The query is forwarded anyway, so it must not also become part of the path.
     let path = template(path.strip_suffix("$is_args$args").unwrap_or(path))?;
     let path =
         Template(path.0.into_iter().map(|piece| if piece == Piece::Target { Piece::Path } else { piece }).collect());

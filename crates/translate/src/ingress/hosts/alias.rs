@@ -1,4 +1,4 @@
-//! The stage after the hosts: which of them gets a further name, an alias or its `www` twin.
+//! After hosts are decided, each name from `server-alias` or `from-to-www-redirect` is assigned to one host.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::objects::NamespacedName;
 use crate::references::certificate;
 use crate::tenancy::owner::{HostTlsChoice, Ownership};
 
-/// A host that asks for a further name. The smallest has the best claim.
+/// A host's claim to an alias. The best claim sorts first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Applicant {
     pub(crate) claimant: Claimant,
@@ -19,17 +19,16 @@ pub(crate) struct Applicant {
     pub(crate) host: HostKey,
 }
 
-/// What becomes of a name that is asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AliasState {
-    /// This one has it, and it is served so.
+    /// The winning claim, and how the alias is served.
     Granted(Applicant, Arc<HostState>),
-    /// Nobody has it, because this Ingress claims it as a host.
+    /// No claim wins, because this Ingress uses the name as a host.
     Taken(NamespacedName),
 }
 
 impl HostState {
-    /// The further names that this host asks for.
+    /// Returns the aliases that this host claims.
     pub(crate) fn applications(&self, key: &HostKey) -> impl Iterator<Item = (HostKey, Applicant)> {
         self.modes().names.iter().map(|(name, (claimant, purpose))| {
             (key.with(name), Applicant { claimant: claimant.clone(), purpose: *purpose, host: key.clone() })
@@ -37,8 +36,8 @@ impl HostState {
     }
 }
 
-/// A host with a rule beats every further name, whatever its age. Else the oldest applicant has it that may: a name that
-/// is held without a rule is for its owner alone, and so is one below an older wildcard.
+/// Assigns an alias to the oldest eligible claim. A host with a rule always beats an alias. A name that is owned
+/// without a rule, or is below an older wildcard, is available only to the owning namespace.
 pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<AliasState> {
     let mut applicants = view.applicants(key)?.keys().peekable();
     applicants.peek()?;
@@ -73,7 +72,7 @@ pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<AliasState> {
     Some(AliasState::Granted(applicant.clone(), Arc::new(HostState { ownership, modes })))
 }
 
-/// Those certificates of a host that cover another name too.
+/// Returns the certificates of `host` that are also valid for `name`.
 fn covering(view: &dyn HostView, host: &HostState, name: &Domain) -> Option<HostTlsChoice> {
     let mut tls = host.tls.clone()?;
     tls.certificates.retain(|certificate| view.covers(&certificate::secret_of(certificate), name));

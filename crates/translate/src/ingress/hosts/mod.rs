@@ -1,4 +1,4 @@
-//! Third stage: who owns a host, how it does TLS, and what else holds for all its paths.
+//! Each claimed host gets an owner, host-wide modes and aliases.
 
 pub(crate) mod alias;
 mod modes;
@@ -47,12 +47,12 @@ impl HostState {
         self.modes.as_deref().unwrap_or(Modes::NONE)
     }
 
-    /// Those that it is served with. No key is sent to the proxies for TLS that they pass through.
+    /// Returns the certificates to serve. With TLS passthrough there are none, so no key is sent to the proxies.
     pub(crate) fn certificates(&self) -> &[CertificateName] {
         self.tls.as_ref().filter(|_| self.modes().passthrough.is_none()).map_or(&[], |tls| &tls.certificates)
     }
 
-    /// What its resources name, beside what the Ingress holds that passes it through.
+    /// Returns what the host resources refer to, except the passthrough pool, which its Ingress keeps.
     pub(crate) fn held(&self) -> Held {
         let mut held = Held::default();
         self.certificates().iter().for_each(|name| held.certificate(name.clone()));

@@ -1,4 +1,4 @@
-//! What holds for a whole host because one Ingress of its owner says so (ADR 0059).
+//! Modes are settings that one Ingress of the owning namespace applies to the whole host (ADR 0059).
 
 use std::collections::BTreeMap;
 
@@ -8,27 +8,27 @@ use super::requests::{HostRequests, NamespaceRequests, Purpose, Topic};
 use crate::model::{Claimant, SecretFile};
 use crate::objects::NamespacedName;
 
-/// The most further names of one host. Each alias is a copy of all its routes.
+/// The maximum number of aliases of a host. Each alias copies all its routes.
 pub(crate) const NAMES_MAX: usize = 100;
 
-/// Each with the Ingress that is its cause.
+/// The modes of a host, each with the Ingress that set it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Modes {
     pub(crate) regex: Option<RegexMode>,
     pub(crate) app_root: Option<(NamespacedName, UrlTemplate)>,
     pub(crate) client_auth: Option<(NamespacedName, ClientAuth, SecretFile)>,
-    /// It asks for client certificates in vain, and nobody else asks.
+    /// An Ingress with invalid client certificate settings, if no other has valid ones.
     pub(crate) broken_client_auth: Option<Claimant>,
     pub(crate) passthrough: Option<NamespacedName>,
-    /// Passthrough is asked for, but would void the access control of this older one.
+    /// The older Ingress whose access control the requested passthrough would bypass.
     pub(crate) passthrough_barred_by: Option<NamespacedName>,
-    /// The further names that are asked for. Whether the host gets one is decided for that name.
+    /// The requested aliases. [`super::alias::decide`] grants them.
     pub(crate) names: BTreeMap<Domain, (Claimant, Purpose)>,
-    /// While the host has guests: the beginnings of guarded paths, each with its best claim.
+    /// On a shared host, the prefixes of protected paths, each with its best claim.
     pub(crate) guarded: BTreeMap<String, Claimant>,
 }
 
-/// All paths of the host match by their beginning, in any case.
+/// In regex mode, all paths of a host are case-insensitive and anchored only at the start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RegexMode {
     pub(crate) cause: NamespacedName,
@@ -40,7 +40,7 @@ impl RegexMode {
     fn of(owner: &NamespaceRequests) -> Option<RegexMode> {
         let cause = owner.oldest(Topic::Regex)?.ingress.clone();
         let mut longest: BTreeMap<&str, usize> = BTreeMap::new();
-        // Only a host with an expression that cannot be built pays for a look at all others.
+        // Scan all expressions only if one of them is invalid.
         if owner.oldest(Topic::Unbuilt).is_some() {
             for (beginning, length) in owner.wishing(Topic::Regex).flat_map(|(_, wishes)| &wishes.expressions) {
                 let known = longest.entry(beginning).or_default();
@@ -53,14 +53,13 @@ impl RegexMode {
         Some(RegexMode { cause, above: above.collect() })
     }
 
-    /// For the beginning of an expression that cannot be built: the length of the longest one that begins at or above it.
+    /// Given the literal prefix of an invalid expression, returns the length of the longest one that covers it.
     pub(crate) fn longest_above(&self, beginning: &str) -> usize {
         self.above.get(beginning).copied().unwrap_or(0)
     }
 }
 
 impl Modes {
-    /// Those of most hosts.
     pub(super) const NONE: &Modes = &Modes {
         regex: None,
         app_root: None,
@@ -72,7 +71,7 @@ impl Modes {
         guarded: BTreeMap::new(),
     };
 
-    /// The oldest Ingress of the owner that says something decides it.
+    /// For each mode, the oldest Ingress of the owning namespace that requests it wins.
     pub(super) fn of(owner: &NamespaceRequests) -> Modes {
         let name = |claimant: &Claimant| claimant.ingress.clone();
         let app_root = owner
@@ -101,7 +100,7 @@ impl Modes {
         modes
     }
 
-    /// Notes what guests must keep away from, if there are any. A guest cannot keep others off the whole host.
+    /// Records the paths that non-owner Ingresses must stay out of. Only the owner can reserve `/`.
     pub(super) fn guard(&mut self, requests: &HostRequests, owner: &str) {
         let is_guest = |claimant: &Claimant| &*claimant.ingress.namespace != owner;
         let mut all: Vec<_> = requests.values().flat_map(|namespace| namespace.wishing(Topic::Guarded)).collect();
@@ -113,7 +112,7 @@ impl Modes {
         }
     }
 
-    /// The guarded paths that one with this beginning is at or below.
+    /// Returns the protected prefixes that cover `path`.
     pub(crate) fn guarded_above(&self, path: &str) -> impl Iterator<Item = (&String, &Claimant)> {
         let is_element =
             move |part: &str| part.ends_with('/') || matches!(path.as_bytes().get(part.len()), None | Some(b'/'));
@@ -121,13 +120,13 @@ impl Modes {
         above.filter_map(|part| self.guarded.get_key_value(part))
     }
 
-    /// None if nothing is special.
+    /// Returns `None` if no mode is set.
     pub(super) fn boxed(self) -> Option<Box<Modes>> {
         (self != *Modes::NONE).then(|| Box::new(self))
     }
 }
 
-/// Every text that this one begins with.
+/// Returns all non-empty prefixes of `text`.
 fn beginnings(text: &str) -> impl Iterator<Item = &str> {
     (1..=text.len()).filter_map(|end| text.get(..end))
 }

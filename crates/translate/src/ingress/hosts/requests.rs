@@ -7,7 +7,7 @@ use config::{ClientAuth, Domain, UrlTemplate};
 use crate::collections::{Map, Table};
 use crate::model::{Claimant, HostKey, SecretFile};
 
-/// What an Ingress says that concerns all who share the host.
+/// The host-wide modes that one Ingress requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Wishes {
     /// Sorted.
@@ -15,36 +15,35 @@ pub(crate) struct Wishes {
     pub(crate) client_auth: Option<(ClientAuth, SecretFile)>,
     pub(crate) app_root: Option<UrlTemplate>,
     pub(crate) names: Vec<(Domain, Purpose)>,
-    /// Of each expression that is served and more than text: its beginning, and its length as it is written.
+    /// The literal prefix and source length of each valid expression that is not plain text.
     pub(crate) expressions: Vec<(String, usize)>,
-    /// The beginnings of the expressions that cannot be built, and of guarded paths that only look like one.
+    /// The literal prefixes of invalid expressions, and of protected paths that only look like expressions.
     pub(crate) unbuilt: Vec<String>,
-    /// What the paths begin with that not everybody may use, in lower case.
+    /// The lowercase prefixes of paths with access control.
     pub(crate) guarded: Vec<String>,
 }
 
-/// What claimants are indexed by, so that the oldest of each is found at once.
+/// The key by which requests are indexed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
     Regex,
-    /// See [`Wishes::unbuilt`].
+    /// See [`ModeRequest::invalid_regexes`].
     Unbuilt,
     AppRoot,
     Names,
     ClientAuth,
-    /// It asks for client certificates in a way that cannot be honoured.
+    /// The client certificate settings are invalid.
     BrokenClientAuth,
     Passthrough,
-    /// It has access control, or is refused and so may have.
+    /// The Ingress has access control, or is rejected and might have.
     Guarded,
 }
 
-/// What a further name of a host is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Purpose {
-    /// It redirects to the host (`from-to-www-redirect`).
+    /// Redirects to the host (`from-to-www-redirect`).
     Twin,
-    /// It serves what the host serves (`server-alias`).
+    /// Serves the routes of the host (`server-alias`).
     Alias,
 }
 
@@ -53,7 +52,7 @@ pub(crate) enum Purpose {
 pub(crate) struct NamespaceRequests(Map<Topic, Map<Claimant, Arc<Wishes>>>);
 
 impl NamespaceRequests {
-    /// Those who say something about a topic, the oldest first.
+    /// Returns the requests for a mode, oldest first.
     pub(crate) fn wishing(&self, topic: Topic) -> impl Iterator<Item = (&Claimant, &Arc<Wishes>)> {
         self.0.get(&topic).into_iter().flat_map(Map::iter)
     }

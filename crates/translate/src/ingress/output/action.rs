@@ -1,4 +1,4 @@
-//! What a route does with the requests that it gets.
+//! The action of a route forwards, redirects or returns 503, after applying its policies.
 
 use config::{Action, HeaderChanges, RouteAction, ToHttps};
 
@@ -11,14 +11,14 @@ use crate::ingress::path_claims::PathKind;
 use crate::ingress::policies;
 use crate::model::{Finding, reasons};
 
-/// The most bytes of all actions of an Ingress. Each route has a copy of what the annotations say, so a small object could
-/// otherwise fill every transfer of its fleet.
+/// The size limit of all actions of an Ingress. Annotations are copied into every route, so a small object could
+/// otherwise produce a huge configuration.
 const ACTION_BYTES_MAX: usize = 8 << 20;
 
-/// So many routes of an Ingress are not measured.
+/// The number of routes that are not counted, which saves serializing typical Ingresses twice.
 const UNMEASURED: usize = 64;
 
-/// What the routes of an Ingress have taken so far.
+/// The routes and action bytes of an Ingress so far.
 #[derive(Default)]
 pub(super) struct Room {
     routes: usize,
@@ -26,7 +26,7 @@ pub(super) struct Room {
 }
 
 impl Work<'_> {
-    /// Only a route that `wins` its path takes a canary.
+    /// Builds the action of a route. Only a route that `wins` its path can have a canary.
     pub(super) fn route(&mut self, site: Site<'_>, route: &Route, wins: bool) -> RouteAction {
         if self.room.bytes > ACTION_BYTES_MAX {
             self.lost = true;
@@ -45,20 +45,20 @@ impl Work<'_> {
 
     fn action(&mut self, site: Site<'_>, route: &Route, wins: bool) -> Action {
         let routing = &self.parsed.annotations.routing;
-        // A default backend gets paths as they are, and hosts that nobody names are not an Ingress's to redirect.
+        // A default backend is never rewritten, and does not redirect on the catch-all host.
         let is_path = route.kind != PathKind::Default;
         let rewrite = routing.rewrite(route.written()).filter(|_| is_path);
         match (routing.redirect.as_ref().filter(|_| is_path || !site.name.is_any()), rewrite) {
             (Some((status, url)), _) => Action::RedirectTo { status: *status, url: url.clone() },
             (None, Some(Rewrite::Redirect(url))) => Action::RedirectTo { status: 302, url: url.clone() },
-            // What cannot be forwarded keeps its claim: a request must never fall through to a wider path.
+            // A route without a backend keeps its claim, so that requests never fall through to a wider path.
             (None, _) => {
                 self.forward(route, rewrite, wins.then_some(site)).map_or(Action::Respond(503), Action::Forward)
             }
         }
     }
 
-    /// What holds for a route whatever it does. The action is 503.
+    /// Returns a 503 action with the HTTPS redirect, policies and response headers of a route.
     pub(super) fn guard(&mut self, route: &Route, host: &HostState) -> RouteAction {
         let mut guard = RouteAction::of(Action::Respond(503));
         let Some(rules) = self.rules else { return guard };
@@ -82,7 +82,7 @@ impl Work<'_> {
     }
 }
 
-/// Whether all that a route matches, and forwards, is at or below a path. An expression may match or be rewritten to anything.
+/// Returns whether a route stays at or below `path`. A regular expression may match or be rewritten to anything.
 fn lies_below(route: &Route, host: &HostState, path: &str) -> bool {
     if path == "/" {
         return true;

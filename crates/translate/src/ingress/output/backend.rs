@@ -1,4 +1,4 @@
-//! From the backend that a route names to the port of a Service, or to the reason why there is none.
+//! The backend of a route resolves to a Service port or to a finding.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::references::address;
 use crate::references::backend::{Shape, Target, default_port};
 
 impl Work<'_> {
-    /// If there is none, that is said.
+    /// Resolves the backend of a route and reports a failure.
     pub(super) fn backend(&mut self, route: &Route) -> Option<Target> {
         let found = self.find(route).map_err(|finding| {
             self.say(Finding { message: format!("{}; {}", finding.message, self.consequence()), ..finding });
@@ -19,7 +19,7 @@ impl Work<'_> {
         found.ok()
     }
 
-    /// Who makes the error pages, and whether the Ingress itself names that Service.
+    /// Returns the backend for error pages, and whether it comes from the Ingress rather than the fleet.
     pub(super) fn error_backend(&mut self) -> Option<(Target, bool)> {
         let upstream = &self.parsed.annotations.upstream;
         if !upstream.error_statuses.is_empty() && upstream.error_services().next().is_none() {
@@ -33,7 +33,7 @@ impl Work<'_> {
         })
     }
 
-    /// A port of a Service with error pages; the first if none is named.
+    /// Resolves an error page Service, by default to its first port.
     fn pages(&mut self, annotation: &str, name: &NamespacedName, number: Option<u16>) -> Option<Target> {
         let found = default_port(self.view.backend(name), number).map_err(|(reason, why)| {
             self.about(

@@ -1,4 +1,4 @@
-//! Both ends of a canary: the route that takes its bid, and what the canary is told.
+//! A main Ingress decides on the canaries of its routes, and each canary reports those decisions.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use crate::objects::NamespacedName;
 use crate::references::backend::Target;
 
 impl Work<'_> {
-    /// Answers every bid for a route that leads to `main` and asks it for `host`.
+    /// Decides on every candidate for a route whose backend is `main` and whose upstream Host is `host`.
     pub(super) fn canary(
         &mut self,
         site: Site<'_>,
@@ -48,14 +48,14 @@ impl Work<'_> {
     fn take(&mut self, bid: &Bid, route: &Route, host: Option<&Template>) -> Option<Canary> {
         let rule = bid.canary.annotations.routing.canary.clone()?;
         let [own, main] = [&*bid.canary, self.parsed].map(|parsed| &parsed.annotations.upstream.options.balancing);
-        // Without a cookie, a session that begins at the canary would be drawn anew with each request.
+        // Without a cookie, a session that starts on the canary would be reassigned on every request.
         let inherits = matches!(main, Balancing::Cookie(_)) && !matches!(own, Balancing::Cookie(_));
         let mut balancing = if inherits && !rule.ignore_affinity { main } else { own }.clone();
         super::forward::cookie_path(route, &mut balancing);
         Some(Canary { pool: self.pool(&bid.target, host), balancing, rule })
     }
 
-    /// Tells a canary what has come of each of its routes.
+    /// Reports the result of each route of a canary.
     pub(super) fn shadows(&mut self) {
         let parsed = self.parsed;
         if parsed.shadows.is_empty() {

@@ -1,4 +1,4 @@
-//! What an Ingress is told when another one has what it asks for.
+//! An Ingress gets a finding when it loses a host, path or certificate to another Ingress.
 
 use config::Domain;
 
@@ -9,10 +9,10 @@ use crate::ingress::parse::{ACME, DomainClaim, Route};
 use crate::ingress::path_claims::PathKind;
 use crate::model::{Claimant, Finding, reasons, shorten};
 
-/// A route that has a place on its host.
+/// A route that gets a match on its host.
 pub(super) struct Seat<'a> {
     pub(super) route: &'a Route,
-    /// Another route has its path, and comes before it.
+    /// Whether another route wins the same path.
     pub(super) lost: bool,
 }
 
@@ -30,7 +30,7 @@ impl Work<'_> {
             host.owner.ingress
         );
         if claim.weak {
-            // Nobody asked for all hosts here, so nothing that was asked for is missing.
+            // The catch-all was claimed only implicitly, so the Ingress is still fully served.
             self.say(Finding::note(reasons::HOST_CONFLICT, claim.field.to_string(), message));
         } else {
             self.lost = true;
@@ -71,15 +71,15 @@ impl Work<'_> {
         }
     }
 
-    /// Whether plain http is redirected, and no peer is believed that the client used https.
+    /// Returns whether HTTP is always redirected while no proxy is trusted to report that the client used HTTPS.
     fn redirects_blindly(&self) -> bool {
         let settings = self.rules.map(|rules| &rules.settings).filter(|settings| settings.proxy_protocol.is_empty());
         self.parsed.annotations.routing.force_ssl_redirect
             && settings.is_some_and(|s| s.forwarded.trusted_proxies.is_empty() || s.forwarded.address_only)
     }
 
-    /// The routes that get a match. Of the owner all do: the router finds the winner of a path by the order keys, so the
-    /// fragments of the others need not change.
+    /// Returns the routes that get a match. In the owning namespace all do: the router picks the winner by order key,
+    /// so a new winner changes no other fragment.
     pub(super) fn seats<'c>(&mut self, site: Site<'c>, served: bool) -> Vec<Seat<'c>> {
         let mut seats = Vec::with_capacity(site.claim.routes.len());
         for route in &site.claim.routes {
@@ -104,7 +104,7 @@ impl Work<'_> {
         seats
     }
 
-    /// Why a route does not have its path. One with a fault has none to lose.
+    /// Returns why a route loses its path to another. A route with an invalid path does not compete.
     fn contest(&self, site: Site<'_>, route: &Route) -> Option<String> {
         let winner = self
             .view
@@ -120,7 +120,7 @@ impl Work<'_> {
         }
     }
 
-    /// Why a guest may not have a path that nobody else has (ADR 0060).
+    /// Returns why a non-owner Ingress may not use an otherwise free path (ADR 0060).
     fn trespass(&self, site: Site<'_>, route: &Route) -> Option<String> {
         if !site.guest {
             return None;

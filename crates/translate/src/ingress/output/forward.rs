@@ -1,4 +1,4 @@
-//! How a route forwards: its pool, what changes on the way, and who else gets the request.
+//! A forward action has a pool, and optionally a rewrite, a canary, a mirror and error pages.
 
 use config::{
     BackendTls, Balancing, ErrorPages, ForwardAction, Mirror, PathRewrite, Piece, PoolName, Share, Template, text,
@@ -14,7 +14,7 @@ use crate::references::backend::Target;
 use crate::references::pool::{self, Way};
 
 impl<'a> Work<'a> {
-    /// None: nobody can answer. `won` is where the route has its path.
+    /// Returns `None` if there is nothing to forward to. `won` is set if the route wins its path.
     pub(super) fn forward(
         &mut self,
         route: &Route,
@@ -58,7 +58,7 @@ impl<'a> Work<'a> {
         Names { namespace: &key.namespace, ingress: &key.name, service, port: target.map_or(written, |to| to.port) }
     }
 
-    /// The pool by which this Ingress reaches a Service that it asks for this Host.
+    /// Returns the pool for `target`. `host` is the upstream Host header.
     pub(super) fn pool(&mut self, target: &Target, host: Option<&Template>) -> PoolName {
         let upstream = &self.parsed.annotations.upstream;
         let mut way = Way { protocol: upstream.protocol, cluster_ip: upstream.service_upstream, ..Way::default() };
@@ -135,7 +135,7 @@ impl<'a> Work<'a> {
     }
 }
 
-/// A browser sends a cookie back only below its path, and knows no expressions.
+/// Defaults the affinity cookie's path to that of the route, or to `/` if that is not a valid cookie path.
 pub(super) fn cookie_path(route: &Route, balancing: &mut Balancing) {
     if let Balancing::Cookie(cookie) = balancing
         && cookie.path.is_empty()
@@ -146,7 +146,7 @@ pub(super) fn cookie_path(route: &Route, balancing: &mut Balancing) {
     }
 }
 
-/// The name that is verified where `proxy-ssl-name` gives none. Never one that a client chooses.
+/// Returns the default for `proxy-ssl-name`. It never depends on the request.
 fn server_name(Target { service, shape, .. }: &Target, host: Option<&Template>) -> String {
     let host = host.and_then(Template::literal).and_then(|host| host.split(':').next()).map(str::to_ascii_lowercase);
     let named = host.filter(|host| text::server_name(host).is_ok()).or_else(|| shape.external.clone());

@@ -1,4 +1,4 @@
-//! The fragment of an Ingress on one host: what it claims there, with or without a body.
+//! A fragment holds the matches of one Ingress on one host and, unless it is disabled, their actions.
 
 use config::{
     Action, Body, Claims, ClientVerify, Disabled, Envelope, FragmentBody, FragmentName, Kind, ListenerName, Match,
@@ -13,14 +13,14 @@ use crate::ingress::parse::Route;
 use crate::ingress::{object_ref, regex};
 use crate::model::{Finding, reasons, shorten};
 
-/// From these sizes on it is checked whether a fragment still loads; below them it always does.
+/// Fragments of these sizes are test-loaded; smaller ones always load.
 const LARGE_BYTES: usize = 256 << 10;
 const LARGE_ROUTES: usize = 1_000;
 
-/// So many canaries are named in the origin of a fragment.
+/// The maximum number of canaries in the origin of a fragment.
 const CANARIES_NAMED: usize = 16;
 
-/// The longest path that is claimed as it is written instead of one that is too long to travel, in bytes.
+/// The maximum length of the prefix that replaces an oversized path.
 const CLAIMABLE_BYTES: usize = 4 << 10;
 
 impl Work<'_> {
@@ -29,7 +29,7 @@ impl Work<'_> {
         let mut whole = true;
         if modes.passthrough.as_ref() == Some(&self.parsed.key) {
             let passed = self.passthrough(site);
-            // Without it TLS ends at the proxy, which none of its backends expects.
+            // Otherwise the proxy terminates TLS, which the backends do not expect.
             whole = passed.is_some();
             self.passed.extend(passed.map(|passed| (site.name.clone(), passed)));
         }
@@ -66,7 +66,7 @@ impl Work<'_> {
         }
     }
 
-    /// The fragment of a `www` twin. It tells nothing but the name of the host, so it asks for nothing.
+    /// Builds the `from-to-www-redirect` fragment. It reveals only the host name, so it has no access control.
     pub(super) fn twin(&mut self, site: Site<'_>, disabled: Option<&Disabled>) {
         let Some(rules) = self.rules else { return };
         let origin = Template(vec![Piece::Scheme, Piece::Text(format!("://{}", site.key.domain)), Piece::Port]);
@@ -75,7 +75,7 @@ impl Work<'_> {
         self.put(site, vec![order::whole_host(&self.parsed.claimant(site.claim))], vec![action], disabled);
     }
 
-    /// The matches of a route, and whether they are what is written. Else they stand in for it.
+    /// Returns the matches of a route, and `false` if they are placeholders for a path that cannot be served.
     fn matches(&mut self, site: Site<'_>, route: &Route, at: Placing<'_>) -> (Vec<Match>, bool) {
         let mut matches = order::matches(route, at);
         let mut fault = route.fault.as_ref().map(|why| {
@@ -88,12 +88,12 @@ impl Work<'_> {
         for one in &mut matches {
             if let Err(why) = config::check_match(one) {
                 fault = Some(format!("{}; paths below it return 503", shorten(&why)));
-                // The nearest path above it that can be claimed, with the same key.
+                // Claim the nearest valid parent path, with the same order key.
                 one.path = PathMatch::Prefix(claimable(&route.path));
             }
         }
         let (reason, message) = match fault {
-            // What stands in is wider than what is written, and a guest has no right to that.
+            // A placeholder is wider than the path, which a non-owner Ingress is not allowed to claim.
             Some(_) if site.guest => {
                 matches.clear();
                 (
@@ -115,8 +115,8 @@ impl Work<'_> {
         (matches, false)
     }
 
-    /// Tells of a path that looks like an expression and is none. In regex mode ingress-nginx took it for one, so what it
-    /// protected there must not go to a wider path here: the match that comes back answers 503.
+    /// Reports a literal path that looks like a regex. In regex mode ingress-nginx treats it as one, so if it is
+    /// protected, this returns a match for a 503 that keeps its requests from reaching a wider path.
     fn mistaken(&mut self, route: &Route, at: Placing<'_>) -> Option<Match> {
         if route.expression.is_some() || !regex::looks_like_one(route.written()) {
             return None;
@@ -152,7 +152,7 @@ impl Work<'_> {
         self.fragments.insert(id, resource);
     }
 
-    /// What would not load is disabled, so that the rest of the configuration does. Only very large Ingresses come here.
+    /// Disables a fragment that is too large to load, so that the rest of the configuration still loads.
     fn within_bounds(&mut self, resource: Resource, site: Site<'_>) -> Resource {
         let (why, loadable) = match config::load(resource.id.clone(), &resource.bytes) {
             Ok(loaded) => match loaded.state {
@@ -182,7 +182,7 @@ fn claims(site: Site<'_>, matches: Vec<Match>) -> Claims {
     Claims { listeners, host: site.name.clone(), matches }
 }
 
-/// Whether the host lets no client in without a certificate.
+/// Returns whether the host requires a client certificate.
 fn needs_certificate(site: Site<'_>) -> bool {
     site.host
         .modes()
@@ -191,7 +191,7 @@ fn needs_certificate(site: Site<'_>) -> bool {
         .any(|(_, auth, _)| auth.verify == ClientVerify::Required || auth.subject.is_some())
 }
 
-/// The longest path above one that cannot be claimed: cut at a slash, so that it covers it.
+/// Truncates an oversized path at a slash, so that the result covers it as a prefix.
 fn claimable(path: &str) -> String {
     let mut end = path.len().min(CLAIMABLE_BYTES);
     while !path.is_char_boundary(end) {

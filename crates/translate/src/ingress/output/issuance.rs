@@ -1,4 +1,4 @@
-//! The hosts of an Ingress for which a certificate could be issued automatically.
+//! Hosts whose TLS Secret is missing are candidates for automatic certificate issuance.
 
 use config::Domain;
 
@@ -7,8 +7,7 @@ use crate::ingress::parse::Parsed;
 use crate::model::HostKey;
 use crate::objects::NamespacedName;
 
-/// Hosts that `spec.tls` names with a Secret that is not there, each with that Secret. Only those that its namespace owns and
-/// has no other certificate for: nobody gets a certificate for the host of another.
+/// Returns the hosts with their missing Secrets. The namespace must own the host and have no other certificate for it.
 pub(crate) fn candidates(view: &dyn OutputView, parsed: &Parsed) -> Box<[(Domain, NamespacedName)]> {
     let (Some(fleet), Some(tls)) = (&parsed.fleet, view.tls(&parsed.key)) else { return Box::default() };
     let lacks_one = |domain: &Domain| {

@@ -1,4 +1,4 @@
-//! Last stage of an Ingress: its fragments, the pools that they need, and what is to be said about it.
+//! The last stage of an Ingress builds its fragments, their pools and its status draft.
 
 mod action;
 mod backend;
@@ -41,18 +41,17 @@ pub(crate) trait OutputView: HostView {
     fn answers(&self, canary: &NamespacedName) -> Option<&Map<NamespacedName, Answers>>;
 }
 
-/// What one Ingress comes to.
+/// The translation of one Ingress.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Output {
-    /// The fleet that the resources are for.
     pub(crate) fleet: Option<FleetName>,
-    /// In the order of their ids.
+    /// Sorted by ID.
     pub(crate) fragments: Box<[Resource]>,
-    /// The hosts whose TLS it passes through, and where to.
+    /// The hosts with TLS passthrough.
     pub(crate) passed: BTreeMap<Domain, HostTls>,
-    /// What these and the fragments name.
+    /// The resources that the fragments and passthrough hosts refer to.
     pub(crate) held: Held,
-    /// Every Service port that was found, served or not, sorted.
+    /// All resolved Service ports, served or not, sorted.
     pub(crate) backends: Box<[BackendRef]>,
     /// By canary.
     pub(crate) answers: Map<NamespacedName, Answers>,
@@ -60,14 +59,13 @@ pub(crate) struct Output {
 }
 
 impl Output {
-    /// A fragment by its id.
     pub(crate) fn fragment(&self, id: &ResourceId) -> Option<&Resource> {
         let at = self.fragments.binary_search_by(|resource| resource.id.cmp(id)).ok()?;
         Some(&self.fragments[at])
     }
 }
 
-/// Works out an Ingress of ours.
+/// Builds the output of an Ingress. Returns `None` if this controller does not serve it.
 pub(crate) fn output(view: &dyn OutputView, key: &NamespacedName) -> Option<Output> {
     let parsed = view.parsed(key)?;
     let mut work = Work {
@@ -127,14 +125,14 @@ struct Work<'a> {
     passed: BTreeMap<Domain, HostTls>,
     answers: Map<NamespacedName, Answers>,
     room: action::Room,
-    /// The canaries that the fragment under way has taken: it comes from them too.
+    /// The canaries accepted into the current fragment, for its origin.
     canaries: BTreeSet<ObjectRef>,
     lost: bool,
-    /// The TLS mode of some host, or the main Ingress of a canary, keeps it out.
+    /// Whether the TLS mode of a host, or the main Ingress of a canary, blocks this Ingress.
     barred: bool,
-    /// It has routes on some host that does not.
+    /// Whether the Ingress has routes on a host that does not block it.
     serves: bool,
-    /// Findings that are not listed.
+    /// The number of findings above the limit.
     more: usize,
 }
 
@@ -143,7 +141,7 @@ impl<'a> Work<'a> {
         self.parsed.annotations.refusals.iter().chain(&self.referents.refusals)
     }
 
-    /// What follows when it, or a route of it, is not served.
+    /// Describes what happens to requests when the Ingress or a route is not served.
     fn consequence(&self) -> &'static str {
         if self.parsed.annotations.routing.canary.is_some() {
             "the canary receives no requests until this is fixed"
@@ -152,7 +150,6 @@ impl<'a> Work<'a> {
         }
     }
 
-    /// Says something about an annotation.
     fn about(
         &mut self,
         name: &str,
@@ -190,7 +187,7 @@ impl<'a> Work<'a> {
             let message = format!("{} more findings are not listed; fix the listed ones first", self.more);
             self.findings.push(Finding::warning(reasons::MORE, "", message));
         }
-        // Loud ones first; within them the order in which they were found, which is that of the fields.
+        // Warnings come first. The sort is stable, which preserves field order.
         self.findings.sort_by_key(|finding| finding.severity);
         debug_assert!(Severity::Warning < Severity::Note);
         self.resources.extend(self.held.ids());

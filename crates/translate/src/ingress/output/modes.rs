@@ -1,4 +1,4 @@
-//! What the modes of a host mean for one Ingress: whether it can be served there, and what it is told.
+//! The modes of a host may block an Ingress or change how it is served.
 
 use config::{Disabled, HostTls, UpstreamProtocol};
 
@@ -12,7 +12,7 @@ use crate::objects::NamespacedName;
 use crate::references::pool;
 
 impl Work<'_> {
-    /// Whether the TLS of its hosts is what protects the Ingress. Its default backend then takes no other host by the way.
+    /// Returns whether the Ingress relies on the TLS mode of its hosts. If so, it must not serve the catch-all.
     pub(super) fn needs_its_hosts(&self) -> bool {
         let annotations = &self.parsed.annotations;
         let mut hosts = self.parsed.hosts().filter_map(|key| self.view.host(&key));
@@ -21,7 +21,7 @@ impl Work<'_> {
             || hosts.any(|host| host.namespace() == &*self.parsed.key.namespace && host.modes().client_auth.is_some())
     }
 
-    /// Why the Ingress is not served on a host.
+    /// Returns why the Ingress is not served on a host.
     pub(super) fn disabled(&mut self, site: Site<'_>) -> Option<Disabled> {
         if let Some(Refusal { annotation, why }) = self.refusals().next() {
             let message = if annotation.is_empty() { why.clone() } else { format!("{annotation}: {why}") };
@@ -62,7 +62,7 @@ impl Work<'_> {
     }
 
     fn against_client_auth(&self, site: Site<'_>) -> Option<String> {
-        // Who came later may never have been public, and must not become so. Who was there before is not broken by a newcomer.
+        // A newer Ingress may rely on the client certificates, so it fails closed. An older one keeps working.
         if let Some(older) =
             site.host.modes().broken_client_auth.as_ref().filter(|broken| broken.created < self.parsed.created)
         {
@@ -84,7 +84,7 @@ impl Work<'_> {
         ))
     }
 
-    /// Where the TLS of a host goes that this Ingress passes through. None: its backend is not there.
+    /// Returns the passthrough configuration of a host, or `None` if the backend is missing.
     pub(super) fn passthrough(&mut self, site: Site<'_>) -> Option<HostTls> {
         let annotations = &self.parsed.annotations;
         let target = self.backend(site.claim.root()?)?;
@@ -104,7 +104,7 @@ impl Work<'_> {
         Some(HostTls::Passthrough { pool, policies })
     }
 
-    /// Says what others have decided for the host.
+    /// Reports the modes that other Ingresses have set for the host.
     pub(super) fn tell_modes(&mut self, site: Site<'_>) {
         if site.claim.weak || !self.parsed.has_rule(site.claim) {
             return;

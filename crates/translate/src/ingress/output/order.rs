@@ -1,4 +1,4 @@
-//! The matches of a route, and their places among all of a host.
+//! Each route becomes matches whose order keys rank it among all routes of the host (ADR 0059).
 
 use config::limits::RANK_NUMBERS_MAX;
 use config::{Match, OrderKey, PathMatch};
@@ -17,32 +17,32 @@ enum Tier {
     AppRoot,
 }
 
-/// In regex mode, the order among the matches of one text; the greatest is tried first.
+/// In regex mode, the order among matches with the same path; the greatest is tried first.
 enum Among {
-    /// What an exact path takes beside itself.
+    /// The additional requests that an exact path matches in regex mode.
     Widened,
-    /// What is below a prefix that is written with its slash.
+    /// The paths below a prefix with a trailing slash.
     Below,
     Prefix,
-    /// In place of an expression that is not served.
+    /// Replaces an expression that is not served.
     StandIn,
     Exact,
 }
 
-/// What the place of a route depends on beside itself.
+/// The context that determines the rank of a route.
 #[derive(Clone, Copy)]
 pub(crate) struct Placing<'a> {
     pub(crate) claimant: &'a Claimant,
     pub(crate) mode: Option<&'a RegexMode>,
-    /// Another namespace owns the host.
+    /// Whether another namespace owns the host.
     pub(crate) guest: bool,
-    /// Another route has the path.
+    /// Whether another route wins the same path.
     pub(crate) lost: bool,
 }
 
 type Ranked = (PathMatch, Vec<u32>);
 
-/// The matches of a route: one, or in regex mode two.
+/// Returns one match for a route, or up to two in regex mode.
 pub(crate) fn matches(route: &Route, at: Placing<'_>) -> Vec<Match> {
     let place = |ranked| keyed(ranked, at.claimant, route.number);
     // By the text that the router compares: no spelling makes a path longer (Ingress API "multiple matches").
@@ -65,17 +65,17 @@ pub(crate) fn matches(route: &Route, at: Placing<'_>) -> Vec<Match> {
     }
 }
 
-/// Exactly `/`, before everything else.
+/// Returns the match for `app-root`: exactly `/`, with the highest rank.
 pub(crate) fn exact_root(claimant: &Claimant) -> Match {
     keyed((PathMatch::Exact("/".to_owned()), vec![Tier::AppRoot as u32]), claimant, 0)
 }
 
-/// What would stand in for a path if it were an expression.
+/// Returns the placeholder that a literal path would get as an invalid expression.
 pub(crate) fn fence(route: &Route, at: Placing<'_>) -> Match {
     keyed(stand_in(route, &beginning(route.written()), at), at.claimant, route.number)
 }
 
-/// The prefix `/`.
+/// Returns a match for the prefix `/`.
 pub(crate) fn whole_host(claimant: &Claimant) -> Match {
     keyed((PathMatch::Prefix("/".to_owned()), vec![Tier::Path as u32, 1]), claimant, 0)
 }
@@ -86,14 +86,14 @@ fn keyed((path, rank): Ranked, claimant: &Claimant, number: u32) -> Match {
     Match { path, method: None, headers: Vec::new(), query: Vec::new(), key }
 }
 
-/// A path that did not ask for regex mode keeps every request that it has without it.
+/// Converts a literal path for regex mode. It still matches every request that it matches outside that mode.
 fn of_text(route: &Route, at: Placing<'_>) -> Vec<Ranked> {
     let text = format!("(?i){}", pcre::literal(&route.path));
     let path = config::decoded(&route.path);
     if route.kind == PathKind::Exact {
         return exact(text, &path, at);
     }
-    // Its slash must not lift a path above the older one that it has lost to.
+    // A trailing slash must not rank a path above the older one that it lost to.
     if route.written().ends_with('/') && path != b"/" && route.fault.is_none() && !at.lost {
         return vec![
             (PathMatch::Regex(format!("{text}/")), rank(&[&path[..], b"/"].concat(), Among::Below, at)),
@@ -103,7 +103,7 @@ fn of_text(route: &Route, at: Placing<'_>) -> Vec<Ranked> {
     vec![(PathMatch::Regex(text), rank(&path, Among::Prefix, at))]
 }
 
-/// An exact path is open at its end like every other, but there it yields to a prefix of the same text.
+/// In regex mode an exact path also matches longer paths, but there it ranks below an equal prefix.
 fn exact(text: String, path: &[u8], at: Placing<'_>) -> Vec<Ranked> {
     vec![
         (PathMatch::Regex(format!("{text}$")), rank(path, Among::Exact, at)),
@@ -112,13 +112,13 @@ fn exact(text: String, path: &[u8], at: Placing<'_>) -> Vec<Ranked> {
 }
 
 fn of_expression(route: &Route, expression: &Expression, at: Placing<'_>) -> Vec<Ranked> {
-    // A guest takes nothing from the owner by making an expression longer.
+    // A non-owner Ingress must not outrank the owner by padding its expression.
     let path = if at.guest { expression.beginning.as_bytes() } else { route.path.as_bytes() };
     match (&expression.text, at.mode) {
         (Ok(text), Some(_)) if route.kind == PathKind::Exact => exact(text.clone(), path, at),
         (Ok(text), Some(_)) => {
             let mut rank = rank(path, Among::Prefix, at);
-            // Among the expressions of guests that begin alike, the longer is still the first.
+            // Among non-owner expressions with the same literal prefix, the longer one still wins.
             rank.extend(at.guest.then(|| number(route.path.len())));
             vec![(PathMatch::Regex(text.clone()), rank)]
         }
@@ -126,13 +126,13 @@ fn of_expression(route: &Route, expression: &Expression, at: Placing<'_>) -> Vec
     }
 }
 
-/// The beginning of an expression, at the place of that text, so that longer paths below it stay their owners'. It is
-/// lifted only as far as needed to come before the wider expressions that the whole would have come before.
+/// Matches the literal prefix of an unserved expression. It ranks like that prefix, so longer paths keep their
+/// requests, but is raised above the wider expressions that the full expression would have outranked.
 fn stand_in(route: &Route, beginning: &str, at: Placing<'_>) -> Ranked {
-    // It may end within an escape.
+    // The prefix may end inside a percent-escape.
     let text = beginning.split('%').next().unwrap_or(beginning);
     let rank = match at.mode.map(|mode| mode.longest_above(beginning).min(route.path.len())) {
-        // That of a guest: just behind a prefix of this text, which may be the owner's.
+        // Only for a non-owner Ingress: rank just below an equal prefix, which may be the owner's.
         None => vec![Tier::Path as u32, number(text.trim_end_matches('/').len().saturating_sub(1)), 1],
         Some(length) if length >= text.len() && !at.guest => vec![Tier::Path as u32, number(length), u32::MAX],
         Some(_) => rank(text.as_bytes(), Among::StandIn, at),
@@ -140,8 +140,7 @@ fn stand_in(route: &Route, beginning: &str, at: Placing<'_>) -> Ranked {
     (PathMatch::Regex(format!("(?i){}", pcre::literal(text))), rank)
 }
 
-/// The order of ingress-nginx: the longer text first, then the greater, as far as a rank has room for it. A guest comes
-/// after every path of the owner that is as long.
+/// Ranks like ingress-nginx: by length, then by as many bytes as fit. The owner wins among paths of equal length.
 fn rank(text: &[u8], among: Among, at: Placing<'_>) -> Vec<u32> {
     if at.guest {
         let length = text.iter().rposition(|byte| *byte != b'/').map_or(1, |last| last + 1);

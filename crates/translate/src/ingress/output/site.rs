@@ -1,4 +1,4 @@
-//! An Ingress on one host, and on the further names of that host.
+//! An Ingress is served on each of its hosts and on their aliases.
 
 use config::{Domain, Kind, ResourceId};
 
@@ -13,11 +13,11 @@ pub(super) struct Site<'a> {
     /// The host that is claimed.
     pub(super) key: &'a HostKey,
     pub(super) claim: &'a DomainClaim,
-    /// That of the host, or a further one.
+    /// The name of the host or of an alias.
     pub(super) name: &'a Domain,
-    /// How that name is served.
+    /// The state of `name`.
     pub(super) host: &'a HostState,
-    /// Another namespace owns the host.
+    /// Whether another namespace owns the host.
     pub(super) guest: bool,
 }
 
@@ -40,7 +40,7 @@ impl Work<'_> {
         self.fragment(site, &seats, disabled.as_ref());
         for name in host.modes().names.keys() {
             let Some(AliasState::Granted(granted, host)) = self.view.alias(&key.with(name)) else { continue };
-            // Only an ACME solver can have paths of its own there.
+            // Only an ACME solver can have its own paths on an alias.
             if granted.host != *key || self.parsed.domains.get(name).is_some_and(|own| !own.routes.is_empty()) {
                 continue;
             }
@@ -60,14 +60,14 @@ impl Work<'_> {
         }
     }
 
-    /// The resources of a host are among those that the Ingress waits for.
+    /// Adds the host's resources to those that must be live for the Ingress to be live.
     fn lists(&mut self, site: Site<'_>) {
         self.resources.extend(host_ids(&site.key.with(site.name), &site.host.listeners));
         let id = |name: &config::CertificateName| ResourceId { kind: Kind::Certificate, name: name.to_name() };
         self.resources.extend(site.host.certificates().iter().map(id));
     }
 
-    /// Says what became of a further name that the Ingress asks for.
+    /// Reports an alias that was not granted or has no certificate.
     fn tell_name(&mut self, site: Site<'_>, name: &Domain, purpose: Purpose) {
         let annotation = if purpose == Purpose::Twin { "from-to-www-redirect" } else { "server-alias" };
         let asked = site.host.modes().names.contains_key(name);
@@ -82,7 +82,7 @@ impl Work<'_> {
             Some(AliasState::Granted(granted, _)) => {
                 format!("Ingress {} already uses it for host {}", granted.claimant.ingress, granted.host.domain)
             }
-            // Charts ask for the twin whether or not it has a rule.
+            // Charts often request the redirect even if the other name has its own rule.
             Some(AliasState::Taken(by)) if purpose == Purpose::Twin && by.namespace == self.parsed.key.namespace => {
                 let what = format!("{name} is not redirected, because it is a host of Ingress {by}");
                 return self.about(annotation, Finding::note, reasons::HOST_CONFLICT, &what);

@@ -1,4 +1,4 @@
-//! What annotations change about the claims of an Ingress: further names, and expressions that refuse it.
+//! Annotations add aliases to the claims of an Ingress, and turn its paths into regular expressions.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::model::{Finding, reasons, shorten};
 use crate::objects::Texts;
 
 impl Parsed {
-    /// An expression that cannot be built refuses the Ingress: nobody knows which requests it was meant for.
+    /// Rejects the Ingress if an expression is invalid, because it is unknown which requests it should match.
     pub(super) fn refuse_unbuilt(&mut self, texts: &Texts, prefix: &str) {
         let mut routes = self.domains.values().flat_map(|claim| &claim.routes);
         let Some((route, why)) =
@@ -30,7 +30,7 @@ impl Parsed {
         Arc::make_mut(&mut self.annotations).refusals.push(Refusal { annotation, why });
     }
 
-    /// Each host gets its `www` twin, and the first by name the aliases, as in ingress-nginx.
+    /// As in ingress-nginx, every host gets its `www` redirect, and the first host by name gets the aliases.
     pub(super) fn name_hosts(&mut self, prefix: &str) {
         let annotations = Arc::clone(&self.annotations);
         let routing = &annotations.routing;
@@ -46,7 +46,7 @@ impl Parsed {
         if !routing.aliases.is_empty() && hosts.is_empty() {
             self.ignore(prefix, "server-alias", "ignored: requires a rule with a host");
         }
-        // One too many, so that it is told.
+        // Keep one more than the limit, so that the excess is reported.
         let mut aliases = routing
             .aliases
             .iter()
@@ -58,7 +58,7 @@ impl Parsed {
             names.sort();
             names.dedup_by(|(later, _), (first, _)| later == first);
             for (name, _) in &names {
-                // It stands in `spec.tls` for its certificate, not to be a host of its own.
+                // The alias is in `spec.tls` only for its certificate.
                 if let Some(claim) =
                     self.domains.get_mut(name).filter(|claim| matches!(claim.field, Field::TlsHost(..)))
                 {

@@ -1,4 +1,4 @@
-//! The hosts and paths that the spec of an Ingress claims.
+//! The rules, TLS hosts and default backend of an Ingress are grouped into routes by host.
 
 use std::sync::Arc;
 
@@ -12,14 +12,14 @@ use crate::ingress::regex::Expressions;
 use crate::model::{Finding, reasons};
 use crate::objects::{Backend, Ingress, NamespacedName};
 
-/// The most paths that rules without host give to hosts that stand only in `spec.tls`.
+/// The maximum number of paths copied from hostless rules to hosts that appear only in `spec.tls`.
 const COPIES_MAX: usize = 20_000;
 
 pub(super) fn domains(ingress: &Ingress, routing: &Routing, findings: &mut Vec<Finding>) -> Map<Domain, DomainClaim> {
     let spec = &ingress.spec;
     let namespace = ingress.metadata.namespace();
     let mut domains: Map<Domain, DomainClaim> = Map::default();
-    // The paths of an Ingress mostly lead to one Service.
+    // Consecutive paths usually share a Service, so reuse its name.
     let mut named: Option<NamespacedName> = None;
     let mut service = |backend: &Backend| {
         let service = backend.service.as_ref()?;
@@ -71,8 +71,8 @@ pub(super) fn domains(ingress: &Ingress, routing: &Routing, findings: &mut Vec<F
         route.number = number;
         number += 1;
     }
-    // A host that stands only in `spec.tls` is claimed too: else another namespace could take it, and answer under the
-    // certificate. Rules without host are for all traffic of the Ingress, so they hold for such a host as well.
+    // A host that appears only in `spec.tls` is claimed too, or another namespace could take it. Hostless rules apply
+    // to all traffic of the Ingress, including such hosts.
     let hostless = domains.get(&Domain::any()).map(|claim| claim.routes.clone());
     let copied = hostless.as_deref().unwrap_or_default();
     let mut room = COPIES_MAX;
@@ -104,11 +104,9 @@ pub(super) fn domains(ingress: &Ingress, routing: &Routing, findings: &mut Vec<F
         findings.push(Finding::warning(reasons::TOO_LARGE, field.to_string(), message));
     }
     if let Some(backend) = &spec.default_backend {
-        // The API says that the default backend handles "requests that don't match any rule", which holds for unmatched
-        // paths of the Ingress's own hosts and for hosts that nobody names. ingress-nginx does the first when the
-        // Ingress created the host, and the second only for an Ingress without rules. Here both always hold, but beside
-        // rules the claim on every other host is weak: it yields to whoever asks for all hosts explicitly, so that no
-        // Ingress takes the catch-all of a fleet by the way.
+        // The default backend handles unmatched paths of the Ingress's hosts, and unknown hosts. ingress-nginx does the
+        // latter only for an Ingress without rules. Here it always does both, but with rules the claim on the catch-all
+        // is weak, so that an Ingress cannot take it from an explicit claim by accident.
         let explicit = spec.rules.is_empty() || hostless.is_some();
         let any = domains.or_default(Domain::any());
         if any.field == Field::None {
@@ -130,7 +128,7 @@ pub(super) fn domains(ingress: &Ingress, routing: &Routing, findings: &mut Vec<F
         }
     }
     for (domain, claim) in domains.iter_mut() {
-        // A redirect needs no backend, so people write its rule without paths.
+        // A redirect needs no backend, so its rule often has no paths.
         if claim.routes.is_empty()
             && routing.redirect.is_some()
             && matches!(claim.field, Field::Host(_))
@@ -139,14 +137,14 @@ pub(super) fn domains(ingress: &Ingress, routing: &Routing, findings: &mut Vec<F
             claim.routes.push(Route { kind: PathKind::Default, number, field: claim.field, ..Route::root() });
         }
         claim.routes.shrink_to_fit();
-        // The catch-all never has a certificate of its own: nothing says which names it is for.
+        // The catch-all has no name to match a certificate against.
         claim.wants_tls = !spec.tls.is_empty() && !domain.is_any();
     }
     domains
 }
 
-/// Whether a host of `spec.tls` is no claim of its own. Many namespaces list one wildcard, each for its own hosts: the oldest must
-/// not take all the others'. And a name below a wildcard rule is held by that rule; as a host it would hide the rule's paths.
+/// Returns whether a `spec.tls` host is not claimed. Many namespaces list the same wildcard for their own hosts, and
+/// the oldest must not take them all. Claiming a name below a wildcard rule would hide that rule's paths.
 fn only_names_the_certificate(name: &Domain, domains: &Map<Domain, DomainClaim>, routing: &Routing) -> bool {
     let has_rule = |claim: &DomainClaim| matches!(claim.field, Field::Host(_));
     if name.is_wildcard() {
@@ -156,10 +154,10 @@ fn only_names_the_certificate(name: &Domain, domains: &Map<Domain, DomainClaim>,
     wildcard.and_then(|wildcard| domains.get(&wildcard)).is_some_and(has_rule)
 }
 
-/// A trailing slash in a prefix does not count (Ingress API reference, `pathType`); in an exact path it does.
+/// Normalizes a path. A trailing slash is ignored in a prefix but not in an exact path (Ingress API, `pathType`).
 ///
-/// A path that no request can have is claimed as the prefix above it, with the place that this prefix has by itself: what
-/// its owner meant falls through to nothing wider, and nothing more specific is taken away.
+/// A path that no request can match is claimed as its nearest valid prefix, with the rank of that prefix. Requests then
+/// neither fall through to a wider path nor are taken from a more specific one.
 fn read_path(text: &str, path_type: &str) -> (PathKind, Box<str>, Option<Box<str>>) {
     let (kind, path) = if path_type == "Exact" {
         (PathKind::Exact, text)
@@ -168,7 +166,7 @@ fn read_path(text: &str, path_type: &str) -> (PathKind, Box<str>, Option<Box<str
         (PathKind::Prefix, if trimmed.is_empty() { "/" } else { trimmed })
     };
     match config::check_matchable(path) {
-        // A path that does not begin with '/' is not one: the check of the match says so.
+        // A missing leading '/' is reported when the match is validated.
         Err(why) if path.starts_with('/') => {
             (PathKind::Prefix, config::matchable_prefix(path).into(), Some(why.to_string().into()))
         }

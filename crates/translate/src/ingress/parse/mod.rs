@@ -1,4 +1,4 @@
-//! First stage: one Ingress to what it asks for, whoever else asks for the same.
+//! Parsing extracts the hosts, routes and annotations of one Ingress, independently of all others.
 
 mod annotated;
 mod domains;
@@ -18,23 +18,21 @@ use crate::collections::Map;
 use crate::model::{Claimant, Finding, HostKey, reasons};
 use crate::objects::{IngressSettings, NamespacedName, PortRef};
 
-/// Where an ACME server looks for the answer to its challenge (RFC 8555 section 8.3).
+/// The path of ACME HTTP-01 challenges (RFC 8555 section 8.3).
 pub(crate) const ACME: &str = "/.well-known/acme-challenge";
 
-/// What an Ingress of ours asks for.
+/// A parsed Ingress of this controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Parsed {
     pub(crate) key: NamespacedName,
     pub(crate) created: i64,
-    /// It answers ACME challenges and does nothing else.
+    /// Whether the Ingress only solves ACME challenges.
     is_solver: bool,
-    /// The fleet; none when the class names one that does not exist.
+    /// `None` if the fleet of the class is missing or invalid.
     pub(crate) fleet: Option<FleetName>,
-    /// What it claims.
     pub(crate) domains: Map<Domain, DomainClaim>,
     /// The routes of a canary, which claims nothing.
     pub(crate) shadows: Box<[(Domain, Route)]>,
-    /// The entries of `spec.tls`.
     pub(crate) tls: Vec<TlsEntry>,
     pub(crate) annotations: Arc<Annotations>,
     pub(crate) findings: Vec<Finding>,
@@ -46,23 +44,20 @@ pub(crate) struct DomainClaim {
     /// See [`Claimant::weak`].
     pub(crate) weak: bool,
     pub(crate) wants_tls: bool,
-    /// The field that names it first.
+    /// The first field that names the host.
     pub(crate) field: Field,
     pub(crate) routes: Vec<Route>,
-    /// The further names that it asks for, sorted.
+    /// The requested aliases, sorted.
     pub(crate) names: Box<[(Domain, Purpose)]>,
 }
 
-/// A field of an Ingress. Most are never told to anybody, so the text is made when it is.
+/// The path of an Ingress field, which is formatted only when a finding needs it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Field {
     #[default]
     None,
-    /// The host of a rule.
     Host(usize),
-    /// A path of a rule.
     Path(usize, usize),
-    /// A host of an entry of `spec.tls`.
     TlsHost(usize, usize),
     DefaultBackend,
 }
@@ -83,19 +78,18 @@ impl fmt::Display for Field {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Route {
     pub(crate) kind: PathKind,
-    /// What is claimed: the path without the slashes at the end of a prefix, or what stands in for one with a fault.
+    /// The claimed path: a prefix without trailing slashes, or the replacement of an invalid path.
     pub(crate) path: Box<str>,
-    /// See [`Route::written`]. None: the same as `path`.
+    /// The path in the manifest, if it differs from `path`.
     written: Option<Box<str>>,
-    /// If what is written is a regular expression.
+    /// Set if the path is a regular expression.
     pub(crate) expression: Option<Arc<Expression>>,
-    /// Why no request can have the path that is written. The route answers 503.
+    /// Why no request can match the path. The route returns 503.
     pub(crate) fault: Option<Box<str>>,
-    /// Its number within the Ingress. A route with a fault comes after all others, so that it takes no path from them.
+    /// The position in the Ingress. Invalid routes come last, so that they never win a path from a valid one.
     pub(crate) number: u32,
-    /// The Service that requests go to, and its port. None: the backend is no Service.
+    /// `None` if the backend is not a Service.
     pub(crate) service: Option<(NamespacedName, PortRef)>,
-    /// The field that it comes from.
     pub(crate) field: Field,
 }
 
@@ -111,24 +105,23 @@ impl Parsed {
         Claimant { weak: claim.weak, created: self.created, ingress: self.key.clone() }
     }
 
-    /// The smallest is the oldest.
+    /// Returns a key that sorts oldest first.
     pub(crate) fn age(&self) -> (i64, NamespacedName) {
         (self.created, self.key.clone())
     }
 
-    /// See [`crate::host::Offer::has_rule`].
+    /// See [`crate::model::HostClaim::has_rule`].
     pub(crate) fn has_rule(&self, claim: &DomainClaim) -> bool {
         !self.is_solver && (matches!(claim.field, Field::Host(_)) || !claim.routes.is_empty())
     }
 
-    /// The hosts that it claims.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = HostKey> {
         self.fleet.iter().flat_map(|fleet| {
             self.domains.keys().map(|domain| HostKey { fleet: fleet.clone(), domain: domain.clone() })
         })
     }
 
-    /// The paths that it claims.
+    /// Returns the claimed paths.
     pub(crate) fn slots(&self) -> impl Iterator<Item = (PathSlot, Contender)> {
         self.fleet.iter().flat_map(move |fleet| {
             self.domains.iter().flat_map(move |(domain, claim)| {
@@ -140,12 +133,12 @@ impl Parsed {
         })
     }
 
-    /// Its routes on all hosts, be it a canary or not.
+    /// Returns the routes on all hosts, including canary routes.
     pub(crate) fn routes(&self) -> impl Iterator<Item = &Route> {
         self.domains.values().flat_map(|claim| &claim.routes).chain(self.shadows.iter().map(|(_, route)| route))
     }
 
-    /// The Services that it may send requests to.
+    /// Returns the Services that may receive requests.
     pub(crate) fn services(&self) -> impl Iterator<Item = NamespacedName> {
         let served = self.fleet.is_some() && self.annotations.refusals.is_empty();
         let routes = self.routes().filter(move |_| served);
@@ -153,25 +146,24 @@ impl Parsed {
         backends.chain(self.annotations.upstream.error_services())
     }
 
-    /// The Secrets that its certificates come from. They are always of its own namespace.
+    /// Returns the Secrets in `spec.tls`, which are always in the namespace of the Ingress.
     pub(crate) fn secrets(&self) -> impl Iterator<Item = NamespacedName> {
         self.tls.iter().filter_map(|entry| entry.secret.clone())
     }
 }
 
 impl Route {
-    /// Exactly `/`, without a backend.
+    /// Returns a route for exactly `/`, without a backend.
     pub(crate) fn root() -> Route {
         let (kind, path, field) = (PathKind::Exact, "/".into(), Field::None);
         Route { kind, path, written: None, expression: None, fault: None, number: 0, service: None, field }
     }
 
-    /// The path as it is written; `/` if none is.
+    /// Returns the path as written in the manifest, or `/` if it is omitted.
     pub(crate) fn written(&self) -> &str {
         self.written.as_deref().unwrap_or(&self.path)
     }
 
-    /// The field of its backend.
     pub(crate) fn backend_field(&self) -> String {
         match self.field {
             Field::Path(..) => format!("{}.backend", self.field),
@@ -183,14 +175,14 @@ impl Route {
         PathSlot { host, kind: self.kind, path: config::compared(&self.path).into_owned() }
     }
 
-    /// What every path that it matches begins with, in lower case.
+    /// Returns the lowercase prefix of every path that the route matches.
     pub(crate) fn beginning(&self) -> String {
         self.expression
             .as_ref()
             .map_or_else(|| config::compared(&self.path).to_ascii_lowercase(), |one| one.beginning.clone())
     }
 
-    /// Whether it takes nothing but ACME challenges.
+    /// Returns whether the route matches only ACME challenges.
     pub(crate) fn solves_acme(&self) -> bool {
         self.expression.is_none()
             && self.path.strip_prefix(ACME).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -198,13 +190,13 @@ impl Route {
 }
 
 impl DomainClaim {
-    /// The route of `/`; a default backend if no path is that.
+    /// Returns the route for `/`, or else the default backend.
     pub(crate) fn root(&self) -> Option<&Route> {
         self.routes.iter().find(|route| &*route.path == "/" && route.fault.is_none())
     }
 }
 
-/// Reads an Ingress. None: it is not ours.
+/// Parses an Ingress. Returns `None` if it is missing or does not belong to this controller.
 pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed> {
     let ingress = view.ingress(key)?;
     let mut findings = Vec::new();
@@ -257,7 +249,7 @@ pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed
     Some(parsed)
 }
 
-/// Hosts, each once.
+/// Returns the valid hosts, sorted and unique.
 fn hosts(texts: &[String]) -> Box<[Domain]> {
     let mut hosts: Vec<Domain> = texts.iter().filter_map(|host| host.parse().ok()).collect();
     hosts.sort_unstable();

@@ -1,28 +1,28 @@
-//! Paths that are regular expressions, checked with the code that a proxy builds them with.
+//! Regex paths are validated with the same code that compiles them in the proxy.
 
 pub(crate) mod pcre;
 
 use config::limits::{FRAGMENT_PATTERN_BYTES_MAX, MATCH_TEXT_BYTES_MAX};
 use config::{LiteralPrefix, Pattern, Rest};
 
-/// The most bytes of a beginning. A shorter one claims more, never less.
+/// The maximum length of a literal prefix. Truncating it only widens the claim.
 const BEGINNING_BYTES_MAX: usize = 256;
 
-/// What an expression that cannot be built counts as: finding that out may take as long as building the largest.
+/// The cost charged for an invalid expression, which may take as long to reject as the largest takes to compile.
 const FAILURE_BYTES: usize = 1 << 20;
 
 /// A path that is a regular expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Expression {
-    /// As it travels, or why it cannot be built.
+    /// The expression in the router's syntax, or why it is invalid.
     pub(crate) text: Result<String, String>,
-    /// What every path that it matches begins with, in lower case.
+    /// The lowercase prefix of every matching path.
     pub(crate) beginning: String,
-    /// It is nothing but text.
+    /// Whether the expression is only literal text.
     pub(crate) is_plain: bool,
 }
 
-/// Reads the expressions of one Ingress, within the memory that a proxy grants them.
+/// Compiles the expressions of one Ingress within the proxy's memory limit.
 #[derive(Default)]
 pub(crate) struct Expressions {
     bytes: usize,
@@ -41,7 +41,7 @@ impl Expressions {
         if self.bytes <= FRAGMENT_PATTERN_BYTES_MAX {
             let built = Pattern::of_path(&text);
             self.bytes += built.as_ref().map_or(FAILURE_BYTES, Pattern::bytes);
-            // Its owner knows it as it is written, not as it travels.
+            // Users would not recognize the converted expression.
             built.map_err(|why| why.replace(&format!(" {text:?}"), ""))?;
         }
         if self.bytes > FRAGMENT_PATTERN_BYTES_MAX {
@@ -51,12 +51,12 @@ impl Expressions {
     }
 }
 
-/// See [`Expression::beginning`].
+/// See [`Expression::literal_prefix`].
 pub(crate) fn beginning(expression: &str) -> String {
     LiteralPrefix::of(expression).text.chars().take(BEGINNING_BYTES_MAX).map(|c| c.to_ascii_lowercase()).collect()
 }
 
-/// Whether a path was hardly meant as text. `.`, `+`, `$` and parentheses alone stand in ordinary paths too.
+/// Returns whether a path was probably meant as a regex. `.`, `+`, `$` and parentheses also occur in literal paths.
 pub(crate) fn looks_like_one(path: &str) -> bool {
     path.contains(['*', '|', '[', '^'])
         || path.ends_with('$')

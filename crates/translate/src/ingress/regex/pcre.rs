@@ -1,6 +1,6 @@
-//! An expression as nginx reads it (PCRE, on the decoded path) to one as the router reads it (on the normal form).
+//! PCRE expressions, which nginx matches on the decoded path, are converted for the router's normalized path.
 
-/// The same expression in the router's syntax. What that cannot say, such as lookaround, is left for its parser to refuse.
+/// Converts an expression. Unsupported syntax, such as lookaround, is left for the router's parser to reject.
 pub(super) fn respell(written: &str) -> String {
     let mut speller = Speller { rest: written, out: String::new(), groups: 0 };
     while let Some(c) = speller.next() {
@@ -9,13 +9,13 @@ pub(super) fn respell(written: &str) -> String {
     speller.out
 }
 
-/// An expression for this text and no other.
+/// Escapes a literal path as an expression.
 pub(crate) fn literal(path: &str) -> String {
     let mut out = String::new();
     for c in config::compared(path).chars() {
         match c {
             '.' => out.push_str("\\."),
-            // A request may have these escaped or not.
+            // A request may or may not percent-encode these.
             '!' | '$' | '&'..=',' | ':' | ';' | '=' | '@' => out.push_str(&format!("(?:\\{c}|%{:02X})", u32::from(c))),
             _ => out.push(c),
         }
@@ -23,7 +23,7 @@ pub(crate) fn literal(path: &str) -> String {
     out
 }
 
-/// The escapes of a character that no normal form holds as it is.
+/// Returns the percent-encoding of a character that is always encoded in a normalized path.
 fn escapes(c: char) -> Option<String> {
     Some(config::compared(c.encode_utf8(&mut [0; 4])).into_owned()).filter(|text| c != '%' && text.len() > 1)
 }
@@ -31,7 +31,7 @@ fn escapes(c: char) -> Option<String> {
 struct Speller<'a> {
     rest: &'a str,
     out: String,
-    /// How many are open.
+    /// The number of open groups.
     groups: usize,
 }
 
@@ -47,7 +47,7 @@ impl Speller<'_> {
         self.rest.strip_prefix(text).map(|rest| self.rest = rest).is_some()
     }
 
-    /// Copies up to and with the first of these characters, if there is one.
+    /// Copies the input up to and including the first of `ends`, if there is one.
     fn copy_through(&mut self, ends: &[char]) {
         let (part, rest) = self.rest.split_at(self.rest.find(ends).map_or(0, |at| at + 1));
         self.out.push_str(part);
@@ -63,7 +63,7 @@ impl Speller<'_> {
                 self.groups = self.groups.saturating_sub(1);
                 self.out.push(c);
             }
-            // nginx writes `^` before the text, which anchors its first alternative alone.
+            // nginx prepends `^`, which anchors only the first alternative.
             '|' if self.groups == 0 => self.out.push_str("|.*?"),
             '|' | '.' | '^' | '$' => self.out.push(c),
             '*' | '+' | '?' => self.repetition(c),
@@ -80,7 +80,7 @@ impl Speller<'_> {
         }
     }
 
-    /// Whether the brace before is that of `{3}`, `{3,}` or `{3,4}`. Any other is text.
+    /// Returns whether the preceding brace starts `{3}`, `{3,}` or `{3,4}`. Any other brace is literal.
     fn is_count(&self) -> bool {
         let after = self.rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == ',');
         self.rest.starts_with(|c: char| c.is_ascii_digit()) && after.starts_with('}')
@@ -91,7 +91,7 @@ impl Speller<'_> {
         if c == '{' {
             self.copy_through(&['}']);
         }
-        // A possessive repetition is there to spare backtracking, and here is none.
+        // Possessive quantifiers only avoid backtracking, which the router never does.
         self.skip("+");
     }
 
@@ -117,7 +117,7 @@ impl Speller<'_> {
         }
     }
 
-    /// In PCRE classes do not nest and have no operators, so all punctuation is escaped but the `-` of a range.
+    /// PCRE classes have no nesting or set operators, so all punctuation except the `-` of a range is escaped.
     fn class(&mut self) {
         let negated = self.skip("^");
         self.out.push_str(if negated { "(?:[^" } else { "(?:[" });
@@ -143,7 +143,7 @@ impl Speller<'_> {
         self.out.push(')');
     }
 
-    /// Tells whether it is one character, with which a range can begin.
+    /// Converts a class member and returns whether it can start a range.
     fn member(&mut self, c: char, escaped: &mut Vec<String>) -> bool {
         let quoted = if c == '\\' { self.next() } else { None };
         match quoted.unwrap_or(c) {

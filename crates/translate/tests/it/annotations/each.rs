@@ -1,4 +1,4 @@
-//! Each annotation does what its row of the table says, and no more.
+//! Each annotation behaves as its row in the table specifies.
 
 use serde_json::json;
 use translate::annotations::{Entry, OnBad, Treatment, entries};
@@ -7,7 +7,7 @@ use translate::{Served, reasons};
 use crate::scene::{Annotations, Outcome, Scene, loaded};
 use crate::values::{BAD_FOR_ALL, almost, context, good, set};
 
-/// Annotations that are about the host, or about the route of another Ingress.
+/// Annotations that affect the whole host or the route of another Ingress.
 const SHARED: [&str; 6] =
     ["rewrite-target", "use-regex", "server-alias", "ssl-passthrough", "auth-tls-secret", "canary"];
 

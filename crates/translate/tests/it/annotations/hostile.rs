@@ -1,6 +1,6 @@
-//! Random worlds in which a tenant sets annotations, paths and hosts to good, almost good and hostile values (promises P6 and P14).
+//! A tenant sets annotations, paths and hosts to random valid, nearly valid and hostile values.
 //!
-//! `SCALWS_WORLDS` is how many; `SCALWS_FIRST_WORLD` is the number of the first. A world follows from its number alone.
+//! `SCALWS_HOSTILE_CASES` sets the number of cases and `SCALWS_HOSTILE_FIRST_SEED` the first of their seeds.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -27,7 +27,7 @@ impl Rng {
         from[self.below(from.len())]
     }
 
-    /// The text, or one time in `odds` the text with hostile parts in it.
+    /// Inserts hostile fragments into `text` one time in `odds`.
     fn spoil(&mut self, text: &str, odds: usize) -> String {
         let mut text = text.to_owned();
         if self.below(odds) == 0 {
@@ -53,7 +53,7 @@ impl Rng {
     }
 }
 
-/// What the tenant writes.
+/// The input that the tenant controls.
 struct World {
     annotations: Annotations,
     host: String,
@@ -72,7 +72,7 @@ impl World {
             _ => (0..=rng.below(6)).map(|_| rng.pick(table)).collect(),
         };
         let mut annotations: Annotations = chosen.iter().flat_map(|entry| context(entry)).collect();
-        // Mostly one or two are bad, or nearly every Ingress would be refused and show nothing.
+        // Often only one or two values are invalid; otherwise nearly every Ingress would be rejected.
         let odds = rng.pick(&[1, chosen.len()]);
         annotations.extend(chosen.iter().map(|entry| (rng.spoil(entry.name, 100), rng.value(entry, odds))));
         let host = rng.pick(&[HOST, HOST, HOST, OTHER_HOST, "www.victim.example.net", "*.example.net", ""]);
@@ -81,7 +81,7 @@ impl World {
         World { annotations, host, path, secret, header: rng.spoil("blue", 3), default_backend: rng.below(8) == 0 }
     }
 
-    /// None: the objects are no objects of Kubernetes.
+    /// Returns `None` if the API server would reject the objects.
     fn outcome(&self, scene: &mut Scene) -> Option<Outcome> {
         let mut subject = ingress("tenant", "subject", &self.host, &self.path, &self.annotations);
         subject["spec"]["tls"][0]["secretName"] = json!(self.secret);
@@ -92,7 +92,7 @@ impl World {
         Some(scene.after(vec![put(subject)?, put(headers(&self.header))?]))
     }
 
-    /// Makes every bad value the same bad value, and all free text the same word. Says whether there was any.
+    /// Replaces invalid values and free text with constants. Returns whether there were any.
     fn tame(&mut self, outcome: &Outcome) -> bool {
         let complaints: Vec<_> = outcome
             .draft
@@ -101,7 +101,7 @@ impl World {
             .filter(|finding| ["; expected ", "not a valid CIDR"].iter().any(|part| finding.message.contains(part)))
             .collect();
         let mut any = false;
-        // The good entries of a bad list of aliases are claimed.
+        // The valid entries of an invalid alias list are still claimed.
         for (name, value) in self.annotations.iter_mut().filter(|(name, _)| *name != "server-alias") {
             let is_text = entry(name).and_then(|entry| entry.class).is_some_and(|class| class.name == "TEXT");
             let is_bad = complaints.iter().any(|finding| finding.field.ends_with(&format!("/{name}]")));
@@ -114,7 +114,7 @@ impl World {
     }
 }
 
-/// The JSON without what its strings say.
+/// Blanks all strings in a JSON value.
 fn structure(value: Value) -> Value {
     match value {
         Value::String(_) => json!(""),
@@ -124,7 +124,7 @@ fn structure(value: Value) -> Value {
     }
 }
 
-/// Checks one world, and says how much of it is served.
+/// Checks one case and returns how much of the Ingress is served.
 fn check(mut world: World, scene: &mut Scene, plain: &Outcome) -> Option<Served> {
     let outcome = world.outcome(scene)?;
     let resources = &outcome.config.resources;

@@ -1,4 +1,4 @@
-//! A tenant with all that annotations can name, a neighbour on its host, and another namespace.
+//! The fixture has an Ingress under test, the objects that it can refer to, a neighbor and another namespace.
 
 use std::collections::BTreeMap;
 
@@ -20,15 +20,15 @@ pub(crate) type Annotations = BTreeMap<String, String>;
 
 pub(crate) struct Scene(Engine);
 
-/// What the world comes to with one form of the Ingress `tenant/subject`.
+/// The translation for one version of the Ingress `tenant/subject`.
 pub(crate) struct Outcome {
     pub(crate) config: FleetConfig,
     pub(crate) draft: Draft,
-    /// What is said about the Ingress of the other namespace.
+    /// The draft of the Ingress in the other namespace.
     pub(crate) of_victim: Draft,
 }
 
-/// An Ingress whose Service has its name.
+/// Returns an Ingress whose Service has the same name.
 pub(crate) fn ingress(namespace: &str, name: &str, host: &str, path: &str, annotations: &Annotations) -> Value {
     let annotations: BTreeMap<_, _> =
         annotations.iter().map(|(name, text)| (format!("{PREFIX}{name}"), text)).collect();
@@ -52,7 +52,7 @@ fn service(namespace: &str, name: &str) -> Value {
     })
 }
 
-/// One Secret that serves every annotation which names one.
+/// Returns a Secret that is valid for every annotation.
 fn secret(namespace: &str, names: &[&str]) -> Value {
     let (chain, key) = certificate(names);
     let file = format!("{namespace}:{HASH}\n");
@@ -67,7 +67,7 @@ pub(crate) fn headers(value: &str) -> Value {
 }
 
 impl Scene {
-    /// With these settings of the fleet.
+    /// Creates a fixture whose fleet has `settings` as `spec.ingress`.
     pub(crate) fn new(settings: &Value) -> Scene {
         let guarded = [("auth-type", "basic"), ("auth-secret", "example"), ("limit-rps", "5")];
         let guarded = guarded.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
@@ -91,12 +91,12 @@ impl Scene {
         Scene(engine)
     }
 
-    /// In a fleet that allows the tenant all that an annotation can ask for.
+    /// Creates a fixture whose fleet allows unverified backends and a custom header.
     pub(crate) fn generous() -> Scene {
         Scene::new(&json!({"tenancy": {"unverifiedBackends": ["tenant"], "allowedResponseHeaders": ["X-Team"]}}))
     }
 
-    /// With the subject beside its neighbour; a canary shadows it.
+    /// Translates the subject with `annotations`. A canary uses the neighbor's path.
     pub(crate) fn with(&mut self, annotations: &Annotations) -> Outcome {
         let path = if annotations.get("canary").is_some_and(|text| text == "true") { "/neighbour" } else { "/" };
         self.after(vec![Change::Put(object(ingress("tenant", "subject", HOST, path, annotations)))])
@@ -113,7 +113,7 @@ impl Scene {
     }
 }
 
-/// A resource as a proxy reads it. It must be able to.
+/// Loads a resource as a proxy would, and panics if that fails.
 pub(crate) fn loaded(resource: &Resource) -> Loaded {
     let loaded = config::load(resource.id.clone(), &resource.bytes).unwrap();
     assert!(!matches!(loaded.state, State::NotLive { .. }), "no proxy can load {}: {:?}", resource.id, loaded.state);
@@ -125,12 +125,12 @@ impl Outcome {
         self.draft.findings.iter().filter(|finding| finding.severity == Severity::Warning).collect()
     }
 
-    /// The resources with this in their names.
+    /// Returns the resources whose name contains `part`.
     pub(crate) fn named(&self, part: &str) -> Vec<&Resource> {
         self.config.resources.values().filter(|resource| resource.id.name.as_str().contains(part)).collect()
     }
 
-    /// Whether the subject claims its path, and nothing of it is served.
+    /// Returns whether the subject claims its path but is not served.
     pub(crate) fn is_disabled(&self) -> bool {
         let fragments = self.named("Ingress/tenant/subject/");
         !fragments.is_empty() && fragments.into_iter().all(|one| matches!(loaded(one).state, State::Disabled(_)))

@@ -1,13 +1,13 @@
-//! Good, almost good and hostile values for each annotation.
+//! Each annotation has valid, nearly valid and hostile sample values.
 
 use translate::annotations::{Entry, entry};
 
 use crate::scene::Annotations;
 
-/// Values that no class takes.
+/// Values that are invalid in every class.
 pub(crate) const BAD_FOR_ALL: [&str; 4] = ["a\rb", "/a\nb", "1\0", "true\u{1b}[2J"];
 
-/// What ends or opens something in nginx, JSON, YAML, a shell, a URL, a header or a regular expression, and what looks like something else.
+/// Metacharacters of nginx, JSON, YAML, shells, URLs, headers and regular expressions, and Unicode lookalikes.
 pub(crate) const HOSTILE: [&str; 40] = [
     "\"",
     "'",
@@ -51,7 +51,7 @@ pub(crate) const HOSTILE: [&str; 40] = [
     "\u{85}",
 ];
 
-/// A good value that is not the default.
+/// Returns a valid value other than the default.
 pub(crate) fn good(entry: &Entry) -> &'static str {
     match (entry.default, entry.class) {
         (_, None) => "true",
@@ -61,7 +61,7 @@ pub(crate) fn good(entry: &Entry) -> &'static str {
     }
 }
 
-/// The slips that people make.
+/// Returns typical mistakes.
 pub(crate) fn almost(entry: &Entry) -> &'static [&'static str] {
     match entry.class.map_or("", |class| class.name) {
         "BOOL" => &["yes", "on", "tRUE", " true", "2"],
@@ -111,7 +111,7 @@ pub(crate) fn almost(entry: &Entry) -> &'static [&'static str] {
     }
 }
 
-/// The other annotations without which this one has no effect.
+/// Returns the annotations that `of` needs to take effect.
 pub(crate) fn context(of: &Entry) -> Annotations {
     let needed: &[&str] = match of.name {
         "auth-type" | "auth-realm" | "auth-secret-type" => &["auth-secret"],
@@ -141,7 +141,7 @@ fn lead(of: &Entry) -> Option<&'static Entry> {
     entry(of.needs.split(' ').next()?)
 }
 
-/// The annotation with this value, and all that it needs.
+/// Returns the annotation together with its prerequisites.
 pub(crate) fn set(entry: &Entry, value: &str) -> Annotations {
     let mut annotations = context(entry);
     annotations.insert(entry.name.to_owned(), value.to_owned());

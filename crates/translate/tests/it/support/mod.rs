@@ -1,4 +1,4 @@
-//! What the tests share: random worlds, and certificates made once.
+//! The tests share these generators of random objects and certificates.
 
 mod routes;
 
@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use translate::{Change, FleetName, FleetSettings, Object, Settings, Translation};
 
-/// Certificate chain and key in PEM, by a short word for the names that it covers.
+/// Returns a self-signed certificate for `names` and its key, in PEM.
 pub(crate) fn certificate(names: &[&str]) -> (String, String) {
     let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
@@ -32,7 +32,7 @@ fn contents() -> &'static Vec<(String, String)> {
     })
 }
 
-/// Settings with two fleets without a ProxyFleet, or with one. With two their listeners are fixed.
+/// Returns settings with one fleet or, if `both`, two fleets with fixed ports.
 pub(crate) fn settings(both: bool, allow_loopback: bool) -> Settings {
     let mut settings = Settings::local(80, 443);
     settings.allow_loopback_endpoints = allow_loopback;
@@ -47,7 +47,7 @@ pub(crate) fn object(value: Value) -> Arc<Object> {
     Arc::new(Object::from_value(value).unwrap())
 }
 
-/// Every resource loads, and every reference within a fleet holds.
+/// Asserts that every resource loads and every reference resolves within its fleet.
 pub(crate) fn is_sound(translation: &Translation) {
     for (name, fleet) in &translation.fleets {
         let mut named = BTreeSet::new();
@@ -74,7 +74,7 @@ pub(crate) fn is_sound(translation: &Translation) {
     }
 }
 
-/// Annotations whose names may lack the prefix of ingress-nginx, and whose values may be numbers or booleans.
+/// Adds the ingress-nginx prefix to annotation names and converts the values to strings.
 pub(crate) fn prefixed(short: &Value) -> Value {
     let whole = short.as_object().into_iter().flatten().map(|(name, value)| {
         let name = if name.contains('/') { name.clone() } else { format!("nginx.ingress.kubernetes.io/{name}") };
@@ -83,7 +83,7 @@ pub(crate) fn prefixed(short: &Value) -> Value {
     whole.collect()
 }
 
-// Crowded on purpose: most objects meet on one host of one namespace, so that every stage has something to decide.
+// Most objects share one host and namespace, so that every stage has conflicts to resolve.
 pub(crate) const NAMESPACES: [&str; 5] = ["a", "a", "a", "b", "c"];
 const HOSTS: [Option<&str>; 8] = [
     Some("h1.x.io"),
@@ -266,7 +266,7 @@ fn class() -> impl Strategy<Value = Value> {
     )
 }
 
-/// The ProxyFleets: of the name of a fleet of the settings, and others.
+/// The names of ProxyFleets, two of which are also in the settings.
 const FLEETS: [(&str, &str); 4] = [("edge", "second"), ("edge", "third"), ("no", "where"), ("scalws", "default")];
 
 fn proxy_fleet() -> impl Strategy<Value = Value> {
@@ -342,12 +342,12 @@ fn delete() -> impl Strategy<Value = ObjectRef> {
     prop_oneof![12 => namespaced, 2 => class, 3 => fleet, 1 => gateway_class]
 }
 
-/// Any change of a world that is mostly annotations, what they name, and canaries.
+/// Generates changes that mostly involve annotations, referenced objects and canaries.
 pub(crate) fn annotated_change() -> impl Strategy<Value = Change> {
     prop_oneof![5 => routes::change(), 1 => change()]
 }
 
-/// Any change of a small, crowded world.
+/// Generates changes to a small cluster with many conflicts.
 pub(crate) fn change() -> impl Strategy<Value = Change> {
     let put = prop_oneof![
         8 => ingress(),

@@ -1,4 +1,4 @@
-//! Random worlds in which annotations, what they name, and canaries meet: one namespace, two hosts, two paths.
+//! These generators combine annotations, referenced objects and canaries on two hosts of one namespace.
 
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
@@ -86,7 +86,6 @@ fn fleet() -> impl Strategy<Value = Value> {
     })
 }
 
-/// Any change of such a world.
 pub(super) fn change() -> impl Strategy<Value = Change> {
     let value = prop_oneof![6 => ingress(), 5 => referent(), 1 => fleet()];
     (value.prop_map(object), prop::bool::weighted(0.1))

@@ -1,4 +1,4 @@
-//! Random worlds of one fleet in which most Ingresses say something about a whole host, under changing tenancy.
+//! These generators produce Ingresses that compete for host-wide modes under changing tenancy settings.
 
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -75,13 +75,12 @@ fn ingress() -> impl Strategy<Value = Value> {
     })
 }
 
-/// What Ingresses need to be served.
+/// Returns the Services and Secrets that the Ingresses need.
 pub(crate) fn start() -> Vec<Change> {
     let objects = ["a", "b"].map(|at| [service(at, 0), service(at, 1), secret(at, 0, 2), secret(at, 1, 0)]);
     objects.into_iter().flatten().map(|value| Change::Put(object(value))).collect()
 }
 
-/// Any change of such a world.
 pub(crate) fn change() -> impl Strategy<Value = Change> {
     let caps = vec![
         json!({}),
