@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use translate::objects::{Workload, WorkloadKind};
-use translate::{FleetName, World};
+use translate::{ClusterState, FleetName};
 
 /// All declared fleets. Pods of any other fleet are denied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl Declared {
     }
 
     /// Collects the declarations in a cluster state.
-    pub fn of(state: &World) -> Declared {
+    pub fn of(state: &ClusterState) -> Declared {
         Declared::new(state.fleets(), &state.fleets_named_by_classes())
     }
 

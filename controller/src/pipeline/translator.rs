@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use translate::{Change, Delta, Engine, Object, ObjectId, Settings, World};
+use translate::{Change, ClusterState, Delta, Engine, Object, ObjectId, Settings};
 
 /// The result of translating a batch of changes.
 #[derive(Debug, Default)]
@@ -40,8 +40,8 @@ impl Translator {
     }
 
     /// Returns the active objects.
-    pub fn world(&self) -> &World {
-        self.engine.world()
+    pub fn world(&self) -> &ClusterState {
+        self.engine.cluster()
     }
 
     /// Applies changes as one batch. After a panic, applies them one at a time and skips those that panic again.
@@ -74,7 +74,7 @@ impl Translator {
 
     /// Returns the current versions of the changed objects, or `None` if the cluster state is empty.
     fn before(&self, changes: &[Change]) -> Option<Before> {
-        let state = self.engine.world();
+        let state = self.engine.cluster();
         if state.is_empty() {
             return None;
         }
@@ -106,7 +106,7 @@ impl Translator {
     /// delta is already published and can be dropped. An empty state is not applied, because its delta (the listeners)
     /// may not be published yet.
     fn rebuild(&mut self, before: Option<&Before>) {
-        let state = self.engine.world();
+        let state = self.engine.cluster();
         let mut engine = Engine::new(state.settings().clone());
         if let Some(before) = before {
             let untouched = state.iter().filter(|object| !before.contains_key(&object.id()));

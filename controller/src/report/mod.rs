@@ -24,7 +24,7 @@ use std::sync::Arc;
 use config::{Kind, Name, ObjectRef, ResourceId};
 use manifests::{FileFinding, display_path};
 use push::server_session::Role;
-use translate::few::Set;
+use translate::collections::SmallSet;
 use translate::{BackendRef, Change, Delta, Draft, FleetName, Members, ObjectId};
 
 pub use agents::{Agent, AgentEvent, ExpectedPods, ProxyPod, Rejection};
@@ -103,7 +103,7 @@ pub struct Report {
     /// Files with a finding about an object.
     files_about: BTreeMap<ObjectId, BTreeSet<String>>,
     /// The objects that use each resource. Never iterated, so order does not matter.
-    users: HashMap<(FleetName, ResourceId), Set<ObjectId>>,
+    users: HashMap<(FleetName, ResourceId), SmallSet<ObjectId>>,
     fleets: BTreeMap<FleetName, FleetReport>,
     proxy_fleets: BTreeSet<ObjectId>,
     /// This replica's role, or `None` without leader election.
@@ -408,7 +408,7 @@ impl Report {
     }
 
     fn users<'a>(&'a self, fleet: &FleetName, resource: &ResourceId) -> impl Iterator<Item = &'a ObjectId> + use<'a> {
-        self.users.get(&(fleet.clone(), resource.clone())).into_iter().flat_map(Set::keys)
+        self.users.get(&(fleet.clone(), resource.clone())).into_iter().flat_map(SmallSet::keys)
     }
 
     /// Returns the objects that use any of these resources.

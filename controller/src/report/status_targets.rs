@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use translate::{Addresses, FleetName, NamespacedName, Object, ObjectId, World};
+use translate::{Addresses, ClusterState, FleetName, NamespacedName, Object, ObjectId};
 
 use super::Report;
 use crate::source::cluster::{KINDS, Stored};
@@ -63,7 +63,7 @@ impl StatusTargets {
 
 impl Report {
     /// Records the API server's copy of an object, or its deletion. `state` must be published.
-    pub(crate) fn set_stored(&mut self, object: &ObjectId, stored: Option<Arc<Stored>>, state: &World) {
+    pub(crate) fn set_stored(&mut self, object: &ObjectId, stored: Option<Arc<Stored>>, state: &ClusterState) {
         if let Some(stored) = stored {
             self.status_targets.all.insert(object.clone(), StatusTarget { stored, is_translated: false });
             self.mark_published(object, state);
@@ -74,7 +74,7 @@ impl Report {
     }
 
     /// Records that an object is published in the version that `state` has.
-    pub(crate) fn mark_published(&mut self, object: &ObjectId, state: &World) {
+    pub(crate) fn mark_published(&mut self, object: &ObjectId, state: &ClusterState) {
         let Some(target) = self.status_targets.all.get_mut(object) else { return };
         let both = target.stored.object.as_ref().zip(state.object(object));
         target.is_translated = both.is_some_and(|(stored, known)| Arc::ptr_eq(stored, known) || stored == known);

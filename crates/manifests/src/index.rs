@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use config::ObjectRef;
-use translate::few::{Map, Set};
+use translate::collections::{SmallMap, SmallSet};
 use translate::{Change, Object, ObjectId};
 
 use crate::documents::{Document, Outcome};
@@ -63,9 +63,9 @@ struct FileState {
     unreadable: Option<Box<Unreadable>>,
     findings: Vec<FileFinding>,
     /// The objects that this file owns.
-    owns: Set<ObjectId>,
+    owns: SmallSet<ObjectId>,
     /// The objects that this file defines but another file owns.
-    contends: Set<ObjectId>,
+    contends: SmallSet<ObjectId>,
 }
 
 #[derive(Debug)]
@@ -81,7 +81,7 @@ struct Claims {
     /// The document in which each object was first seen.
     seen: BTreeMap<ObjectId, usize>,
     /// The objects that the file will own, with their document index.
-    wins: Map<ObjectId, usize>,
+    wins: SmallMap<ObjectId, usize>,
     /// Objects that keep their last valid version, if this file owned one.
     kept: BTreeSet<ObjectId>,
     /// Set if an invalid document is unidentified, since it could be any object that the file owned.
@@ -292,7 +292,7 @@ impl Index {
                 self.assign(path, reference.clone(), object.clone());
             }
         }
-        let mut owns: Set<ObjectId> = claims.wins.keys().map(|reference| (reference.clone(), ())).collect();
+        let mut owns: SmallSet<ObjectId> = claims.wins.keys().map(|reference| (reference.clone(), ())).collect();
         let mut released = Vec::new();
         for reference in before.keys() {
             if owns.contains(reference) {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use config::ObjectRef;
 
-use crate::collections::{Set, Table};
+use crate::collections::{SmallSet, Table};
 use crate::objects::{
     ConfigMap, EndpointSlice, Ingress, IngressClass, NameParts, Namespace, NamespacedName, Object, ObjectId,
     ProxyFleet, Secret, Service,
@@ -122,7 +122,7 @@ type Objects = Table<NamespacedName, Arc<Object>>;
 
 /// The input of translation: all watched objects and the settings.
 #[derive(Clone, Debug)]
-pub struct World {
+pub struct ClusterState {
     settings: Arc<Settings>,
     ingresses: Objects,
     classes: Objects,
@@ -133,15 +133,15 @@ pub struct World {
     namespaces: Objects,
     proxy_fleets: Objects,
     gateway: Table<ObjectId, Arc<Object>>,
-    slices_of: Table<NamespacedName, Set<NamespacedName>>,
+    slices_of: Table<NamespacedName, SmallSet<NamespacedName>>,
     default_classes: BTreeSet<String>,
     gateway_classes: BTreeSet<ObjectId>,
 }
 
-impl World {
+impl ClusterState {
     /// Creates a state without objects.
-    pub fn new(settings: Settings) -> World {
-        World {
+    pub fn new(settings: Settings) -> ClusterState {
+        ClusterState {
             settings: Arc::new(settings),
             ingresses: Objects::default(),
             classes: Objects::default(),
@@ -347,7 +347,7 @@ impl World {
     }
 
     pub(crate) fn slices_of(&self, service: &NamespacedName) -> impl Iterator<Item = &EndpointSlice> {
-        self.slices_of.get(service).into_iter().flat_map(Set::keys).filter_map(|key| self.slice(key))
+        self.slices_of.get(service).into_iter().flat_map(SmallSet::keys).filter_map(|key| self.slice(key))
     }
 
     pub(crate) fn secret(&self, key: &NamespacedName) -> Option<&Secret> {

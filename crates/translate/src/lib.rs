@@ -28,8 +28,7 @@ mod references;
 mod stages;
 mod tenancy;
 
-pub use cluster::{BUILTIN_CLASS, Change, FleetName, FleetSettings, INGRESS_CONTROLLER, Settings, World};
-pub use collections::small as few;
+pub use cluster::{BUILTIN_CLASS, Change, ClusterState, FleetName, FleetSettings, INGRESS_CONTROLLER, Settings};
 pub use engine::Engine;
 pub use fleet::{Addresses, default_backend_fragment};
 pub use full::translate;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use config::load;
 use manifests::{Content, Index, Outcome, PANIC_MESSAGE, documents};
-use translate::{Change, Engine, Object, Settings, Translation, World, translate};
+use translate::{Change, ClusterState, Engine, Object, Settings, Translation, translate};
 
 /// The objects of a file. Each of its documents has a place, and what is refused has a reason.
 fn objects(data: &[u8]) -> Vec<Arc<Object>> {
@@ -55,7 +55,7 @@ pub(crate) fn run(data: &[u8]) {
         return;
     }
     let settings = Settings::local(80, 443);
-    let (mut engine, mut state) = (Engine::new(settings.clone()), World::new(settings));
+    let (mut engine, mut state) = (Engine::new(settings.clone()), ClusterState::new(settings));
     for object in &objects {
         let change = Change::Put(Arc::clone(object));
         state.apply(&change);

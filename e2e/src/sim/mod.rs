@@ -352,7 +352,7 @@ impl Simulation {
                 return Some(format!("{difference} ({})", node.describe()));
             }
         }
-        let mut world = translate::World::new(manifests::settings());
+        let mut world = translate::ClusterState::new(manifests::settings());
         self.objects.values().for_each(|object| world.apply(&translate::Change::Put(object.clone())));
         let cold = translate::translate(&world);
         // Followers must have the same translation.

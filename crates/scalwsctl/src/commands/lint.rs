@@ -8,7 +8,7 @@ use config::ObjectRef;
 use manifests::{FileFinding, Index, display_path};
 use serde::Serialize;
 use status::{Event, EventType, FileFindingStatus, FileStatus, ObjectStatus};
-use translate::{Change, Draft, Served, Settings, Severity, World, translate};
+use translate::{Change, ClusterState, Draft, Served, Settings, Severity, translate};
 
 use crate::cli::LintArguments;
 use crate::exit_code::{FAILED, SUCCESS};
@@ -62,8 +62,8 @@ impl Report {
 }
 
 /// Builds the cluster state from a manifest directory.
-pub(super) fn cluster_state(directory: &Index, settings: Settings) -> World {
-    let mut cluster_state = World::new(settings);
+pub(super) fn cluster_state(directory: &Index, settings: Settings) -> ClusterState {
+    let mut cluster_state = ClusterState::new(settings);
     for object in directory.objects() {
         cluster_state.apply(&Change::Put(Arc::clone(object)));
     }

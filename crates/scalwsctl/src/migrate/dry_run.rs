@@ -6,7 +6,8 @@ use anyhow::Result;
 use serde_json::{Value, json};
 use translate::objects::{IngressSettings, PortRef, remove_bad_settings};
 use translate::{
-    BUILTIN_CLASS, Change, Finding, NamespacedName, Object, ObjectId, Settings, Severity, World, reasons, translate,
+    BUILTIN_CLASS, Change, ClusterState, Finding, NamespacedName, Object, ObjectId, Settings, Severity, reasons,
+    translate,
 };
 
 use super::differences::{self, IngressIndex};
@@ -115,9 +116,9 @@ fn cluster_state(
     inventory: &Inventory,
     ingresses: &[NginxIngress],
     settings: &IngressSettings,
-) -> Result<(World, BTreeSet<ObjectId>)> {
+) -> Result<(ClusterState, BTreeSet<ObjectId>)> {
     // Loopback endpoints occur only in directories for `up --echo`; an API server rejects them.
-    let mut cluster_state = World::new(Settings { allow_loopback_endpoints: true, ..Settings::local(80, 443) });
+    let mut cluster_state = ClusterState::new(Settings { allow_loopback_endpoints: true, ..Settings::local(80, 443) });
     let mut put = |object: Object| cluster_state.apply(&Change::Put(object.into()));
     let mut needs: BTreeMap<ObjectId, BTreeSet<Need>> = BTreeMap::new();
     for ingress in ingresses {

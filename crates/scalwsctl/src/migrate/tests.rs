@@ -91,8 +91,8 @@ fn every_warning_refusal_and_difference_of_the_table_appears() {
         });
         let report = assess(&inventory(&[one(&given)]), Some(chosen.clone()));
         let (result, words) = match entry.treatment {
-            Treatment::Honoured(_) if entry.difference.is_empty() => continue,
-            Treatment::Honoured(_) => (None, entry.difference),
+            Treatment::Supported(_) if entry.difference.is_empty() => continue,
+            Treatment::Supported(_) => (None, entry.difference),
             Treatment::Harmless => (Some(Same), entry.meaning),
             Treatment::Ignored => (Some(Differs), entry.meaning),
             Treatment::Snippet | Treatment::Refused => (Some(Refused), entry.meaning),

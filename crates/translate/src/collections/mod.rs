@@ -1,7 +1,7 @@
 //! These maps iterate only in key order, so output never depends on insertion order.
 
-pub mod small;
+mod small;
 mod table;
 
-pub use small::{Map, Set};
+pub use small::{SmallMap, SmallSet};
 pub(crate) use table::Table;

@@ -7,28 +7,28 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The length at which the vector becomes a tree, because inserting into a vector takes linear time.
-const FEW: usize = 16;
+const VEC_LEN_MAX: usize = 16;
 
 /// An ordered map that is a sorted vector while it is small.
 #[derive(Clone)]
-pub enum Map<K, V> {
+pub enum SmallMap<K, V> {
     /// Entries sorted by key, without spare capacity.
-    Few(Vec<(K, V)>),
+    Vec(Vec<(K, V)>),
     /// A tree, which is kept until the map is empty.
-    Many(Box<BTreeMap<K, V>>),
+    Tree(Box<BTreeMap<K, V>>),
 }
 
 /// An ordered set built on [`SmallMap`].
-pub type Set<T> = Map<T, ()>;
+pub type SmallSet<T> = SmallMap<T, ()>;
 
-impl<K, V> Default for Map<K, V> {
-    fn default() -> Map<K, V> {
-        Map::Few(Vec::new())
+impl<K, V> Default for SmallMap<K, V> {
+    fn default() -> SmallMap<K, V> {
+        SmallMap::Vec(Vec::new())
     }
 }
 
-impl<K: Ord, V> Map<K, V> {
-    fn place<Q: Ord + ?Sized>(entries: &[(K, V)], key: &Q) -> Result<usize, usize>
+impl<K: Ord, V> SmallMap<K, V> {
+    fn search<Q: Ord + ?Sized>(entries: &[(K, V)], key: &Q) -> Result<usize, usize>
     where
         K: Borrow<Q>,
     {
@@ -41,8 +41,8 @@ impl<K: Ord, V> Map<K, V> {
         K: Borrow<Q>,
     {
         match self {
-            Map::Few(entries) => Self::place(entries, key).ok().map(|at| &entries[at].1),
-            Map::Many(tree) => tree.get(key),
+            SmallMap::Vec(entries) => Self::search(entries, key).ok().map(|at| &entries[at].1),
+            SmallMap::Tree(tree) => tree.get(key),
         }
     }
 
@@ -52,8 +52,8 @@ impl<K: Ord, V> Map<K, V> {
         K: Borrow<Q>,
     {
         match self {
-            Map::Few(entries) => Self::place(entries, key).ok().map(|at| &mut entries[at].1),
-            Map::Many(tree) => tree.get_mut(key),
+            SmallMap::Vec(entries) => Self::search(entries, key).ok().map(|at| &mut entries[at].1),
+            SmallMap::Tree(tree) => tree.get_mut(key),
         }
     }
 
@@ -67,10 +67,10 @@ impl<K: Ord, V> Map<K, V> {
 
     /// Returns the value of `key`, inserting the result of `make` if it is absent.
     pub fn or_insert_with(&mut self, key: K, make: impl FnOnce() -> V) -> &mut V {
-        self.make_room();
+        self.grow();
         match self {
-            Map::Few(entries) => {
-                let at = match Self::place(entries, &key) {
+            SmallMap::Vec(entries) => {
+                let at = match Self::search(entries, &key) {
                     Ok(at) => at,
                     Err(at) => {
                         // Most maps keep one entry, so amortized growth would waste memory.
@@ -81,7 +81,7 @@ impl<K: Ord, V> Map<K, V> {
                 };
                 &mut entries[at].1
             }
-            Map::Many(tree) => tree.entry(key).or_insert_with(make),
+            SmallMap::Tree(tree) => tree.entry(key).or_insert_with(make),
         }
     }
 
@@ -106,26 +106,26 @@ impl<K: Ord, V> Map<K, V> {
         K: Borrow<Q>,
     {
         match self {
-            Map::Few(entries) => {
-                let removed = Self::place(entries, key).ok().map(|at| entries.remove(at).1);
+            SmallMap::Vec(entries) => {
+                let removed = Self::search(entries, key).ok().map(|at| entries.remove(at).1);
                 entries.shrink_to_fit();
                 removed
             }
-            Map::Many(tree) => {
+            SmallMap::Tree(tree) => {
                 let removed = tree.remove(key);
                 if tree.is_empty() {
-                    *self = Map::default();
+                    *self = SmallMap::default();
                 }
                 removed
             }
         }
     }
 
-    fn make_room(&mut self) {
-        if let Map::Few(entries) = self
-            && entries.len() >= FEW
+    fn grow(&mut self) {
+        if let SmallMap::Vec(entries) = self
+            && entries.len() >= VEC_LEN_MAX
         {
-            *self = Map::Many(Box::new(std::mem::take(entries).into_iter().collect()));
+            *self = SmallMap::Tree(Box::new(std::mem::take(entries).into_iter().collect()));
         }
     }
 
@@ -137,8 +137,8 @@ impl<K: Ord, V> Map<K, V> {
     /// Iterates over the entries in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         let (few, many) = match self {
-            Map::Few(entries) => (Some(entries.iter()), None),
-            Map::Many(tree) => (None, Some(tree.iter())),
+            SmallMap::Vec(entries) => (Some(entries.iter()), None),
+            SmallMap::Tree(tree) => (None, Some(tree.iter())),
         };
         few.into_iter().flatten().map(|(key, value)| (key, value)).chain(many.into_iter().flatten())
     }
@@ -146,8 +146,8 @@ impl<K: Ord, V> Map<K, V> {
     /// Iterates over the entries in key order, with mutable values.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (&K, &mut V)> {
         let (few, many) = match self {
-            Map::Few(entries) => (Some(entries.iter_mut()), None),
-            Map::Many(tree) => (None, Some(tree.iter_mut())),
+            SmallMap::Vec(entries) => (Some(entries.iter_mut()), None),
+            SmallMap::Tree(tree) => (None, Some(tree.iter_mut())),
         };
         few.into_iter().flatten().map(|(key, value)| (&*key, value)).chain(many.into_iter().flatten())
     }
@@ -165,29 +165,29 @@ impl<K: Ord, V> Map<K, V> {
     /// Returns the entry with the smallest key.
     pub fn first(&self) -> Option<(&K, &V)> {
         match self {
-            Map::Few(entries) => entries.first().map(|(key, value)| (key, value)),
-            Map::Many(tree) => tree.first_key_value(),
+            SmallMap::Vec(entries) => entries.first().map(|(key, value)| (key, value)),
+            SmallMap::Tree(tree) => tree.first_key_value(),
         }
     }
 }
 
-impl<K: Ord, V> FromIterator<(K, V)> for Map<K, V> {
-    fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Map<K, V> {
-        let mut map = Map::default();
+impl<K: Ord, V> FromIterator<(K, V)> for SmallMap<K, V> {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> SmallMap<K, V> {
+        let mut map = SmallMap::default();
         entries.into_iter().for_each(|(key, value)| drop(map.insert(key, value)));
         map
     }
 }
 
-impl<K: Ord, V: PartialEq> PartialEq for Map<K, V> {
-    fn eq(&self, other: &Map<K, V>) -> bool {
+impl<K: Ord, V: PartialEq> PartialEq for SmallMap<K, V> {
+    fn eq(&self, other: &SmallMap<K, V>) -> bool {
         self.iter().eq(other.iter())
     }
 }
 
-impl<K: Ord, V: Eq> Eq for Map<K, V> {}
+impl<K: Ord, V: Eq> Eq for SmallMap<K, V> {}
 
-impl<K: Ord + fmt::Debug, V: fmt::Debug> fmt::Debug for Map<K, V> {
+impl<K: Ord + fmt::Debug, V: fmt::Debug> fmt::Debug for SmallMap<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_map().entries(self.iter()).finish()
     }
@@ -200,16 +200,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_is_done_it_is_what_a_tree_is(steps in prop::collection::vec((0..40u8, any::<bool>()), 0..300)) {
-            let (mut map, mut tree) = (Map::default(), BTreeMap::new());
+        fn behaves_like_a_btree_map(steps in prop::collection::vec((0..40u8, any::<bool>()), 0..300)) {
+            let (mut map, mut tree) = (SmallMap::default(), BTreeMap::new());
             for (number, (key, put)) in steps.into_iter().enumerate() {
                 let old = if put { (map.insert(key, number), tree.insert(key, number)) } else { (map.remove(&key), tree.remove(&key)) };
                 prop_assert_eq!(old.0, old.1);
                 prop_assert!(map.iter().eq(tree.iter()), "in the same order");
                 prop_assert_eq!(map.first(), tree.first_key_value());
                 prop_assert_eq!(map.is_empty(), tree.is_empty());
-                let anew: Map<u8, usize> = tree.clone().into_iter().collect();
-                prop_assert_eq!(&map, &anew, "however it came to be");
+                let rebuilt: SmallMap<u8, usize> = tree.clone().into_iter().collect();
+                prop_assert_eq!(&map, &rebuilt, "however it came to be");
                 for key in 0..40 {
                     prop_assert_eq!(map.get(&key), tree.get(&key));
                 }

@@ -7,12 +7,12 @@ mod units;
 
 use std::collections::BTreeSet;
 
-use crate::cluster::{Change, Settings, World};
-use crate::collections::{Set, Table};
+use crate::cluster::{Change, ClusterState, Settings};
+use crate::collections::{SmallSet, Table};
 use crate::model::{Delta, Translation};
 use crate::stages::{Key, Stages, Unit};
 use ledger::Ledger;
-use refcounts::Needs;
+use refcounts::RefCounts;
 
 /// Keeps a cluster state and its translation up to date.
 ///
@@ -20,12 +20,12 @@ use refcounts::Needs;
 /// has changed, and an unchanged result invalidates nothing.
 #[derive(Debug)]
 pub struct Engine {
-    world: World,
+    cluster: ClusterState,
     stages: Stages,
     ledger: Ledger,
-    needs: Needs,
-    dependents: Table<Key, Set<Unit>>,
-    host_reads: Table<Unit, Box<[Key]>>,
+    refcounts: RefCounts,
+    readers: Table<Key, SmallSet<Unit>>,
+    unit_reads: Table<Unit, Box<[Key]>>,
     queue: BTreeSet<Unit>,
     started: bool,
     units_run: usize,
@@ -35,12 +35,12 @@ impl Engine {
     /// Creates an engine without objects. The first [`Engine::apply`] returns the whole translation as its delta.
     pub fn new(settings: Settings) -> Engine {
         Engine {
-            world: World::new(settings),
+            cluster: ClusterState::new(settings),
             stages: Stages::default(),
             ledger: Ledger::default(),
-            needs: Needs::default(),
-            dependents: Table::default(),
-            host_reads: Table::default(),
+            refcounts: RefCounts::default(),
+            readers: Table::default(),
+            unit_reads: Table::default(),
             queue: BTreeSet::new(),
             started: false,
             units_run: 0,
@@ -53,14 +53,14 @@ impl Engine {
     /// Ingresses; new settings cause a full translation.
     pub fn apply(&mut self, changes: Vec<Change>) -> Delta {
         self.units_run = 0;
-        let anew = !self.started
-            || changes.iter().any(|change| matches!(change, Change::Settings(new) if new != self.world.settings()));
-        if anew {
-            changes.iter().for_each(|change| self.world.apply(change));
-            return self.start_anew();
+        let rebuild = !self.started
+            || changes.iter().any(|change| matches!(change, Change::Settings(new) if new != self.cluster.settings()));
+        if rebuild {
+            changes.iter().for_each(|change| self.cluster.apply(change));
+            return self.rebuild();
         }
         for change in &changes {
-            self.take(change);
+            self.apply_change(change);
         }
         self.run();
         self.ledger.finish()
@@ -72,8 +72,8 @@ impl Engine {
     }
 
     /// Returns the current cluster state.
-    pub fn world(&self) -> &World {
-        &self.world
+    pub fn cluster(&self) -> &ClusterState {
+        &self.cluster
     }
 
     /// Returns the number of units that the last step ran, as a measure of its cost.
@@ -81,10 +81,10 @@ impl Engine {
         self.units_run
     }
 
-    fn start_anew(&mut self) -> Delta {
+    fn rebuild(&mut self) -> Delta {
         let old = self.started.then(|| self.translation());
-        let world = std::mem::replace(&mut self.world, World::new(Settings::local(80, 443)));
-        *self = Engine { world, started: true, ..Engine::new(Settings::local(80, 443)) };
+        let cluster = std::mem::replace(&mut self.cluster, ClusterState::new(Settings::local(80, 443)));
+        *self = Engine { cluster, started: true, ..Engine::new(Settings::local(80, 443)) };
         self.enqueue_all();
         self.run();
         let whole = self.ledger.finish();
@@ -99,6 +99,6 @@ impl Engine {
             self.run_unit(&unit);
             debug_assert!(self.queue.first().is_none_or(|next| *next > unit), "{unit:?} woke an earlier unit");
         }
-        self.needs.settle(&self.stages, &mut self.ledger);
+        self.refcounts.flush(&self.stages, &mut self.ledger);
     }
 }

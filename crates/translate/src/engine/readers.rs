@@ -6,10 +6,10 @@ use crate::stages::{Key, Unit};
 impl Engine {
     /// Updates the reads of a unit that does not belong to an Ingress, or drops them if it no longer `exists`.
     pub(super) fn declare_while(&mut self, unit: &Unit, exists: bool) {
-        let refs = if exists { unit.refs(&self.world, &self.stages) } else { Vec::new() };
-        self.declare(unit, refs);
+        let declared_reads = if exists { unit.declared_reads(&self.cluster, &self.stages) } else { Vec::new() };
+        self.declare(unit, declared_reads);
         if !exists {
-            self.host_reads.remove(unit);
+            self.unit_reads.remove(unit);
         }
     }
 
@@ -22,16 +22,16 @@ impl Engine {
         }
         let old = std::mem::replace(reads, keys.as_slice().into());
         for key in old.iter().filter(|key| keys.binary_search(key).is_err()) {
-            if let Some(units) = self.dependents.get_mut(key) {
+            if let Some(units) = self.readers.get_mut(key) {
                 units.remove(unit);
                 if units.is_empty() {
-                    self.dependents.remove(key);
+                    self.readers.remove(key);
                     self.queue.extend(key.source());
                 }
             }
         }
         for key in keys.iter().filter(|key| old.binary_search(key).is_err()) {
-            let units = self.dependents.or_default(key);
+            let units = self.readers.or_default(key);
             if units.is_empty() {
                 self.queue.extend(key.source());
             }

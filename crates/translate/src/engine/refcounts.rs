@@ -7,18 +7,18 @@ use config::{CertificateName, MemberSetName, PoolName, Resource, ResourceId, Sec
 
 use super::ledger::Ledger;
 use crate::cluster::FleetName;
-use crate::collections::{Map, Table};
-use crate::model::{BackendRef, Held, Members};
+use crate::collections::{SmallMap, Table};
+use crate::model::{BackendRef, Members, SharedResources};
 use crate::objects::{NamespacedName, SecretBytes};
 use crate::references::certificate::{self, CertificateState};
 use crate::references::pool;
 use crate::stages::Stages;
 
 /// Reference counts, grouped by the object from which the resources are built.
-type Counts<K> = Table<NamespacedName, Map<K, usize>>;
+type Counts<K> = Table<NamespacedName, SmallMap<K, usize>>;
 
 #[derive(Debug, Default)]
-pub(crate) struct Needs {
+pub(crate) struct RefCounts {
     /// By Service.
     pools: Counts<(PoolName, FleetName)>,
     /// By Secret.
@@ -27,9 +27,9 @@ pub(crate) struct Needs {
     backends: Counts<BackendRef>,
     /// The private key that each certificate was last emitted with.
     keys: Table<(CertificateName, FleetName), SecretDigest>,
-    secrets: Shared<SecretDigest, SecretBytes>,
-    resources: Shared<ResourceId, Resource>,
-    sets: Shared<MemberSetName, Members>,
+    secrets: Counted<SecretDigest, SecretBytes>,
+    resources: Counted<ResourceId, Resource>,
+    sets: Counted<MemberSetName, Members>,
     stale_pools: BTreeSet<(PoolName, FleetName)>,
     stale_certificates: BTreeSet<(CertificateName, FleetName)>,
     stale_backends: BTreeSet<BackendRef>,
@@ -37,45 +37,45 @@ pub(crate) struct Needs {
 
 /// Values that their users build. All users of a value change in the same step, so the last write wins.
 #[derive(Debug)]
-struct Shared<K: Ord + Hash, V> {
-    holders: Table<(FleetName, K), usize>,
+struct Counted<K: Ord + Hash, V> {
+    counts: Table<(FleetName, K), usize>,
     /// Pending ledger writes, in order.
     writes: Vec<(FleetName, K, Option<V>)>,
 }
 
-impl<K: Ord + Hash, V> Default for Shared<K, V> {
-    fn default() -> Shared<K, V> {
-        Shared { holders: Table::default(), writes: Vec::new() }
+impl<K: Ord + Hash, V> Default for Counted<K, V> {
+    fn default() -> Counted<K, V> {
+        Counted { counts: Table::default(), writes: Vec::new() }
     }
 }
 
-impl<K: Ord + Hash + Clone, V: Clone> Shared<K, V> {
+impl<K: Ord + Hash + Clone, V: Clone> Counted<K, V> {
     /// Adds a reference if `value` is given, and otherwise drops one.
     fn count(&mut self, fleet: &FleetName, key: &K, value: Option<&V>) {
         let place = (fleet.clone(), key.clone());
-        let number = self.holders.or_default(&place);
+        let number = self.counts.or_default(&place);
         *number = if value.is_some() { *number + 1 } else { number.saturating_sub(1) };
         let last = *number == 0;
         if last {
-            self.holders.remove(&place);
+            self.counts.remove(&place);
         }
         if last || value.is_some() {
             self.writes.push((place.0, place.1, value.cloned()));
         }
     }
 
-    fn settle(&mut self, ledger: &mut Ledger, write: fn(&mut Ledger, &FleetName, &K, Option<V>)) {
+    fn flush(&mut self, ledger: &mut Ledger, write: fn(&mut Ledger, &FleetName, &K, Option<V>)) {
         for (fleet, key, value) in std::mem::take(&mut self.writes) {
             write(ledger, &fleet, &key, value);
         }
     }
 }
 
-fn count<K: Ord + Clone>(counts: &mut Counts<K>, stale: &mut BTreeSet<K>, of: &NamespacedName, key: K, more: bool) {
+fn count<K: Ord + Clone>(counts: &mut Counts<K>, stale: &mut BTreeSet<K>, of: &NamespacedName, key: K, add: bool) {
     let named = counts.or_default(of);
     let number = named.or_default(key.clone());
-    *number = if more { *number + 1 } else { number.saturating_sub(1) };
-    let (first, last) = (more && *number == 1, *number == 0);
+    *number = if add { *number + 1 } else { number.saturating_sub(1) };
+    let (first, last) = (add && *number == 1, *number == 0);
     if last {
         named.remove(&key);
         if named.is_empty() {
@@ -88,38 +88,38 @@ fn count<K: Ord + Clone>(counts: &mut Counts<K>, stale: &mut BTreeSet<K>, of: &N
 }
 
 fn all<'a, K: Ord>(counts: &'a Counts<K>, of: &NamespacedName) -> impl Iterator<Item = &'a K> {
-    counts.get(of).into_iter().flat_map(Map::keys)
+    counts.get(of).into_iter().flat_map(SmallMap::keys)
 }
 
-fn is_named<K: Ord>(counts: &Counts<K>, of: &NamespacedName, key: &K) -> bool {
+fn is_referenced<K: Ord>(counts: &Counts<K>, of: &NamespacedName, key: &K) -> bool {
     counts.get(of).is_some_and(|named| named.contains(key))
 }
 
-impl Needs {
+impl RefCounts {
     /// Adds or drops one reference to everything in `shared`.
-    pub(crate) fn hold(&mut self, fleet: &FleetName, held: &Held, more: bool) {
-        held.pools.keys().for_each(|pool| self.pool(fleet, pool, more));
-        let Some(rare) = &held.rare else { return };
-        rare.certificates.keys().for_each(|certificate| self.certificate(fleet, certificate, more));
-        rare.resources.iter().for_each(|(id, resource)| self.resources.count(fleet, id, more.then_some(resource)));
-        rare.files.iter().for_each(|(digest, bytes)| self.secrets.count(fleet, digest, more.then_some(bytes)));
-        rare.sets.iter().for_each(|(name, members)| self.sets.count(fleet, name, more.then_some(members)));
+    pub(crate) fn update(&mut self, fleet: &FleetName, shared: &SharedResources, add: bool) {
+        shared.pools.keys().for_each(|pool| self.pool(fleet, pool, add));
+        let Some(extras) = &shared.extras else { return };
+        extras.certificates.keys().for_each(|certificate| self.certificate(fleet, certificate, add));
+        extras.resources.iter().for_each(|(id, resource)| self.resources.count(fleet, id, add.then_some(resource)));
+        extras.files.iter().for_each(|(digest, bytes)| self.secrets.count(fleet, digest, add.then_some(bytes)));
+        extras.sets.iter().for_each(|(name, members)| self.sets.count(fleet, name, add.then_some(members)));
     }
 
-    fn pool(&mut self, fleet: &FleetName, pool: &PoolName, more: bool) {
+    fn pool(&mut self, fleet: &FleetName, pool: &PoolName, add: bool) {
         let service = NamespacedName::new(&pool.namespace, &pool.service);
-        count(&mut self.pools, &mut self.stale_pools, &service, (pool.clone(), fleet.clone()), more);
+        count(&mut self.pools, &mut self.stale_pools, &service, (pool.clone(), fleet.clone()), add);
     }
 
-    pub(crate) fn certificate(&mut self, fleet: &FleetName, certificate: &CertificateName, more: bool) {
+    pub(crate) fn certificate(&mut self, fleet: &FleetName, certificate: &CertificateName, add: bool) {
         let secret = NamespacedName::new(&certificate.namespace, &certificate.name);
         let key = (certificate.clone(), fleet.clone());
-        count(&mut self.certificates, &mut self.stale_certificates, &secret, key, more);
+        count(&mut self.certificates, &mut self.stale_certificates, &secret, key, add);
     }
 
-    pub(crate) fn backend(&mut self, backend: &BackendRef, more: bool) {
+    pub(crate) fn backend(&mut self, backend: &BackendRef, add: bool) {
         let service = NamespacedName::new(&backend.namespace, &backend.service);
-        count(&mut self.backends, &mut self.stale_backends, &service, backend.clone(), more);
+        count(&mut self.backends, &mut self.stale_backends, &service, backend.clone(), add);
     }
 
     pub(crate) fn service_changed(&mut self, service: &NamespacedName) {
@@ -132,43 +132,43 @@ impl Needs {
     }
 
     /// Writes everything that is stale to the ledger.
-    pub(crate) fn settle(&mut self, stages: &Stages, ledger: &mut Ledger) {
+    pub(crate) fn flush(&mut self, stages: &Stages, ledger: &mut Ledger) {
         for key in std::mem::take(&mut self.stale_pools) {
-            self.settle_pool(&key, stages, ledger);
+            self.flush_pool(&key, stages, ledger);
         }
         for key in std::mem::take(&mut self.stale_certificates) {
-            self.settle_certificate(&key, stages, ledger);
+            self.flush_certificate(&key, stages, ledger);
         }
-        self.secrets.settle(ledger, Ledger::secret);
-        self.resources.settle(ledger, Ledger::resource);
-        self.sets.settle(ledger, Ledger::members);
+        self.secrets.flush(ledger, Ledger::secret);
+        self.resources.flush(ledger, Ledger::resource);
+        self.sets.flush(ledger, Ledger::members);
         for backend in std::mem::take(&mut self.stale_backends) {
             let service = NamespacedName::new(&backend.namespace, &backend.service);
-            let wanted = is_named(&self.backends, &service, &backend);
+            let wanted = is_referenced(&self.backends, &service, &backend);
             ledger.backend(&backend, wanted.then(|| stages.members(&service, backend.port)));
         }
     }
 
-    fn settle_pool(&self, key: &(PoolName, FleetName), stages: &Stages, ledger: &mut Ledger) {
+    fn flush_pool(&self, key: &(PoolName, FleetName), stages: &Stages, ledger: &mut Ledger) {
         let (pool, fleet) = key;
         let service = NamespacedName::new(&pool.namespace, &pool.service);
-        let shape = stages.backends.get(&service).and_then(|state| state.shape.as_ref());
-        let named = is_named(&self.pools, &service, key);
+        let info = stages.backends.get(&service).and_then(|state| state.info.as_ref());
+        let named = is_referenced(&self.pools, &service, key);
         if pool.variant.is_empty() {
             let id = ResourceId { kind: config::Kind::Pool, name: pool.to_name() };
-            ledger.resource(fleet, &id, shape.filter(|_| named).map(|shape| pool::plain(pool, shape)));
+            ledger.resource(fleet, &id, info.filter(|_| named).map(|info| pool::plain(pool, info)));
         }
         // All pool variants of a port share one member set.
-        let drawn_on = named || all(&self.pools, &service).any(|(other, of)| other.port == pool.port && of == fleet);
-        let set = shape.filter(|shape| drawn_on && shape.external.is_none());
+        let in_use = named || all(&self.pools, &service).any(|(other, of)| other.port == pool.port && of == fleet);
+        let set = info.filter(|info| in_use && info.external.is_none());
         ledger.members(fleet, &pool::set_name(pool), set.map(|_| stages.members(&service, pool.port)));
     }
 
-    fn settle_certificate(&mut self, key: &(CertificateName, FleetName), stages: &Stages, ledger: &mut Ledger) {
+    fn flush_certificate(&mut self, key: &(CertificateName, FleetName), stages: &Stages, ledger: &mut Ledger) {
         let (certificate, fleet) = key;
         let secret = NamespacedName::new(&certificate.namespace, &certificate.name);
         let usable = match stages.certificates.get(&secret) {
-            Some(CertificateState::Usable(usable)) if is_named(&self.certificates, &secret, key) => Some(usable),
+            Some(CertificateState::Usable(usable)) if is_referenced(&self.certificates, &secret, key) => Some(usable),
             _ => None,
         };
         let id = ResourceId { kind: config::Kind::Certificate, name: certificate.to_name() };

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use crate::cluster::{FleetName, World};
+use crate::cluster::{ClusterState, FleetName};
 use crate::objects::{NamespacedName, ProxyFleet, Service};
 
 /// Sorted, unique IP addresses and DNS names, or the reason why the fleet's Service has none.
 pub type Addresses = Result<Vec<String>, String>;
 
-impl World {
+impl ClusterState {
     /// Returns the addresses of every ProxyFleet. They depend only on ProxyFleets and Services.
     pub fn addresses(&self) -> BTreeMap<FleetName, Addresses> {
         let of = |name| self.proxy_fleet(&name).map(|fleet| (name, self.addresses_of(fleet)));
@@ -21,12 +21,12 @@ impl World {
             return Ok(canonical(&fleet.spec.addresses));
         };
         let name = NamespacedName::new(fleet.metadata.namespace(), name);
-        let (what, way_out) = match self.service(&name).map(of_service) {
+        let (what, fix) = match self.service(&name).map(of_service) {
             Some(addresses) if !addresses.is_empty() => return Ok(addresses),
             Some(_) => ("has no address yet", "see its events"),
             None => ("does not exist", "create it"),
         };
-        Err(format!("Service {name} {what}, so Ingresses get no address; {way_out}, or set spec.addresses"))
+        Err(format!("Service {name} {what}, so Ingresses get no address; {fix}, or set spec.addresses"))
     }
 }
 
@@ -74,15 +74,15 @@ mod tests {
             "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": metadata,
             "spec": { "workload": { "kind": "DaemonSet", "name": "edge" }, "serviceName": "edge", "addresses": given },
         });
-        let mut world = World::new(Settings::local(80, 443));
+        let mut cluster = ClusterState::new(Settings::local(80, 443));
         for object in [service, fleet] {
-            world.apply(&Change::Put(Object::from_value(object).map_err(|error| error.to_string())?.into()));
+            cluster.apply(&Change::Put(Object::from_value(object).map_err(|error| error.to_string())?.into()));
         }
-        world.addresses().remove(&FleetName::new("proxies", "edge")).unwrap()
+        cluster.addresses().remove(&FleetName::new("proxies", "edge")).unwrap()
     }
 
     #[test]
-    fn each_type_of_service_gives_what_it_is_reached_by() {
+    fn addresses_depend_on_the_service_type() {
         let balancer = json!([{ "hostname": "lb.example.com" }, { "ip": "192.0.2.2" }]);
         for (spec, expected) in [
             (json!({ "type": "LoadBalancer", "externalIPs": ["192.0.2.1"] }), "192.0.2.1 192.0.2.2 lb.example.com"),
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn given_addresses_win_and_must_be_addresses() {
+    fn explicit_addresses_win_and_are_validated() {
         let given = |given| addresses(&[given], json!({ "clusterIP": "10.0.0.1" }), &Value::Null);
         assert_eq!(given("2001:DB8:0::1").unwrap(), ["2001:db8::1"]);
         assert!(given("http://edge").unwrap_err().contains("spec.addresses[0]"));

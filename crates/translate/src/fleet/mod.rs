@@ -15,7 +15,7 @@ pub(crate) use output::{FleetOutput, default_certificate, output};
 pub(crate) use unmatched::Unmatched;
 pub use unmatched::default_backend_fragment;
 
-use crate::cluster::{BUILTIN_CLASS, FleetName, FleetSettings, Settings, World};
+use crate::cluster::{BUILTIN_CLASS, ClusterState, FleetName, FleetSettings, Settings};
 use crate::gateway;
 use crate::ingress::class;
 use crate::ingress::rules::{FleetView, Rules};
@@ -76,11 +76,11 @@ pub(crate) fn settings(fleet: &ProxyFleet) -> Result<FleetSettings, Finding> {
 }
 
 /// Combines the command line with the ProxyFleet. Returns `None` if neither declares the fleet.
-pub(crate) fn state(world: &Settings, name: &FleetName, object: Option<&ProxyFleet>) -> Option<FleetState> {
-    let fixed = world.fleets.get(name).copied();
-    let usable = |ports, public| FleetState::Usable(ports, Arc::new(Rules::new(world, name, object, public)));
+pub(crate) fn state(global: &Settings, name: &FleetName, object: Option<&ProxyFleet>) -> Option<FleetState> {
+    let fixed = global.fleets.get(name).copied();
+    let usable = |ports, public| FleetState::Usable(ports, Arc::new(Rules::new(global, name, object, public)));
     match (object, fixed) {
-        (Some(_), Some(fixed)) if world.fleets_are_fixed => Some(usable(fixed, fixed)),
+        (Some(_), Some(fixed)) if global.fleets_are_fixed => Some(usable(fixed, fixed)),
         // Pods are behind a Service, so their ports must not appear in redirects.
         (Some(object), _) => Some(settings(object).map_or(FleetState::Refused, |ports| usable(ports, DEFAULT))),
         (None, Some(fixed)) => Some(usable(fixed, fixed)),
@@ -164,7 +164,7 @@ pub(crate) fn named_by(settings: &Settings, object: &Object) -> Option<FleetName
     }
 }
 
-impl World {
+impl ClusterState {
     /// Returns every valid fleet with the workload of its pods, which is `None` for a fleet without a ProxyFleet.
     pub fn fleets(&self) -> BTreeMap<FleetName, Option<Workload>> {
         let declared = self.fleet_names().into_iter().filter_map(|name| {

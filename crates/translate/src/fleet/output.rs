@@ -10,7 +10,7 @@ use super::{Unmatched, draft};
 use crate::cluster::FleetName;
 use crate::ingress::policies;
 use crate::ingress::rules::{FleetView, Rules};
-use crate::model::{BackendRef, Draft, Finding, Held, reasons};
+use crate::model::{BackendRef, Draft, Finding, SharedResources, reasons};
 use crate::objects::{NamespacedName, ProxyFleet};
 use crate::references::backend;
 use crate::references::certificate::CertificateState;
@@ -21,7 +21,7 @@ use crate::references::pool::{self, Server};
 pub(crate) struct FleetOutput {
     pub(crate) listeners: [Resource; 2],
     pub(crate) unmatched: Unmatched,
-    pub(crate) held: Held,
+    pub(crate) shared: SharedResources,
     pub(crate) backend: Option<BackendRef>,
 }
 
@@ -41,28 +41,29 @@ pub(crate) fn output(
     let Some((ports, rules)) = view.fleet(name).zip(view.rules(name)) else {
         return (None, draft(Vec::new(), BTreeSet::new()));
     };
-    let mut work = Work { view, name, rules, held: Held::default(), backend: None, findings: Vec::new() };
-    work.bad_settings();
+    let mut builder =
+        Builder { view, name, rules, shared: SharedResources::default(), backend: None, findings: Vec::new() };
+    builder.bad_settings();
     // Permission to create a ProxyFleet must not grant access to a private key, so a class has to refer to it.
-    let (certificate, route) = if consented { (work.certificate(), work.route()) } else { (None, None) };
-    let listeners = listeners(ports, rules, certificate, work.traces());
-    let Work { held, backend, findings, .. } = work;
+    let (certificate, route) = if consented { (builder.certificate(), builder.route()) } else { (None, None) };
+    let listeners = listeners(ports, rules, certificate, builder.traces());
+    let Builder { shared, backend, findings, .. } = builder;
     let unmatched = Unmatched { ports: *ports, handshake: unknown_name(&rules.settings), route };
-    let ids = listeners.iter().map(|listener| listener.id.clone()).chain(held.ids()).chain(unmatched.ids(name));
+    let ids = listeners.iter().map(|listener| listener.id.clone()).chain(shared.ids()).chain(unmatched.ids(name));
     let draft = draft(findings, ids.collect());
-    (Some(FleetOutput { listeners, unmatched, held, backend }), draft)
+    (Some(FleetOutput { listeners, unmatched, shared, backend }), draft)
 }
 
-struct Work<'a> {
+struct Builder<'a> {
     view: &'a dyn FleetView,
     name: &'a FleetName,
     rules: &'a Rules,
-    held: Held,
+    shared: SharedResources,
     backend: Option<BackendRef>,
     findings: Vec<Finding>,
 }
 
-impl Work<'_> {
+impl Builder<'_> {
     fn bad_settings(&mut self) {
         self.findings.extend(self.rules.bad.iter().map(|bad| {
             let effect = if bad.guards {
@@ -82,7 +83,7 @@ impl Work<'_> {
             CertificateState::Invalid(why) => (reasons::CERTIFICATE_INVALID, format!("is invalid: {why}")),
             CertificateState::Usable(_) => {
                 let name = CertificateName { namespace: secret.namespace.to_string(), name: secret.name.to_string() };
-                self.held.certificate(name.clone());
+                self.shared.certificate(name.clone());
                 return Some(name);
             }
         };
@@ -98,12 +99,12 @@ impl Work<'_> {
             let message = format!("Service {service} {why}; unmatched requests get 404");
             self.findings.push(Finding::warning(reason, "spec.ingress.defaultBackend", message));
         });
-        let (shape, port) = found.ok()?;
-        let name = pool::of_service(&mut self.held, service, shape, port, &pool::Way::default());
+        let (info, port) = found.ok()?;
+        let name = pool::of_service(&mut self.shared, service, info, port, &pool::PoolOptions::default());
         self.backend = Some(BackendRef { namespace: name.namespace.clone(), service: name.service.clone(), port });
         let mut route = RouteAction::of(Action::Forward(ForwardAction::to(vec![Share::Pool { name, weight: 1 }])));
         for policy in policies::of_route(&self.rules.policies, &self.rules.plain.access, None, false) {
-            self.held.extend(&policy.held);
+            self.shared.extend(&policy.shared);
             route.policies.push(policy.name.clone());
         }
         Some(route)
@@ -119,7 +120,7 @@ impl Work<'_> {
         }
         let server = Server { https: false, host, port: tracing.port };
         Some(Traces {
-            pool: pool::of_server(&mut self.held, &self.name.namespace, &server, false),
+            pool: pool::of_server(&mut self.shared, &self.name.namespace, &server, false),
             service_name: tracing.service_name.clone(),
             sampled_per_million: tracing.sampled_per_million,
         })

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use gateway_types::GatewayClassSpec;
 
-use crate::cluster::{FleetName, Settings, World};
+use crate::cluster::{ClusterState, FleetName, Settings};
 use crate::objects::{FLEET_GROUP, GatewayObject, GatewayObjectSpec, NamespacedName, Object};
 
 /// Returns the fleet that a GatewayClass of this controller refers to.
@@ -19,7 +19,7 @@ pub(crate) fn fleet_of(settings: &Settings, class: &GatewayClassSpec) -> Option<
     }
 }
 
-impl World {
+impl ClusterState {
     /// Returns the Gateways whose class names this controller. They depend only on Gateways and GatewayClasses.
     pub fn our_gateways(&self) -> BTreeSet<NamespacedName> {
         let classes = self.classes().filter_map(|class| match class {

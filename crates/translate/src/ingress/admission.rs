@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use config::Domain;
 
-use super::annotations::{Annotations, Refusal};
-use super::hosts::Purpose;
+use super::annotations::{Annotations, Rejection};
+use super::hosts::AliasKind;
 use super::parse::Parsed;
 use super::rules::FleetView;
-use crate::collections::Map;
+use crate::collections::SmallMap;
 use crate::model::{Finding, reasons};
 use crate::objects::{Caps, NamespacedName};
 use crate::tenancy::caps::{self, Quota, Tenant, Usage};
 
 /// The Ingresses of a tenant before admission, by [`Parsed::age`].
-pub(crate) type Demands = Map<(i64, NamespacedName), Arc<Parsed>>;
+pub(crate) type AdmissionQueue = SmallMap<(i64, NamespacedName), Arc<Parsed>>;
 
 pub(crate) fn tenant(parsed: &Parsed) -> Option<Tenant> {
     Some(Tenant { fleet: parsed.fleet.clone()?, namespace: Arc::from(&*parsed.key.namespace) })
@@ -34,25 +34,25 @@ pub(crate) fn config_maps(parsed: &Parsed) -> impl Iterator<Item = NamespacedNam
 }
 
 /// Admits Ingresses oldest first. Returns all of them, with those that do not fit marked as rejected.
-pub(crate) fn admit(view: &dyn FleetView, tenant: &Tenant, demands: &Demands) -> Vec<Arc<Parsed>> {
+pub(crate) fn admit(view: &dyn FleetView, tenant: &Tenant, admission: &AdmissionQueue) -> Vec<Arc<Parsed>> {
     let caps =
         view.rules(&tenant.fleet).map(|rules| caps::of(&rules.settings.tenancy, &tenant.namespace)).unwrap_or_default();
     let mut quota = Quota::default();
-    let verdicts: Vec<_> = demands.values().map(|parsed| (parsed, charge(&mut quota, view, parsed, caps))).collect();
-    let admitted = verdicts.iter().filter(|(_, verdict)| verdict.is_ok());
+    let results: Vec<_> = admission.values().map(|parsed| (parsed, charge(&mut quota, view, parsed, caps))).collect();
+    let admitted = results.iter().filter(|(_, result)| result.is_ok());
     let served: BTreeSet<&Domain> =
         admitted.flat_map(|(parsed, _)| parsed.domains.keys()).chain(quota.used.hosts).collect();
-    let seen = verdicts.iter().map(|(parsed, verdict)| match verdict {
+    let seen = results.iter().map(|(parsed, result)| match result {
         Ok(()) => Arc::clone(parsed),
-        Err(why) => Arc::new(refused(parsed, why, &served)),
+        Err(why) => Arc::new(reject(parsed, why, &served)),
     });
     seen.collect()
 }
 
 /// Rejects an Ingress. It keeps only the claims whose requests would otherwise reach another Ingress of the tenant.
-fn refused(asked: &Parsed, why: &str, served: &BTreeSet<&Domain>) -> Parsed {
-    let mut parsed = asked.clone();
-    for host in asked.hosts() {
+fn reject(requested: &Parsed, why: &str, served: &BTreeSet<&Domain>) -> Parsed {
+    let mut parsed = requested.clone();
+    for host in requested.hosts() {
         if !served.contains(&host.domain) && !host.parent().is_some_and(|wildcard| served.contains(&wildcard.domain)) {
             parsed.domains.remove(&host.domain);
         }
@@ -62,14 +62,16 @@ fn refused(asked: &Parsed, why: &str, served: &BTreeSet<&Domain>) -> Parsed {
         "{why}, and older Ingresses take precedence; remove some, or ask the fleet owner to raise the cap in spec.ingress.tenancy"
     );
     parsed.findings.push(Finding::warning(reasons::CAP_EXCEEDED, "spec", message));
-    Arc::make_mut(&mut parsed.annotations).refusals.push(Refusal { annotation: String::new(), why: why.to_owned() });
+    Arc::make_mut(&mut parsed.annotations)
+        .rejections
+        .push(Rejection { annotation: String::new(), why: why.to_owned() });
     parsed
 }
 
 /// Returns one key per pool of an Ingress. Services are not read, so creating one cannot change admission.
 fn pools(parsed: &Parsed) -> BTreeSet<String> {
     let Annotations { access, upstream, .. } = &*parsed.annotations;
-    let way = format!("{:?}", (upstream.protocol, &upstream.tls, upstream.unverified, upstream.service_upstream));
+    let options = format!("{:?}", (upstream.protocol, &upstream.tls, upstream.unverified, upstream.service_upstream));
     let routes = parsed.routes();
     let backends = routes.filter_map(|route| route.service.as_ref());
     let servers = access
@@ -77,7 +79,7 @@ fn pools(parsed: &Parsed) -> BTreeSet<String> {
         .iter()
         .flat_map(|external| &external.server)
         .chain(upstream.mirror.iter().map(|mirror| &mirror.server));
-    let mut pools: BTreeSet<String> = backends.map(|(service, port)| format!("{service} {port} {way}")).collect();
+    let mut pools: BTreeSet<String> = backends.map(|(service, port)| format!("{service} {port} {options}")).collect();
     pools.extend(servers.map(|server| format!("{server:?}")));
     pools.extend(upstream.default_backend.iter().map(ToString::to_string));
     pools
@@ -85,11 +87,10 @@ fn pools(parsed: &Parsed) -> BTreeSet<String> {
 
 /// Counts an Ingress against the quota. The error names the cap that it would exceed.
 fn charge<'a>(quota: &mut Quota<'a>, view: &dyn FleetView, parsed: &'a Parsed, caps: Caps) -> Result<(), String> {
-    let (mut hosts, mut routes) = (BTreeSet::new(), parsed.shadows.len());
+    let (mut hosts, mut routes) = (BTreeSet::new(), parsed.canary_routes.len());
     for (domain, claim) in parsed.domains.iter().filter(|(_, claim)| !claim.weak) {
         hosts.extend(claim.names.iter().map(|(name, _)| name).chain([domain]));
-        routes +=
-            claim.routes.len() * (1 + claim.names.iter().filter(|(_, purpose)| *purpose == Purpose::Alias).count());
+        routes += claim.routes.len() * (1 + claim.names.iter().filter(|(_, kind)| *kind == AliasKind::Alias).count());
     }
     let pools = if caps.pools == 0 { BTreeSet::new() } else { pools(parsed) };
     let usage = Usage { hosts, routes, pools, config_maps: config_maps(parsed).collect() };

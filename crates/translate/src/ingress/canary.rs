@@ -7,7 +7,7 @@ use config::{Domain, ResourceId};
 
 use super::parse::{Parsed, Route};
 use super::path_claims::{PathKind, PathSlot};
-use crate::collections::{Map, Table};
+use crate::collections::{SmallMap, Table};
 use crate::model::HostKey;
 use crate::objects::NamespacedName;
 use crate::references::backend::Target;
@@ -15,7 +15,7 @@ use crate::references::{ReferenceView, address};
 
 /// A canary route whose Service exists.
 #[derive(Clone, Debug)]
-pub(crate) struct Bid {
+pub(crate) struct Candidate {
     pub(crate) canary: Arc<Parsed>,
     /// The index in [`Parsed::canary_routes`].
     pub(crate) at: usize,
@@ -24,18 +24,18 @@ pub(crate) struct Bid {
 
 /// The main Ingress's decision on a candidate.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Answer {
+pub(crate) enum Decision {
     /// The route is served once these resources are live.
-    Taken(Vec<ResourceId>),
+    Accepted(Vec<ResourceId>),
     /// The path already has this canary.
-    Second(NamespacedName),
+    Conflict(NamespacedName),
     SameService,
     /// The main Ingress lacks access control that the canary has.
-    Unguarded,
+    Unprotected,
 }
 
 /// The decisions of one Ingress for one canary, by [`Candidate::at`] and served host name.
-pub(crate) type Answers = BTreeMap<(usize, Domain), Answer>;
+pub(crate) type Decisions = BTreeMap<(usize, Domain), Decision>;
 
 /// Sorts oldest first.
 type Rank = ((i64, NamespacedName), usize);
@@ -44,17 +44,17 @@ type Rank = ((i64, NamespacedName), usize);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Canaries {
     /// By path and namespace.
-    bids: Table<(PathSlot, Box<str>), Map<Rank, Bid>>,
+    candidates: Table<(PathSlot, Box<str>), SmallMap<Rank, Candidate>>,
     /// The keys of each canary's candidates, for removal.
     placed: Table<NamespacedName, Vec<(PathSlot, Rank)>>,
     /// By canary, then by main Ingress.
-    answers: Table<NamespacedName, Map<NamespacedName, Answers>>,
+    decisions: Table<NamespacedName, SmallMap<NamespacedName, Decisions>>,
 }
 
-impl Bid {
+impl Candidate {
     /// Returns whether the candidate matches a route in the same slot. Regular expressions ignore the path type.
     pub(crate) fn is_for(&self, main: &Route) -> bool {
-        let (_, own) = &self.canary.shadows[self.at];
+        let (_, own) = &self.canary.canary_routes[self.at];
         match &main.expression {
             None => own.kind == main.kind && own.fault.is_none(),
             Some(expression) => own.written() == main.written() && (own.kind == main.kind || !expression.is_plain),
@@ -63,34 +63,40 @@ impl Bid {
 }
 
 /// Returns the candidates of a canary. The main Ingress decides if a path is a regex, so both slots are listed.
-pub(crate) fn bids(view: &dyn ReferenceView, canary: &Arc<Parsed>) -> Vec<(PathSlot, Bid)> {
-    let mut bids = Vec::new();
-    let Some(fleet) = canary.fleet.as_ref().filter(|_| canary.annotations.refusals.is_empty()) else { return bids };
-    for (at, (domain, route)) in canary.shadows.iter().enumerate() {
+pub(crate) fn candidates(view: &dyn ReferenceView, canary: &Arc<Parsed>) -> Vec<(PathSlot, Candidate)> {
+    let mut candidates = Vec::new();
+    let Some(fleet) = canary.fleet.as_ref().filter(|_| canary.annotations.rejections.is_empty()) else {
+        return candidates;
+    };
+    for (at, (domain, route)) in canary.canary_routes.iter().enumerate() {
         let Some(target) = target(view, route) else { continue };
-        let bid = Bid { canary: Arc::clone(canary), at, target };
+        let candidate = Candidate { canary: Arc::clone(canary), at, target };
         let as_text = route.slot(HostKey { fleet: fleet.clone(), domain: domain.clone() });
         let path = config::compared(route.written()).into_owned();
         let as_expression = PathSlot { kind: PathKind::Prefix, path, ..as_text.clone() };
         if route.kind != PathKind::Default && as_expression != as_text {
-            bids.push((as_expression, bid.clone()));
+            candidates.push((as_expression, candidate.clone()));
         }
-        bids.push((as_text, bid));
+        candidates.push((as_text, candidate));
     }
-    bids
+    candidates
 }
 
 impl Canaries {
     /// Replaces the candidates of a canary and returns the old and new slots.
-    pub(crate) fn bid(&mut self, canary: &NamespacedName, bids: Vec<(PathSlot, Bid)>) -> Vec<PathSlot> {
+    pub(crate) fn set_candidates(
+        &mut self,
+        canary: &NamespacedName,
+        candidates: Vec<(PathSlot, Candidate)>,
+    ) -> Vec<PathSlot> {
         let mut slots = Vec::new();
         for (slot, rank) in self.placed.remove(canary).into_iter().flatten() {
-            self.bids.remove_nested(&(slot.clone(), canary.namespace.clone()), &rank);
+            self.candidates.remove_nested(&(slot.clone(), canary.namespace.clone()), &rank);
             slots.push(slot);
         }
-        for (slot, bid) in bids {
-            let rank = (bid.canary.age(), bid.at);
-            self.bids.or_default(&(slot.clone(), canary.namespace.clone())).insert(rank.clone(), bid);
+        for (slot, candidate) in candidates {
+            let rank = (candidate.canary.age(), candidate.at);
+            self.candidates.or_default(&(slot.clone(), canary.namespace.clone())).insert(rank.clone(), candidate);
             self.placed.or_default(canary).push((slot.clone(), rank));
             slots.push(slot);
         }
@@ -98,29 +104,40 @@ impl Canaries {
     }
 
     /// Returns the candidates in `namespace` for a route, oldest first.
-    pub(crate) fn bids(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&Bid> {
-        let bids = (self.bids.len() > 0).then(|| self.bids.get(&(route.slot(host.clone()), namespace.into())));
-        bids.flatten().into_iter().flat_map(Map::values).filter(|bid| bid.is_for(route)).collect()
+    pub(crate) fn candidates(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&Candidate> {
+        let candidates =
+            (self.candidates.len() > 0).then(|| self.candidates.get(&(route.slot(host.clone()), namespace.into())));
+        candidates
+            .flatten()
+            .into_iter()
+            .flat_map(SmallMap::values)
+            .filter(|candidate| candidate.is_for(route))
+            .collect()
     }
 
     /// Sets or removes the decisions of `main` for a canary.
-    pub(crate) fn answer(&mut self, canary: &NamespacedName, main: &NamespacedName, answers: Option<&Answers>) {
-        match answers {
-            Some(answers) => drop(self.answers.or_default(canary).insert(main.clone(), answers.clone())),
-            None => self.answers.remove_nested(canary, main),
+    pub(crate) fn set_decisions(
+        &mut self,
+        canary: &NamespacedName,
+        main: &NamespacedName,
+        decisions: Option<&Decisions>,
+    ) {
+        match decisions {
+            Some(decisions) => drop(self.decisions.or_default(canary).insert(main.clone(), decisions.clone())),
+            None => self.decisions.remove_nested(canary, main),
         }
     }
 
     /// Returns the decisions for a canary, by main Ingress.
-    pub(crate) fn answers(&self, canary: &NamespacedName) -> Option<&Map<NamespacedName, Answers>> {
-        self.answers.get(canary)
+    pub(crate) fn decisions(&self, canary: &NamespacedName) -> Option<&SmallMap<NamespacedName, Decisions>> {
+        self.decisions.get(canary)
     }
 }
 
 /// Resolves the backend of a route without reporting findings.
 fn target(view: &dyn ReferenceView, route: &Route) -> Option<Target> {
     let (service, wanted) = route.service.as_ref()?;
-    let shape =
-        view.backend(service).filter(|shape| shape.external.as_deref().and_then(address::refused_name).is_none())?;
-    Some(Target { service: service.clone(), shape: Arc::clone(shape), port: shape.find(wanted)?.port })
+    let info =
+        view.backend(service).filter(|info| info.external.as_deref().and_then(address::refused_name).is_none())?;
+    Some(Target { service: service.clone(), info: Arc::clone(info), port: info.find(wanted)?.port })
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use config::Domain;
 
-use super::hosts::{Topic, Wishes};
+use super::hosts::{Mode, ModeRequest};
 use super::parse::{DomainClaim, Parsed, Route};
 use super::path_claims::{Contender, PathKind, PathSlot};
 use super::regex;
@@ -15,7 +15,7 @@ use crate::model::{HostClaim, HostKey};
 /// The entries of one Ingress in the claim indexes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Registration {
-    pub(crate) hosts: BTreeMap<HostKey, (HostClaim, Option<Arc<Wishes>>)>,
+    pub(crate) hosts: BTreeMap<HostKey, (HostClaim, Option<Arc<ModeRequest>>)>,
     /// Sorted and unique.
     pub(crate) slots: Vec<(PathSlot, Contender)>,
 }
@@ -26,10 +26,11 @@ impl Registration {
             let claim = parsed.domains.get(&key.domain)?;
             let has_rule = parsed.has_rule(claim);
             let certificates = choices.and_then(|choices| choices.certificates.get(&key.domain)).cloned();
-            let wishes =
-                choices.filter(|_| has_rule && !claim.weak).map(|choices| wishes(parsed, choices, &key.domain, claim));
-            let wishes = wishes.filter(|wishes| !wishes.topics.is_empty()).map(Arc::new);
-            Some((key, (HostClaim { claimant: parsed.claimant(claim), has_rule, certificates }, wishes)))
+            let request = choices
+                .filter(|_| has_rule && !claim.weak)
+                .map(|choices| mode_request(parsed, choices, &key.domain, claim));
+            let request = request.filter(|request| !request.modes.is_empty()).map(Arc::new);
+            Some((key, (HostClaim { claimant: parsed.claimant(claim), has_rule, certificates }, request)))
         });
         let mut slots: Vec<_> = parsed.slots().collect();
         slots.sort_unstable();
@@ -39,42 +40,42 @@ impl Registration {
 }
 
 /// A rejected Ingress keeps the modes that affect matching or protect it, and loses those that serve traffic.
-fn wishes(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &DomainClaim) -> Wishes {
-    let (annotations, referents) = (&parsed.annotations, choices.referents());
-    let served = annotations.refusals.is_empty() && referents.refusals.is_empty();
-    let guarded = !served || annotations.access.keeps_out();
-    let mut wishes = Wishes {
+fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &DomainClaim) -> ModeRequest {
+    let (annotations, resolved) = (&parsed.annotations, choices.resolved());
+    let served = annotations.rejections.is_empty() && resolved.rejections.is_empty();
+    let protected = !served || annotations.access.restricts_clients();
+    let mut request = ModeRequest {
         app_root: annotations.routing.app_root.clone().filter(|_| served),
-        client_auth: referents.client_auth.clone(),
+        client_auth: resolved.client_auth.clone(),
         names: claim.names.to_vec(),
-        ..Wishes::default()
+        ..ModeRequest::default()
     };
     for route in &claim.routes {
         match route.expression.as_deref() {
-            Some(one) if one.text.is_err() => wishes.unbuilt.push(one.beginning.clone()),
-            Some(one) if !one.is_plain => wishes.expressions.push((one.beginning.clone(), route.path.len())),
-            None if guarded && regex::looks_like_one(route.written()) => {
-                wishes.unbuilt.push(regex::beginning(route.written()))
+            Some(one) if one.text.is_err() => request.invalid_regexes.push(one.literal_prefix.clone()),
+            Some(one) if !one.is_plain => request.expressions.push((one.literal_prefix.clone(), route.path.len())),
+            None if protected && regex::looks_like_regex(route.written()) => {
+                request.invalid_regexes.push(regex::literal_prefix(route.written()))
             }
             _ => {}
         }
     }
     // An exact path has nothing below it.
-    let wide = claim.routes.iter().filter(|route| guarded && route.kind != PathKind::Exact);
-    wishes.guarded = wide.map(Route::beginning).collect();
-    let asks_for_certificates = annotations.access.client_certificates.is_some()
-        || annotations.refusals.iter().any(|refusal| refusal.annotation.contains("/auth-tls-"));
+    let wide = claim.routes.iter().filter(|route| protected && route.kind != PathKind::Exact);
+    request.protected = wide.map(Route::literal_prefix).collect();
+    let requires_certificates = annotations.access.client_certificates.is_some()
+        || annotations.rejections.iter().any(|rejection| rejection.annotation.contains("/auth-tls-"));
     let can_pass = !domain.is_any() && claim.root().is_some();
-    let topics = [
-        (Topic::Regex, claim.routes.iter().any(|route| route.expression.is_some())),
-        (Topic::Unbuilt, !wishes.unbuilt.is_empty()),
-        (Topic::AppRoot, wishes.app_root.is_some()),
-        (Topic::Names, !wishes.names.is_empty()),
-        (Topic::ClientAuth, wishes.client_auth.is_some()),
-        (Topic::BrokenClientAuth, asks_for_certificates && wishes.client_auth.is_none()),
-        (Topic::Passthrough, served && annotations.routing.passthrough && can_pass),
-        (Topic::Guarded, guarded),
+    let modes = [
+        (Mode::Regex, claim.routes.iter().any(|route| route.expression.is_some())),
+        (Mode::InvalidRegex, !request.invalid_regexes.is_empty()),
+        (Mode::AppRoot, request.app_root.is_some()),
+        (Mode::RouteVariables, !request.names.is_empty()),
+        (Mode::ClientAuth, request.client_auth.is_some()),
+        (Mode::InvalidClientAuth, requires_certificates && request.client_auth.is_none()),
+        (Mode::Passthrough, served && annotations.routing.passthrough && can_pass),
+        (Mode::Protected, protected),
     ];
-    wishes.topics = topics.into_iter().filter_map(|(topic, holds)| holds.then_some(topic)).collect();
-    wishes
+    request.modes = modes.into_iter().filter_map(|(mode, holds)| holds.then_some(mode)).collect();
+    request
 }

@@ -1,7 +1,7 @@
 //! The class of an Ingress decides whether this controller serves it, and in which fleet.
 
 use super::rules::FleetView;
-use crate::cluster::{BUILTIN_CLASS, FleetName, Settings, World};
+use crate::cluster::{BUILTIN_CLASS, ClusterState, FleetName, Settings};
 use crate::objects::{FLEET_GROUP, Ingress, IngressClass, NamespacedName};
 
 /// The deprecated predecessor of `spec.ingressClassName`.
@@ -41,7 +41,7 @@ pub(crate) fn choice(ingress: &Ingress) -> ClassChoice<'_> {
 }
 
 /// Returns the fleet that a class selects, or `None` if it does not belong to this controller.
-fn meant(
+fn select_fleet(
     settings: &Settings,
     choice: &ClassChoice<'_>,
     class: Option<&IngressClass>,
@@ -56,13 +56,13 @@ fn meant(
 }
 
 /// Returns the name of the fleet that [`resolve`] reads, whether or not it exists.
-pub(crate) fn fleet_meant(world: &World, ingress: &Ingress) -> Option<FleetName> {
+pub(crate) fn fleet_name(cluster: &ClusterState, ingress: &Ingress) -> Option<FleetName> {
     let choice = choice(ingress);
     let class = match choice {
-        ClassChoice::Named(name) => world.class(name),
-        ClassChoice::Default => world.default_class(),
+        ClassChoice::Named(name) => cluster.class(name),
+        ClassChoice::Default => cluster.default_class(),
     };
-    meant(world.settings(), &choice, class)?.ok()
+    select_fleet(cluster.settings(), &choice, class)?.ok()
 }
 
 /// Finds the fleet of an Ingress.
@@ -72,7 +72,7 @@ pub(crate) fn resolve(view: &dyn ClassView, ingress: &Ingress) -> Class {
         ClassChoice::Named(name) => view.class(name),
         ClassChoice::Default => view.default_class(),
     };
-    let name = match meant(view.settings(), &choice, class) {
+    let name = match select_fleet(view.settings(), &choice, class) {
         None => return Class::NotOurs,
         Some(Err(message)) => return Class::NoFleet(message),
         Some(Ok(name)) => name,

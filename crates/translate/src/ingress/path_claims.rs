@@ -1,6 +1,6 @@
 //! This index decides which Ingress gets a path when several claim it.
 
-use crate::collections::{Map, Set, Table};
+use crate::collections::{SmallMap, SmallSet, Table};
 use crate::model::{Claimant, HostKey};
 
 /// A path on a host. Only one route can win a slot.
@@ -31,26 +31,28 @@ pub(crate) struct Contender {
 /// The contenders for every path, by namespace.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PathClaims {
-    paths: Table<PathSlot, Map<Box<str>, Set<Contender>>>,
+    paths: Table<PathSlot, SmallMap<Box<str>, SmallSet<Contender>>>,
 }
 
 impl PathClaims {
     /// Returns the oldest contender of the `owner` namespace, or else the oldest of all.
     pub(crate) fn winner(&self, slot: &PathSlot, owner: &str) -> Option<&Contender> {
         let namespaces = self.paths.get(slot)?;
-        let first =
-            namespaces.get(owner).and_then(Set::first).or_else(|| namespaces.values().filter_map(Set::first).min());
+        let first = namespaces
+            .get(owner)
+            .and_then(SmallSet::first)
+            .or_else(|| namespaces.values().filter_map(SmallSet::first).min());
         first.map(|(contender, ())| contender)
     }
 
     pub(crate) fn contenders(&self, slot: &PathSlot) -> impl Iterator<Item = &Contender> {
-        self.paths.get(slot).into_iter().flat_map(Map::values).flat_map(Set::keys)
+        self.paths.get(slot).into_iter().flat_map(SmallMap::values).flat_map(SmallSet::keys)
     }
 
     /// Adds a contender and returns whether the winner within its namespace changed.
     pub(crate) fn add_path(&mut self, slot: PathSlot, contender: Contender) -> bool {
         let namespaces = self.paths.or_default(&slot);
-        let set = namespaces.or_default(contender.claimant.ingress.namespace.clone());
+        let set = namespaces.or_default(contender.claimant.source.namespace.clone());
         let wins = set.first().is_none_or(|(first, ())| contender < *first);
         set.insert(contender, ());
         wins
@@ -59,7 +61,7 @@ impl PathClaims {
     /// Removes a contender and returns whether the winner within its namespace changed.
     pub(crate) fn remove_path(&mut self, slot: &PathSlot, contender: &Contender) -> bool {
         let Some(namespaces) = self.paths.get_mut(slot) else { return false };
-        let namespace = &contender.claimant.ingress.namespace;
+        let namespace = &contender.claimant.source.namespace;
         let Some(set) = namespaces.get_mut(namespace) else { return false };
         let won = set.first().is_some_and(|(first, ())| first == contender);
         set.remove(contender);

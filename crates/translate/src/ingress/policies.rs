@@ -4,7 +4,7 @@ use config::{ExternalAuth, ObjectRef, PolicyBody, Satisfy};
 
 use super::annotations::{Access, External};
 use crate::cluster::FleetName;
-use crate::model::Held;
+use crate::model::SharedResources;
 use crate::objects::IngressSettings;
 use crate::references::policy::Policy;
 use crate::references::pool;
@@ -22,17 +22,17 @@ impl FleetPolicies {
     pub(crate) fn new(fleet: &FleetName, settings: &IngressSettings, auth: Option<&External>) -> FleetPolicies {
         let (namespace, name) = (fleet.namespace.to_string(), fleet.name.to_string());
         let origin = ObjectRef { kind: "ProxyFleet".to_owned(), namespace, name };
-        let make = |variant, body, held| {
-            let made = Policy::new(&origin, variant, body, held);
+        let make = |variant, body, shared| {
+            let made = Policy::new(&origin, variant, body, shared);
             made.unwrap_or_else(|why| Some(Policy::disabled(&origin, variant, &why)))
         };
         let lists = |variant, deny: &[_], allow: &[_]| {
             let (deny, allow) = (deny.to_vec(), (!allow.is_empty()).then(|| allow.to_vec()));
-            make(variant, PolicyBody { deny, allow, ..PolicyBody::default() }, Held::default())
+            make(variant, PolicyBody { deny, allow, ..PolicyBody::default() }, SharedResources::default())
         };
-        let mut held = Held::default();
-        let external = auth.map(|auth| external(&mut held, &fleet.namespace, auth, false));
-        let auth = make("fleet-auth", PolicyBody { external, ..PolicyBody::default() }, held);
+        let mut shared = SharedResources::default();
+        let external = auth.map(|auth| external(&mut shared, &fleet.namespace, auth, false));
+        let auth = make("fleet-auth", PolicyBody { external, ..PolicyBody::default() }, shared);
         FleetPolicies {
             blocked: lists("fleet-blocked", &settings.blocked_sources, &[]),
             deny: lists("fleet-deny", &settings.defaults.denylist_source_range, &[]),
@@ -43,8 +43,13 @@ impl FleetPolicies {
 }
 
 /// Completes external authentication with its pool.
-pub(crate) fn external(held: &mut Held, namespace: &str, external: &External, unverified: bool) -> ExternalAuth {
-    let pool = external.server.as_ref().map(|server| pool::of_server(held, namespace, server, unverified));
+pub(crate) fn external(
+    shared: &mut SharedResources,
+    namespace: &str,
+    external: &External,
+    unverified: bool,
+) -> ExternalAuth {
+    let pool = external.server.as_ref().map(|server| pool::of_server(shared, namespace, server, unverified));
     ExternalAuth { pool, ..external.auth.clone() }
 }
 

@@ -4,12 +4,12 @@
 
 use config::{BasicAuth, CertificateName, ClientAuth, ExternalAuth, PolicyBody};
 
-use super::annotations::{Annotations, Basic, ClientCertificates, External, Refusal, header_template};
+use super::annotations::{Annotations, Basic, ClientCertificates, External, Rejection, header_template};
 use super::parse::Parsed;
 use super::rules::FleetView;
 use super::{object_ref, policies};
-use crate::model::{Finding, Held, SecretFile, reasons};
-use crate::objects::{IngressSettings, NamespacedName, Texts};
+use crate::model::{Finding, SecretFile, SharedResources, reasons};
+use crate::objects::{IngressSettings, NamespacedName, StringMap};
 use crate::references::address;
 use crate::references::certificate::CertificateState;
 use crate::references::files::{self, Files};
@@ -18,14 +18,14 @@ use crate::references::pool::Server;
 
 /// The values that annotations take from referenced objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Referents {
+pub(crate) struct ResolvedAnnotations {
     /// Additional to the rejections from parsing.
-    pub(crate) refusals: Vec<Refusal>,
+    pub(crate) rejections: Vec<Rejection>,
     pub(crate) findings: Vec<Finding>,
     /// Set whenever it is valid, even on a rejected Ingress, because it protects the whole host.
     pub(crate) client_auth: Option<(ClientAuth, SecretFile)>,
     pub(crate) response_headers: Vec<(String, String)>,
-    pub(crate) backend_authorities: Option<SecretFile>,
+    pub(crate) backend_ca_bundle: Option<SecretFile>,
     pub(crate) backend_certificate: Option<CertificateName>,
     /// All routes use one policy, so that they share its rate limits.
     pub(crate) policy: Option<Policy>,
@@ -34,36 +34,36 @@ pub(crate) struct Referents {
 }
 
 /// The result for an Ingress without annotations.
-pub(crate) static NONE: Referents = Referents {
-    refusals: Vec::new(),
+pub(crate) static NONE: ResolvedAnnotations = ResolvedAnnotations {
+    rejections: Vec::new(),
     findings: Vec::new(),
     client_auth: None,
     response_headers: Vec::new(),
-    backend_authorities: None,
+    backend_ca_bundle: None,
     backend_certificate: None,
     policy: None,
     policy_without_auth: None,
 };
 
 /// Resolves the annotations of an Ingress. Returns `None` instead of [`NONE`] to save memory.
-pub(crate) fn resolve(view: &dyn FleetView, parsed: &Parsed) -> Option<Box<Referents>> {
+pub(crate) fn resolve(view: &dyn FleetView, parsed: &Parsed) -> Option<Box<ResolvedAnnotations>> {
     let settings = &view.rules(parsed.fleet.as_ref()?)?.settings;
-    let mut search = Search { view, parsed, settings, found: NONE.clone() };
+    let mut resolver = Resolver { view, parsed, settings, found: NONE.clone() };
     // A canary inherits these settings from its main Ingress.
     if parsed.annotations.routing.canary.is_none() {
-        search.all();
+        resolver.all();
     }
-    (search.found != NONE).then(|| Box::new(search.found))
+    (resolver.found != NONE).then(|| Box::new(resolver.found))
 }
 
-struct Search<'a> {
+struct Resolver<'a> {
     view: &'a dyn FleetView,
     parsed: &'a Parsed,
     settings: &'a IngressSettings,
-    found: Referents,
+    found: ResolvedAnnotations,
 }
 
-impl<'a> Search<'a> {
+impl<'a> Resolver<'a> {
     fn all(&mut self) {
         let Annotations { access, routing, upstream, .. } = &*self.parsed.annotations;
         self.found.client_auth = self.of("auth-tls-secret", &access.client_certificates, Self::client_auth);
@@ -89,14 +89,16 @@ impl<'a> Search<'a> {
     }
 
     fn refuse(&mut self, name: &str, why: String) {
-        self.found.refusals.push(Refusal { annotation: format!("{}/{name}", self.settings.annotations_prefix), why });
+        self.found
+            .rejections
+            .push(Rejection { annotation: format!("{}/{name}", self.settings.annotations_prefix), why });
     }
 
     fn files(&self, secret: &NamespacedName) -> Result<&'a Files, String> {
         self.view.files(secret).ok_or_else(|| format!("Secret {secret} does not exist; create it"))
     }
 
-    fn headers(&self, name: &NamespacedName) -> Result<&'a Texts, String> {
+    fn headers(&self, name: &NamespacedName) -> Result<&'a StringMap, String> {
         let map = self.view.config_map(name).ok_or_else(|| format!("ConfigMap {name} does not exist; create it"))?;
         map.headers.as_ref().map_err(|why| format!("ConfigMap {name} is invalid: {why}"))
     }
@@ -104,7 +106,7 @@ impl<'a> Search<'a> {
     fn client_auth(&mut self, wanted: &ClientCertificates) -> Result<(ClientAuth, SecretFile), String> {
         let ClientCertificates { secret, verify, depth, subject } = wanted.clone();
         let missing = || Err("ca.crt is missing; add the client CA bundle".to_owned());
-        let read = self.files(&secret)?.authorities.clone().unwrap_or_else(missing);
+        let read = self.files(&secret)?.ca_bundle.clone().unwrap_or_else(missing);
         let file = read.map_err(|why| unusable(&secret, &why))?;
         Ok((ClientAuth { ca_bundle: file.digest.clone(), verify, depth, subject }, file))
     }
@@ -126,14 +128,14 @@ impl<'a> Search<'a> {
 
     fn backend_tls(&mut self, secret: &NamespacedName) -> Result<(), String> {
         let files = self.files(secret)?;
-        self.found.backend_authorities = files.authorities.clone().transpose().map_err(|why| unusable(secret, &why))?;
+        self.found.backend_ca_bundle = files.ca_bundle.clone().transpose().map_err(|why| unusable(secret, &why))?;
         if files.has_private_key {
             if let CertificateState::Invalid(why) = self.view.certificate(secret) {
                 return Err(unusable(secret, why));
             }
             let (namespace, name) = (secret.namespace.to_string(), secret.name.to_string());
             self.found.backend_certificate = Some(CertificateName { namespace, name });
-        } else if files.authorities.is_none() {
+        } else if files.ca_bundle.is_none() {
             return Err(unusable(secret, "it needs ca.crt, or tls.crt and tls.key, or all three"));
         }
         Ok(())
@@ -150,22 +152,23 @@ impl<'a> Search<'a> {
             cors: access.cors.clone(),
             ..PolicyBody::default()
         };
-        let mut held = Held::default();
-        let basic = self.of("auth-secret", &access.basic, |search, basic| search.basic(basic, &mut held));
-        let external = self.of("auth-url", &access.external, |search, external| search.external(external, &mut held));
+        let mut shared = SharedResources::default();
+        let basic = self.of("auth-secret", &access.basic, |resolver, basic| resolver.basic(basic, &mut shared));
+        let external =
+            self.of("auth-url", &access.external, |resolver, external| resolver.external(external, &mut shared));
         if basic.is_some() || external.is_some() {
             let whole = PolicyBody { basic, external, satisfy: access.satisfy, ..without_auth.clone() };
-            self.found.policy = self.policy("access", whole, held);
+            self.found.policy = self.policy("access", whole, shared);
             if self.found.policy.is_some() {
-                self.found.policy_without_auth = self.policy("no-auth", without_auth, Held::default());
+                self.found.policy_without_auth = self.policy("no-auth", without_auth, SharedResources::default());
             }
         } else if without_auth != PolicyBody::default() {
-            self.found.policy = self.policy("access", without_auth, held);
+            self.found.policy = self.policy("access", without_auth, shared);
             self.found.policy_without_auth = self.found.policy.clone();
         }
     }
 
-    fn policy(&mut self, variant: &str, body: PolicyBody, held: Held) -> Option<Policy> {
+    fn policy(&mut self, variant: &str, body: PolicyBody, shared: SharedResources) -> Option<Policy> {
         let lists = [
             (body.allow.as_ref().map_or(0, Vec::len), "allowlist-source-range"),
             (body.deny.len(), "denylist-source-range"),
@@ -174,33 +177,37 @@ impl<'a> Search<'a> {
             (body.external.as_ref().map_or(0, |external| external.response_headers.len()), "auth-response-headers"),
         ];
         let (_, longest) = lists.into_iter().max().unwrap_or_default();
-        let made = Policy::new(&object_ref(&self.parsed.key), variant, body, held);
+        let made = Policy::new(&object_ref(&self.parsed.key), variant, body, shared);
         made.map_err(|why| self.refuse(longest, format!("the generated policy is invalid ({why}); shorten the list")))
             .ok()?
     }
 
-    fn basic(&mut self, Basic { secret, is_map, realm }: &Basic, held: &mut Held) -> Result<BasicAuth, String> {
+    fn basic(
+        &mut self,
+        Basic { secret, is_map, realm }: &Basic,
+        shared: &mut SharedResources,
+    ) -> Result<BasicAuth, String> {
         let files = self.files(secret)?;
         let users = if *is_map { &files.user_map } else { &files.htpasswd };
         let users = users.as_ref().map_err(|why| unusable(secret, why))?;
-        if users.left_out > 0 {
+        if users.excluded > 0 {
             let field = format!("metadata.annotations[{}/auth-secret]", self.settings.annotations_prefix);
             let message = format!(
                 "{} of the users in Secret {secret} cannot log in because each needs {}",
-                users.left_out,
+                users.excluded,
                 files::HASHES
             );
             self.found.findings.push(Finding::warning(reasons::ANNOTATION_INVALID, field, message));
         }
-        held.file(&users.file);
+        shared.file(&users.file);
         Ok(BasicAuth { realm: realm.clone(), users: users.file.digest.clone() })
     }
 
-    fn external(&mut self, external: &External, held: &mut Held) -> Result<ExternalAuth, String> {
+    fn external(&mut self, external: &External, shared: &mut SharedResources) -> Result<ExternalAuth, String> {
         external.server.iter().try_for_each(reachable)?;
         let unverified = self.parsed.annotations.upstream.unverified;
-        let mut auth = policies::external(held, &self.parsed.key.namespace, external, unverified);
-        self.of("auth-proxy-set-headers", &external.headers, |search, map| search.auth_headers(map, &mut auth));
+        let mut auth = policies::external(shared, &self.parsed.key.namespace, external, unverified);
+        self.of("auth-proxy-set-headers", &external.headers, |resolver, map| resolver.auth_headers(map, &mut auth));
         Ok(auth)
     }
 

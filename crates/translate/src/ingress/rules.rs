@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use super::annotations::{self, Annotations, External, Refusal};
+use super::annotations::{self, Annotations, External, Rejection};
 use super::policies::FleetPolicies;
 use crate::cluster::{FleetName, FleetSettings, Settings};
-use crate::objects::{BadSetting, IngressSettings, NamespacedName, ProxyFleet, Texts};
+use crate::objects::{BadSetting, IngressSettings, NamespacedName, ProxyFleet, StringMap};
 use crate::references::ReferenceView;
 
 /// Read access to fleets.
@@ -30,30 +30,35 @@ pub(crate) struct Rules {
     /// The invalid settings.
     pub(crate) bad: Vec<BadSetting>,
     /// Rejects every Ingress if an access control setting is invalid.
-    pub(crate) closed: Option<Refusal>,
+    pub(crate) closed: Option<Rejection>,
     /// Shared by all Ingresses without annotations.
     pub(crate) plain: Arc<Annotations>,
 }
 
 impl Rules {
     /// Compiles the settings. `public` is the default for `publicPorts`.
-    pub(crate) fn new(world: &Settings, name: &FleetName, object: Option<&ProxyFleet>, public: FleetSettings) -> Rules {
+    pub(crate) fn new(
+        global: &Settings,
+        name: &FleetName,
+        object: Option<&ProxyFleet>,
+        public: FleetSettings,
+    ) -> Rules {
         let mut settings = object.map(|object| (*object.spec.ingress).clone()).unwrap_or_default();
-        settings.tenancy.cross_namespace_paths |= world.cross_namespace_paths && world.fleets.contains_key(name);
+        settings.tenancy.cross_namespace_paths |= global.cross_namespace_paths && global.fleets.contains_key(name);
         let mut bad = object.map(|object| object.bad_settings.to_vec()).unwrap_or_default();
         let global_auth = settings.global_auth.as_ref().map(External::global).transpose().unwrap_or_else(|why| {
             bad.insert(0, BadSetting { field: "spec.ingress.globalAuth".to_owned(), why, guards: true });
             None
         });
-        let closed = bad.iter().find(|setting| setting.guards).map(|setting| Refusal {
+        let closed = bad.iter().find(|setting| setting.guards).map(|setting| Rejection {
             annotation: String::new(),
             why: format!(
                 "access control setting {} of ProxyFleet {name} is invalid; contact the fleet owner",
                 setting.field
             ),
         });
-        let mut plain = annotations::read(&Texts::default(), "", &settings);
-        plain.refusals.extend(closed.clone());
+        let mut plain = annotations::read(&StringMap::default(), "", &settings);
+        plain.rejections.extend(closed.clone());
         let backend = settings.default_backend.as_ref();
         let default_backend =
             backend.map(|backend| (NamespacedName::new(&name.namespace, &backend.service), backend.port));
@@ -71,12 +76,12 @@ impl Rules {
     }
 
     /// Parses the annotations of an Ingress in `namespace`.
-    pub(crate) fn annotations(&self, texts: &Texts, namespace: &str) -> Arc<Annotations> {
+    pub(crate) fn annotations(&self, texts: &StringMap, namespace: &str) -> Arc<Annotations> {
         if !annotations::any(texts, &self.settings) {
             return Arc::clone(&self.plain);
         }
         let mut read = annotations::read(texts, namespace, &self.settings);
-        read.refusals.extend(self.closed.clone());
+        read.rejections.extend(self.closed.clone());
         read.upstream.fall_back_on(self.default_backend.as_ref());
         Arc::new(read)
     }

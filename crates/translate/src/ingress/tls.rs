@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use config::{CertificateName, Domain};
 
 use super::parse::Parsed;
-use super::resolve::{self, Referents};
+use super::resolve::{self, ResolvedAnnotations};
 use super::rules::FleetView;
 use crate::model::{Finding, reasons};
 use crate::objects::{FINDINGS_MAX, NamespacedName};
@@ -25,12 +25,12 @@ pub(crate) struct TlsChoices {
     /// The hosts with TLS. The list is empty if no certificate is usable.
     pub(crate) certificates: BTreeMap<Domain, Vec<CertificateName>>,
     pub(crate) findings: Vec<Finding>,
-    referents: Option<Box<Referents>>,
+    resolved: Option<Box<ResolvedAnnotations>>,
 }
 
 impl TlsChoices {
-    pub(crate) fn referents(&self) -> &Referents {
-        self.referents.as_deref().unwrap_or(&resolve::NONE)
+    pub(crate) fn resolved(&self) -> &ResolvedAnnotations {
+        self.resolved.as_deref().unwrap_or(&resolve::NONE)
     }
 }
 
@@ -38,12 +38,12 @@ impl TlsChoices {
 /// it. If there is none, the host uses the default certificate.
 pub(crate) fn choose(view: &dyn FleetView, parsed: &Parsed) -> TlsChoices {
     let mut search =
-        Search { entries: Vec::new(), naming: BTreeMap::new(), said: BTreeSet::new(), findings: Vec::new() };
+        Search { entries: Vec::new(), by_host: BTreeMap::new(), reported: BTreeSet::new(), findings: Vec::new() };
     for (i, entry) in parsed.tls.iter().enumerate() {
         search.entries.push(entry.secret.as_ref().map(|secret| (secret, usable(view, secret))));
-        entry.hosts.iter().for_each(|host| search.naming.entry(host).or_default().push(i));
+        entry.hosts.iter().for_each(|host| search.by_host.entry(host).or_default().push(i));
         if entry.hosts.is_empty() {
-            search.complain(i);
+            search.report_secret(i);
         }
     }
     let mut certificates = BTreeMap::new();
@@ -53,21 +53,21 @@ pub(crate) fn choose(view: &dyn FleetView, parsed: &Parsed) -> TlsChoices {
         }
     }
     let missing = certificates.keys().filter_map(|host| Some((host.clone(), search.missing(host)?.clone()))).collect();
-    TlsChoices { missing, certificates, findings: search.findings, referents: resolve::resolve(view, parsed) }
+    TlsChoices { missing, certificates, findings: search.findings, resolved: resolve::resolve(view, parsed) }
 }
 
 struct Search<'a> {
     /// The Secret of each `spec.tls` entry and its certificate.
     entries: Vec<Option<(&'a NamespacedName, Result<&'a Certificate, Finding>)>>,
     /// The indexes of the entries that list each host.
-    naming: BTreeMap<&'a Domain, Vec<usize>>,
+    by_host: BTreeMap<&'a Domain, Vec<usize>>,
     /// The entries whose Secret has been reported.
-    said: BTreeSet<usize>,
+    reported: BTreeSet<usize>,
     findings: Vec<Finding>,
 }
 
 impl Search<'_> {
-    fn say(&mut self, finding: Finding) {
+    fn report(&mut self, finding: Finding) {
         if self.findings.len() < FINDINGS_MAX {
             self.findings.push(finding);
         }
@@ -75,29 +75,29 @@ impl Search<'_> {
 
     /// Returns the first missing Secret of a host.
     fn missing(&self, domain: &Domain) -> Option<&NamespacedName> {
-        self.naming.get(domain)?.iter().find_map(|entry| match &self.entries[*entry] {
+        self.by_host.get(domain)?.iter().find_map(|entry| match &self.entries[*entry] {
             Some((secret, Err(finding))) if finding.reason == reasons::SECRET_MISSING => Some(*secret),
             _ => None,
         })
     }
 
     /// Reports a problem with the Secret of an entry, at most once.
-    fn complain(&mut self, entry: usize) {
+    fn report_secret(&mut self, entry: usize) {
         if let Some((_, Err(finding))) = &self.entries[entry]
-            && self.said.insert(entry)
+            && self.reported.insert(entry)
         {
             let field = format!("spec.tls[{entry}].secretName");
-            self.say(Finding { field, ..finding.clone() });
+            self.report(Finding { field, ..finding.clone() });
         }
     }
 
     fn host(&mut self, domain: &Domain) -> Vec<CertificateName> {
-        let named = self.naming.get(domain).cloned().unwrap_or_default();
+        let named = self.by_host.get(domain).cloned().unwrap_or_default();
         let mut found = Vec::new();
         for &i in &named {
             match &self.entries[i] {
                 None => {}
-                Some((_, Err(_))) => self.complain(i),
+                Some((_, Err(_))) => self.report_secret(i),
                 Some((secret, Ok(certificate))) if !certificate.covers(domain) => {
                     let names =
                         certificate.leaf.names.iter().take(5).map(Domain::as_str).collect::<Vec<_>>().join(", ");
@@ -105,7 +105,7 @@ impl Search<'_> {
                         "the certificate of Secret {secret} does not cover {domain} (it covers: {names}); another certificate is served"
                     );
                     let field = format!("spec.tls[{i}].secretName");
-                    self.say(Finding::warning(reasons::CERTIFICATE_MISMATCH, field, message));
+                    self.report(Finding::warning(reasons::CERTIFICATE_MISMATCH, field, message));
                 }
                 Some((secret, Ok(_))) => {
                     let certificate = name(secret);
@@ -119,19 +119,23 @@ impl Search<'_> {
             let message = format!(
                 "several Secrets cover {domain}; clients get the first certificate that they support, starting with {first}"
             );
-            self.say(Finding::note(reasons::CERTIFICATE_CONFLICT, "spec.tls", message));
+            self.report(Finding::note(reasons::CERTIFICATE_CONFLICT, "spec.tls", message));
         }
         if !found.is_empty() {
             return found;
         }
-        let usable = self.entries.iter().flatten().filter_map(|(secret, held)| Some((secret, held.as_ref().ok()?)));
+        let usable = self
+            .entries
+            .iter()
+            .flatten()
+            .filter_map(|(secret, certificate)| Some((secret, certificate.as_ref().ok()?)));
         if let Some((secret, _)) = usable.take(SECRETS_MAX).find(|(_, certificate)| certificate.covers(domain)) {
             return vec![name(secret)];
         }
         if named.is_empty() && self.entries.iter().any(Option::is_some) {
             let message =
                 format!("no certificate of spec.tls covers {domain}; it is served with the default certificate");
-            self.say(Finding::note(reasons::CERTIFICATE_DEFAULT, "spec.tls", message));
+            self.report(Finding::note(reasons::CERTIFICATE_DEFAULT, "spec.tls", message));
         }
         found
     }

@@ -19,7 +19,7 @@ pub(crate) struct Claimant {
     pub(crate) weak: bool,
     /// Creation time in seconds since 1970.
     pub(crate) created: i64,
-    pub(crate) ingress: NamespacedName,
+    pub(crate) source: NamespacedName,
 }
 
 /// What one object brings to a host that it claims.

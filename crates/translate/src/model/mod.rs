@@ -10,5 +10,5 @@ pub use draft::{Condition, Draft, Served};
 pub(crate) use finding::shorten;
 pub use finding::{Finding, Severity, reasons};
 pub(crate) use host::{Claimant, HostClaim, HostKey, host_ids};
-pub(crate) use shared::{Held, SecretFile};
+pub(crate) use shared::{SecretFile, SharedResources};
 pub use translation::{BackendRef, Delta, FleetConfig, FleetDelta, Members, Translation};

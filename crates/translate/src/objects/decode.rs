@@ -8,8 +8,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use zeroize::Zeroize;
 
-use super::check::{self, Fault};
-use super::gateway::Whole;
+use super::gateway::RawObject;
+use super::validate::{self, Fault};
 use super::{GatewayObjectSpec, NamespacedName, Object, ObjectMeta, ProxyFleet, Secret, SecretBytes};
 
 /// An error from [`Object::from_value`].
@@ -38,9 +38,9 @@ pub enum DecodeError {
 }
 
 /// A supported kind, its API versions (preferred first), and whether it is namespaced.
-type Known = (&'static str, &'static [&'static str], bool);
+type KnownKind = (&'static str, &'static [&'static str], bool);
 
-const KINDS: [Known; 17] = [
+const KINDS: [KnownKind; 17] = [
     ("Ingress", &["networking.k8s.io/v1"], true),
     ("IngressClass", &["networking.k8s.io/v1"], false),
     ("Service", &["v1"], true),
@@ -113,7 +113,7 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
     }
     let name = prepare_metadata(&mut value, *namespaced);
     let object = format!("{kind}/{}/{}", name.namespace, name.name);
-    check::metadata(&kind, *namespaced, &name).map_err(|f| fail(&object, f))?;
+    validate::metadata(&kind, *namespaced, &name).map_err(|f| fail(&object, f))?;
     let decoded = match kind.as_str() {
         "Ingress" => typed(value).map(Object::Ingress),
         "IngressClass" => typed(value).map(Object::IngressClass),
@@ -135,11 +135,11 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
     };
     let decoded = decoded.map_err(|f| fail(&object, f))?;
     match &decoded {
-        Object::Ingress(o) => check::ingress(o),
-        Object::IngressClass(o) => check::ingress_class(o),
-        Object::Service(o) => check::service(o),
-        Object::EndpointSlice(o) => check::endpoint_slice(o),
-        Object::ProxyFleet(o) => check::proxy_fleet(o),
+        Object::Ingress(o) => validate::ingress(o),
+        Object::IngressClass(o) => validate::ingress_class(o),
+        Object::Service(o) => validate::service(o),
+        Object::EndpointSlice(o) => validate::endpoint_slice(o),
+        Object::ProxyFleet(o) => validate::proxy_fleet(o),
         Object::Secret(_) | Object::ConfigMap(_) | Object::Namespace(_) | Object::Gateway(_) => Ok(()),
     }
     .map_err(|f| fail(&object, f))?;
@@ -184,7 +184,7 @@ fn proxy_fleet(mut value: Value) -> Result<ProxyFleet, Fault> {
 }
 
 fn gateway<S: DeserializeOwned>(value: Value, wrap: fn(S) -> GatewayObjectSpec) -> Result<Object, Fault> {
-    typed::<Whole<S>>(value).map(|whole| Object::Gateway(whole.object(wrap)))
+    typed::<RawObject<S>>(value).map(|whole| Object::Gateway(whole.object(wrap)))
 }
 
 /// Decodes a Secret without serde, so that values are zeroized and never appear in errors.

@@ -71,12 +71,12 @@ impl GatewayObject {
 
 /// The JSON layout that all kinds share.
 #[derive(Deserialize)]
-pub(super) struct Whole<S> {
+pub(super) struct RawObject<S> {
     metadata: ObjectMeta,
     spec: S,
 }
 
-impl<S> Whole<S> {
+impl<S> RawObject<S> {
     pub(super) fn object(self, wrap: fn(S) -> GatewayObjectSpec) -> GatewayObject {
         GatewayObject { metadata: self.metadata, spec: wrap(self.spec) }
     }

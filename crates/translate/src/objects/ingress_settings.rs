@@ -243,13 +243,13 @@ pub struct Caps {
     pub config_map_bytes: u32,
 }
 
-/// A setting that cannot be used.
+/// An invalid or unknown fleet setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadSetting {
-    /// Its path, from `spec`.
+    /// The field path, starting at `spec`.
     pub field: String,
-    /// What is wrong, and what would be right.
+    /// The problem and how to fix it.
     pub why: String,
-    /// It was to keep somebody out, so nothing may be served without it.
+    /// Whether the setting controls access, so that the fleet must fail closed without it.
     pub guards: bool,
 }

@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use jiff::civil::{DateTime, date};
 use serde::{Deserialize, Deserializer};
 
 /// A namespace and name, cheap to clone. The namespace is empty for cluster-scoped kinds.
@@ -60,7 +61,7 @@ fn no_time() -> i64 {
 
 /// The `metadata` of an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(from = "Written")]
+#[serde(from = "RawMeta")]
 pub struct ObjectMeta {
     /// Namespace and name.
     pub key: NamespacedName,
@@ -71,14 +72,14 @@ pub struct ObjectMeta {
     /// The generation of its spec; 0 without an API server.
     pub generation: i64,
     /// Labels.
-    pub labels: Texts,
+    pub labels: StringMap,
     /// Annotations.
-    pub annotations: Texts,
+    pub annotations: StringMap,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Written {
+struct RawMeta {
     #[serde(default)]
     name: Box<str>,
     #[serde(default, deserialize_with = "or_default")]
@@ -95,8 +96,8 @@ struct Written {
     annotations: BTreeMap<String, String>,
 }
 
-impl From<Written> for ObjectMeta {
-    fn from(written: Written) -> ObjectMeta {
+impl From<RawMeta> for ObjectMeta {
+    fn from(written: RawMeta) -> ObjectMeta {
         ObjectMeta {
             key: NamespacedName::of(written.namespace, written.name),
             uid: written.uid,
@@ -122,9 +123,9 @@ impl ObjectMeta {
 
 /// A compact, immutable string map for labels and annotations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Texts(Box<[(Box<str>, Box<str>)]>);
+pub struct StringMap(Box<[(Box<str>, Box<str>)]>);
 
-impl Texts {
+impl StringMap {
     /// Returns the value of `name`.
     pub fn get(&self, name: &str) -> Option<&str> {
         let at = self.0.binary_search_by(|(known, _)| (**known).cmp(name)).ok()?;
@@ -137,9 +138,9 @@ impl Texts {
     }
 }
 
-impl From<BTreeMap<String, String>> for Texts {
-    fn from(texts: BTreeMap<String, String>) -> Texts {
-        Texts(texts.into_iter().map(|(name, text)| (name.into_boxed_str(), text.into_boxed_str())).collect())
+impl From<BTreeMap<String, String>> for StringMap {
+    fn from(texts: BTreeMap<String, String>) -> StringMap {
+        StringMap(texts.into_iter().map(|(name, text)| (name.into_boxed_str(), text.into_boxed_str())).collect())
     }
 }
 
@@ -159,51 +160,23 @@ fn timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error
 
 /// Parses an RFC 3339 timestamp into Unix seconds. Fractions are truncated and a leap second is clamped.
 pub(super) fn parse_timestamp(text: &str) -> Option<i64> {
-    let bytes = text.as_bytes();
-    let number = |from: usize, to: usize| -> Option<i64> {
-        let digits = bytes.get(from..to)?;
-        digits.iter().try_fold(0i64, |n, b| b.is_ascii_digit().then(|| n * 10 + i64::from(b - b'0')))
-    };
-    let mark = |at: usize, any: &[u8]| bytes.get(at).is_some_and(|b| any.contains(b));
-    if !(mark(4, b"-") && mark(7, b"-") && mark(10, b"Tt ") && mark(13, b":") && mark(16, b":")) {
-        return None;
+    // jiff alone accepts more than RFC 3339, and its `Timestamp` ends before `NO_TIME`.
+    let has_layout = |text: &str, layout: &str| text.replace(|c: char| c.is_ascii_digit(), "0") == layout;
+    let text = text.to_ascii_uppercase().replace(' ', "T");
+    let (local, mut zone) = text.split_at_checked(19).filter(|(local, _)| has_layout(local, "0000-00-00T00:00:00"))?;
+    let number = |digits: &str| digits.parse::<i64>().ok();
+    if let Some(fraction) = zone.strip_prefix('.') {
+        zone = fraction.strip_prefix(|c: char| c.is_ascii_digit())?.trim_start_matches(|c: char| c.is_ascii_digit());
     }
-    let (year, month, day) = (number(0, 4)?, number(5, 7)?, number(8, 10)?);
-    let (hour, minute, second) = (number(11, 13)?, number(14, 16)?, number(17, 19)?.min(59));
-    let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let length = match month {
-        2 => 28 + i64::from(leap),
-        4 | 6 | 9 | 11 => 30,
-        1..=12 => 31,
-        _ => return None,
-    };
-    if !(1..=length).contains(&day) || hour > 23 || minute > 59 {
-        return None;
-    }
-    let mut at = 19;
-    if mark(at, b".") {
-        at += 1;
-        let from = at;
-        while bytes.get(at).is_some_and(u8::is_ascii_digit) {
-            at += 1;
-        }
-        if at == from {
-            return None;
-        }
-    }
-    let offset = match bytes.get(at)? {
-        b'Z' | b'z' if bytes.len() == at + 1 => 0,
-        sign @ (b'+' | b'-') if bytes.len() == at + 6 && mark(at + 3, b":") => {
-            let seconds = number(at + 1, at + 3)? * 3600 + number(at + 4, at + 6)? * 60;
-            if *sign == b'+' { seconds } else { -seconds }
+    let offset = match zone.split_at_checked(1)? {
+        ("Z", "") => 0,
+        (sign @ ("+" | "-"), time) if has_layout(time, "00:00") => {
+            (number(&time[..2])? * 3600 + number(&time[3..])? * 60) * if sign == "+" { 1 } else { -1 }
         }
         _ => return None,
     };
-    // Days since 1970 in the proleptic Gregorian calendar, with years that start in March.
-    let (y, m) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let days =
-        y * 365 + y.div_euclid(4) - y.div_euclid(100) + y.div_euclid(400) + (m * 153 + 2) / 5 + day - 1 - 719_468;
-    Some(days * 86_400 + hour * 3600 + minute * 60 + second - offset)
+    let minute: DateTime = local[..16].parse().ok()?;
+    Some(minute.duration_since(date(1970, 1, 1).into()).as_secs() + number(&local[17..])?.min(59) - offset)
 }
 
 #[cfg(test)]
@@ -220,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_refused() {
+    fn invalid_timestamps_are_rejected() {
         for text in
             ["", "2024", "2024-02-30T00:00:00Z", "2024-13-01T00:00:00Z", "2024-01-01T24:00:00Z", "2024-01-01T00:00:00"]
         {

@@ -1,8 +1,7 @@
 //! These are the Kubernetes objects that translation reads, reduced to the fields that it needs.
 
-mod check;
+mod crd;
 mod decode;
-mod definition;
 mod gateway;
 mod ingress;
 mod ingress_settings;
@@ -14,14 +13,15 @@ mod service;
 mod settings_check;
 mod settings_reference;
 mod settings_schema;
+mod validate;
 
 use std::fmt;
 use std::sync::Arc;
 
 use config::ObjectRef;
 
+pub use crd::{fleet_definition, settings_schema};
 pub use decode::DecodeError;
-pub use definition::{fleet_definition, settings_schema};
 pub use gateway::{GatewayObject, GatewayObjectSpec};
 pub use ingress::{
     Backend, ClassParameters, HttpPath, HttpRule, Ingress, IngressClass, IngressClassSpec, IngressSpec, IngressTls,
@@ -31,7 +31,7 @@ pub use ingress_settings::{BadSetting, Caps, GlobalAuth, IngressSettings, Namesp
 pub use listener_settings::{
     AccessLog, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts, PublicPorts, TlsSettings, TlsVersion, Tracing,
 };
-pub use meta::{NO_TIME, NameParts, NamespacedName, ObjectMeta, Texts};
+pub use meta::{NO_TIME, NameParts, NamespacedName, ObjectMeta, StringMap};
 pub use proxy_fleet::{
     FleetCondition, FleetListener, FleetProtocol, GROUP as FLEET_GROUP, ProxyFleet, ProxyFleetSpec, ProxyFleetStatus,
     StuckAgent, VERSION as FLEET_VERSION, Workload, WorkloadKind,

@@ -8,7 +8,7 @@ use config::text;
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
-use super::meta::{ObjectMeta, Texts, or_default};
+use super::meta::{ObjectMeta, StringMap, or_default};
 
 /// Reference-counted secret bytes, which are zeroized on drop and hidden from `Debug`.
 #[derive(Clone, PartialEq, Eq)]
@@ -57,14 +57,14 @@ impl Secret {
 
 /// A ConfigMap.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(from = "WrittenMap")]
+#[serde(from = "RawConfigMap")]
 pub struct ConfigMap {
     /// The metadata.
     pub metadata: ObjectMeta,
     /// The values of the keys in [`ConfigMap::VALUES`].
     pub data: BTreeMap<String, String>,
     /// All entries as HTTP headers, or why they are invalid. The error never contains a value.
-    pub headers: Result<Texts, Box<str>>,
+    pub headers: Result<StringMap, Box<str>>,
     /// The total size of all keys and values.
     pub bytes: usize,
 }
@@ -79,14 +79,14 @@ const HEADERS_MAX: usize = 64;
 const HEADER_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Deserialize)]
-struct WrittenMap {
+struct RawConfigMap {
     metadata: ObjectMeta,
     #[serde(default, deserialize_with = "or_default")]
     data: BTreeMap<String, String>,
 }
 
-impl From<WrittenMap> for ConfigMap {
-    fn from(WrittenMap { metadata, data }: WrittenMap) -> ConfigMap {
+impl From<RawConfigMap> for ConfigMap {
+    fn from(RawConfigMap { metadata, data }: RawConfigMap) -> ConfigMap {
         let bytes = data.iter().map(|(key, value)| key.len() + value.len()).sum();
         let headers = headers(&data, bytes).map_err(String::into_boxed_str);
         let data = data.into_iter().filter(|(key, _)| ConfigMap::VALUES.contains(&key.as_str())).collect();
@@ -94,7 +94,7 @@ impl From<WrittenMap> for ConfigMap {
     }
 }
 
-fn headers(data: &BTreeMap<String, String>, bytes: usize) -> Result<Texts, String> {
+fn headers(data: &BTreeMap<String, String>, bytes: usize) -> Result<StringMap, String> {
     if data.len() > HEADERS_MAX || bytes > HEADER_BYTES_MAX {
         return Err(format!("it has more than {HEADERS_MAX} keys or {HEADER_BYTES_MAX} bytes"));
     }

@@ -6,7 +6,7 @@ use config::Pattern;
 use config::text::sanitize;
 use serde_json::{Map, Value};
 
-use super::definition::settings_schema;
+use super::crd::settings_schema;
 use super::settings_schema::RULES;
 use super::{BadSetting, FINDINGS_MAX};
 

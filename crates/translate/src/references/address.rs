@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_that_lead_astray_are_refused() {
+    fn special_addresses_are_forbidden() {
         for text in [
             "127.0.0.1",
             "::1",
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_the_proxy_itself_are_refused() {
+    fn local_and_malformed_names_are_forbidden() {
         for name in [
             "localhost",
             "LOCALHOST.",

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use super::address;
-use crate::collections::Map;
+use crate::collections::SmallMap;
 use crate::model::{Members, reasons};
 use crate::objects::{
     AddressType, EndpointConditions, EndpointSlice, IntOrString, NamespacedName, PortRef, Service, ServicePort,
@@ -15,42 +15,42 @@ use crate::objects::{
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct BackendState {
     /// `None` if the Service does not exist.
-    pub(crate) shape: Option<Arc<Shape>>,
+    pub(crate) info: Option<Arc<ServiceInfo>>,
     /// By Service port.
-    pub(crate) members: Map<u16, Members>,
+    pub(crate) members: SmallMap<u16, Members>,
 }
 
 /// The part of a Service that routes depend on.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Shape {
+pub(crate) struct ServiceInfo {
     /// The target of an ExternalName Service.
     pub(crate) external: Option<String>,
     /// `None` if the Service is headless or its address is forbidden.
     pub(crate) cluster_ip: Option<IpAddr>,
     pub(crate) ports: Vec<ServicePort>,
     /// The forbidden endpoints of each port, with the reason.
-    pub(crate) left_out: BTreeMap<u16, BTreeMap<String, &'static str>>,
+    pub(crate) excluded: BTreeMap<u16, BTreeMap<String, &'static str>>,
     /// Ports that appear in no EndpointSlice, although the Service has endpoints.
     pub(crate) mismatched: BTreeSet<u16>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Found {
+pub(crate) struct PortMatch {
     /// The Service's port.
     pub(crate) port: u16,
     /// Whether the reference matched `targetPort`.
     pub(crate) by_target: bool,
 }
 
-impl Shape {
+impl ServiceInfo {
     /// Finds a port by number or name. Like ingress-nginx, falls back to `targetPort`, which many manifests use.
-    pub(crate) fn find(&self, wanted: &PortRef) -> Option<Found> {
+    pub(crate) fn find(&self, wanted: &PortRef) -> Option<PortMatch> {
         let tcp = || self.ports.iter().filter(|port| port.is_tcp());
         let exact = |port: &&ServicePort| {
             if wanted.name.is_empty() { port.port == wanted.number } else { port.name == wanted.name }
         };
         if let Some(port) = tcp().find(exact) {
-            return Some(Found { port: port.port, by_target: false });
+            return Some(PortMatch { port: port.port, by_target: false });
         }
         let target = |port: &&ServicePort| match &port.target_port {
             Some(IntOrString::Int(n)) => wanted.name.is_empty() && *n == i32::from(wanted.number),
@@ -58,11 +58,11 @@ impl Shape {
             None => false,
         };
         if let Some(port) = tcp().find(target) {
-            return Some(Found { port: port.port, by_target: true });
+            return Some(PortMatch { port: port.port, by_target: true });
         }
         // An ExternalName Service does not have to declare ports.
         let undeclared = self.external.is_some() && wanted.name.is_empty();
-        undeclared.then_some(Found { port: wanted.number, by_target: false })
+        undeclared.then_some(PortMatch { port: wanted.number, by_target: false })
     }
 
     /// Returns the port to connect to for an ExternalName Service: a numeric `targetPort`, or else `port`.
@@ -77,19 +77,19 @@ impl Shape {
 
 /// Resolves a default backend, by default to its first port. The error is the reason and text of a finding.
 pub(crate) fn default_port(
-    shape: Option<&Arc<Shape>>,
+    info: Option<&Arc<ServiceInfo>>,
     number: Option<u16>,
-) -> Result<(&Arc<Shape>, u16), (&'static str, &'static str)> {
-    let shape = shape.ok_or((reasons::SERVICE_NOT_FOUND, "does not exist"))?;
+) -> Result<(&Arc<ServiceInfo>, u16), (&'static str, &'static str)> {
+    let info = info.ok_or((reasons::SERVICE_NOT_FOUND, "does not exist"))?;
     let port = match number {
-        Some(number) => shape.find(&PortRef { name: String::new(), number }).map(|found| found.port),
-        None => shape.ports.iter().find(|port| port.is_tcp()).map(|port| port.port),
+        Some(number) => info.find(&PortRef { name: String::new(), number }).map(|found| found.port),
+        None => info.ports.iter().find(|port| port.is_tcp()).map(|port| port.port),
     };
     let port = port.ok_or((reasons::PORT_NOT_FOUND, "has no matching TCP port"))?;
-    if shape.external.as_deref().and_then(address::refused_name).is_some() {
+    if info.external.as_deref().and_then(address::refused_name).is_some() {
         return Err((reasons::EXTERNAL_NAME_REFUSED, "has an external name that is not allowed"));
     }
-    Ok((shape, port))
+    Ok((info, port))
 }
 
 /// Reads a Service and its slices.
@@ -99,42 +99,42 @@ pub(crate) fn read<'a>(
     allow_loopback: bool,
 ) -> BackendState {
     let spec = &service.spec;
-    let mut shape = Shape {
+    let mut info = ServiceInfo {
         external: (spec.kind == "ExternalName").then(|| spec.external_name.trim_end_matches('.').to_ascii_lowercase()),
         cluster_ip: None,
         ports: spec.ports.clone(),
-        left_out: BTreeMap::new(),
+        excluded: BTreeMap::new(),
         mismatched: BTreeSet::new(),
     };
-    let mut members = Map::default();
-    if shape.external.is_none() {
+    let mut members = SmallMap::default();
+    if info.external.is_none() {
         let allowed = |ip: &IpAddr| address::refused(*ip, allow_loopback).is_none();
-        shape.cluster_ip = spec.cluster_ip.parse().ok().filter(allowed);
+        info.cluster_ip = spec.cluster_ip.parse().ok().filter(allowed);
         let slices: Vec<&EndpointSlice> = slices.filter(|slice| slice.address_type != AddressType::FQDN).collect();
         for port in spec.ports.iter().filter(|port| port.is_tcp()) {
             let gathered = gather(&slices, port, allow_loopback);
-            if !gathered.left_out.is_empty() {
-                shape.left_out.insert(port.port, gathered.left_out);
+            if !gathered.excluded.is_empty() {
+                info.excluded.insert(port.port, gathered.excluded);
             }
             if gathered.mismatched {
-                shape.mismatched.insert(port.port);
+                info.mismatched.insert(port.port);
             }
             members.insert(port.port, gathered.members);
         }
     }
-    BackendState { shape: Some(Arc::new(shape)), members }
+    BackendState { info: Some(Arc::new(info)), members }
 }
 
 struct Gathered {
     members: Members,
-    left_out: BTreeMap<String, &'static str>,
+    excluded: BTreeMap<String, &'static str>,
     mismatched: bool,
 }
 
 /// The readiness of an endpoint, derived from its conditions (EndpointSlice API reference).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum State {
-    No,
+    NotReady,
     /// Terminating but still serving. As in kube-proxy, used only if no endpoint is ready.
     Draining,
     Ready,
@@ -146,13 +146,13 @@ fn state(conditions: EndpointConditions) -> State {
     match (ready, serving, conditions.terminating.unwrap_or(false)) {
         (true, _, _) => State::Ready,
         (false, true, true) => State::Draining,
-        (false, _, _) => State::No,
+        (false, _, _) => State::NotReady,
     }
 }
 
 fn gather(slices: &[&EndpointSlice], port: &ServicePort, allow_loopback: bool) -> Gathered {
     let mut best: BTreeMap<SocketAddr, State> = BTreeMap::new();
-    let mut left_out = BTreeMap::new();
+    let mut excluded = BTreeMap::new();
     let (mut joined, mut endpoints) = (false, false);
     for slice in slices {
         endpoints |= !slice.endpoints.is_empty();
@@ -167,7 +167,7 @@ fn gather(slices: &[&EndpointSlice], port: &ServicePort, allow_loopback: bool) -
             for number in &numbers {
                 let socket = SocketAddr::new(address, *number);
                 match address::refused(address, allow_loopback) {
-                    Some(why) => drop(left_out.insert(socket.to_string(), why)),
+                    Some(why) => drop(excluded.insert(socket.to_string(), why)),
                     None => {
                         let known = best.entry(socket).or_insert(state);
                         *known = (*known).max(state);
@@ -176,10 +176,10 @@ fn gather(slices: &[&EndpointSlice], port: &ServicePort, allow_loopback: bool) -
             }
         }
     }
-    let wanted = best.values().max().copied().filter(|best| *best > State::No);
+    let wanted = best.values().max().copied().filter(|best| *best > State::NotReady);
     let chosen = best.iter().filter(|(_, state)| Some(**state) == wanted);
     let members: BTreeSet<Arc<str>> = chosen.map(|(address, _)| address.to_string().into()).collect();
-    Gathered { members: members.into_iter().collect(), left_out, mismatched: endpoints && !joined }
+    Gathered { members: members.into_iter().collect(), excluded, mismatched: endpoints && !joined }
 }
 
 /// Returns the endpoint ports for a Service port, matched by name.
@@ -207,6 +207,6 @@ fn numbers(slice: &EndpointSlice, port: &ServicePort) -> BTreeSet<u16> {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Target {
     pub(crate) service: NamespacedName,
-    pub(crate) shape: Arc<Shape>,
+    pub(crate) info: Arc<ServiceInfo>,
     pub(crate) port: u16,
 }

@@ -186,7 +186,7 @@ mod tests {
         key: KeyPair,
     }
 
-    fn authority(name: &str) -> CertificateParams {
+    fn ca(name: &str) -> CertificateParams {
         let mut params = CertificateParams::new(vec![]).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(rcgen::DnType::CommonName, name);
@@ -194,9 +194,8 @@ mod tests {
     }
 
     fn chain(names: &[&str]) -> Chain {
-        let root = CertifiedIssuer::self_signed(authority("root"), KeyPair::generate().unwrap()).unwrap();
-        let intermediate =
-            CertifiedIssuer::signed_by(authority("middle"), KeyPair::generate().unwrap(), &root).unwrap();
+        let root = CertifiedIssuer::self_signed(ca("root"), KeyPair::generate().unwrap()).unwrap();
+        let intermediate = CertifiedIssuer::signed_by(ca("middle"), KeyPair::generate().unwrap(), &root).unwrap();
         let key = KeyPair::generate_for(&PKCS_ECDSA_P384_SHA384).unwrap();
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let leaf = CertificateParams::new(names).unwrap().signed_by(&key, &intermediate).unwrap();
@@ -236,14 +235,14 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_that_begins_with_the_leaf_stays_as_it_is() {
+    fn a_leaf_first_chain_is_unchanged() {
         let c = chain(&["h.x.io"]);
         let text = format!("{}{}{}", c.leaf, c.root, c.intermediate);
         assert_eq!(ders(&read_ok(&text, &c.key.serialize_pem()).chain), ders(&text));
     }
 
     #[test]
-    fn glued_blocks_crlf_and_a_missing_line_break_give_the_same_bytes() {
+    fn pem_formatting_does_not_change_the_output() {
         let c = chain(&["h.x.io"]);
         let key = c.key.serialize_pem();
         let text = format!("{}{}", c.leaf, c.intermediate);
@@ -253,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_the_older_form_are_read() {
+    fn sec1_keys_are_accepted() {
         let c = chain(&["h.x.io"]);
         // PKCS #8 ends with the SEC1 key (RFC 5915) in an octet string.
         let outer = c.key.serialize_der();
@@ -282,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_served_says_why() {
+    fn invalid_secrets_report_the_cause() {
         let (c, other) = (chain(&["h.x.io"]), chain(&["h.x.io"]));
         let key = c.key.serialize_pem();
         assert!(why_not(&c.leaf, &other.key.serialize_pem()).contains("does not match"));
@@ -299,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_in_the_certificate_file_never_leaves_with_the_chain() {
+    fn a_private_key_is_stripped_from_the_chain() {
         let c = chain(&["h.x.io"]);
         let key = c.key.serialize_pem();
         let read = read_ok(&format!("{key}{}", c.leaf), &key);

@@ -20,7 +20,7 @@ pub(crate) struct Files {
     /// From all keys, each as a user name.
     pub(crate) user_map: Result<Users, String>,
     /// From `ca.crt` and `ca.crl`; `None` without `ca.crt`.
-    pub(crate) authorities: Option<Result<SecretFile, String>>,
+    pub(crate) ca_bundle: Option<Result<SecretFile, String>>,
     pub(crate) has_private_key: bool,
 }
 
@@ -30,7 +30,7 @@ pub(crate) struct Users {
     /// Lines of `user:hash`.
     pub(crate) file: SecretFile,
     /// The number of users that were dropped for an invalid name or hash.
-    pub(crate) left_out: usize,
+    pub(crate) excluded: usize,
 }
 
 /// Describes the supported hashes in messages.
@@ -46,7 +46,7 @@ impl Files {
         Arc::new(Files {
             htpasswd: value("auth").ok_or_else(no_key).and_then(htpasswd),
             user_map: users(by_key, secret.other_values),
-            authorities: value("ca.crt").map(|bytes| authorities(bytes, value("ca.crl"))),
+            ca_bundle: value("ca.crt").map(|bytes| ca_bundle(bytes, value("ca.crl"))),
             has_private_key: value("tls.key").is_some(),
         })
     }
@@ -64,7 +64,7 @@ fn htpasswd(bytes: &[u8]) -> Result<Users, String> {
     users(entries.filter(|(user, _)| seen.insert(*user)), 0)
 }
 
-fn users<'a>(entries: impl Iterator<Item = (&'a [u8], &'a [u8])>, mut left_out: usize) -> Result<Users, String> {
+fn users<'a>(entries: impl Iterator<Item = (&'a [u8], &'a [u8])>, mut excluded: usize) -> Result<Users, String> {
     let mut parts: Vec<&[u8]> = Vec::new();
     for (user, hash) in entries {
         // RFC 7617 section 2.
@@ -72,16 +72,16 @@ fn users<'a>(entries: impl Iterator<Item = (&'a [u8], &'a [u8])>, mut left_out: 
         if named && config::password::is_supported_hash(hash) {
             parts.extend([user, b":", hash, b"\n"]);
         } else {
-            left_out += 1;
+            excluded += 1;
         }
     }
     if parts.is_empty() {
         return Err(format!("no user has {HASHES}"));
     }
-    Ok(Users { file: file(parts.concat())?, left_out })
+    Ok(Users { file: file(parts.concat())?, excluded })
 }
 
-fn authorities(certificates: &[u8], revoked: Option<&[u8]>) -> Result<SecretFile, String> {
+fn ca_bundle(certificates: &[u8], revoked: Option<&[u8]>) -> Result<SecretFile, String> {
     let mut text = String::new();
     blocks("ca.crt", certificates, "CERTIFICATE", &mut text)?;
     if let Some(revoked) = revoked {
@@ -115,9 +115,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_beside_an_authority_never_leaves_with_it() {
+    fn a_private_key_is_stripped_from_the_ca_bundle() {
         let pair = rcgen::generate_simple_self_signed(Vec::new()).unwrap();
         let both = pair.signing_key.serialize_pem() + &pair.cert.pem();
-        assert_eq!(authorities(both.as_bytes(), None), Ok(SecretFile::new(pair.cert.pem().into_bytes())));
+        assert_eq!(ca_bundle(both.as_bytes(), None), Ok(SecretFile::new(pair.cert.pem().into_bytes())));
     }
 }

@@ -11,14 +11,14 @@ pub(crate) mod pool;
 use std::sync::Arc;
 
 use crate::objects::{ConfigMap, NamespacedName};
-use backend::Shape;
+use backend::ServiceInfo;
 use certificate::CertificateState;
 use files::Files;
 
 /// Read access to referenced objects. `None` means that the object does not exist.
 pub(crate) trait ReferenceView {
     /// Returns a Service without its endpoints, so that endpoint changes rerun no reader.
-    fn backend(&self, key: &NamespacedName) -> Option<&Arc<Shape>>;
+    fn backend(&self, key: &NamespacedName) -> Option<&Arc<ServiceInfo>>;
     fn certificate(&self, key: &NamespacedName) -> &CertificateState;
     fn files(&self, key: &NamespacedName) -> Option<&Files>;
     fn config_map(&self, key: &NamespacedName) -> Option<&ConfigMap>;

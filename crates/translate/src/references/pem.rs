@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn glued_blocks_crlf_and_a_missing_line_break_are_read() {
+    fn irregular_line_breaks_are_accepted() {
         let one = write("CERTIFICATE", b"one");
         let glued = format!("{}{}", one.trim_end(), one.trim_end());
         assert_eq!(labels(&glued).unwrap(), ["CERTIFICATE", "CERTIFICATE"]);
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_that_is_cut_short_is_an_error() {
+    fn a_truncated_block_is_an_error() {
         let one = write("CERTIFICATE", &[7; 100]);
         for cut in [one.len() - 5, one.len() / 2, 30] {
             assert!(labels(&one[..cut]).is_err(), "{cut}");

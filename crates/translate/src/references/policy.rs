@@ -2,13 +2,13 @@
 
 use config::{Body, Disabled, Envelope, Kind, ObjectRef, PolicyBody, PolicyName, ResourceId, State};
 
-use crate::model::Held;
+use crate::model::SharedResources;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Policy {
     pub(crate) name: PolicyName,
     /// The policy resource and everything that it refers to.
-    pub(crate) held: Held,
+    pub(crate) shared: SharedResources,
 }
 
 impl Policy {
@@ -17,7 +17,7 @@ impl Policy {
         origin: &ObjectRef,
         variant: &str,
         body: PolicyBody,
-        mut held: Held,
+        mut shared: SharedResources,
     ) -> Result<Option<Policy>, String> {
         if body == (PolicyBody { satisfy: body.satisfy, ..PolicyBody::default() }) {
             return Ok(None);
@@ -27,17 +27,17 @@ impl Policy {
         if let State::NotLive { message, .. } = config::load(id, &resource.bytes).map_err(|error| error.why)?.state {
             return Err(message);
         }
-        held.resource(resource);
-        Ok(Some(Policy { name, held }))
+        shared.resource(resource);
+        Ok(Some(Policy { name, shared }))
     }
 
     /// Returns a policy that is never live, so that its routes return 503.
     pub(crate) fn disabled(origin: &ObjectRef, variant: &str, why: &str) -> Policy {
         let (name, id) = names(origin, variant);
         let reason = Disabled { code: "SettingRefused".to_owned(), message: config::text::sanitize(why, 200) };
-        let mut held = Held::default();
-        held.resource(Envelope::without_body(id, vec![origin.clone()], None, reason));
-        Policy { name, held }
+        let mut shared = SharedResources::default();
+        shared.resource(Envelope::without_body(id, vec![origin.clone()], None, reason));
+        Policy { name, shared }
     }
 }
 

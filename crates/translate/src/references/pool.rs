@@ -7,8 +7,8 @@ use config::{
     Transport, UpstreamProtocol,
 };
 
-use super::backend::Shape;
-use crate::model::{Held, SecretFile};
+use super::backend::ServiceInfo;
+use crate::model::{SecretFile, SharedResources};
 use crate::objects::NamespacedName;
 
 /// The variant prefix of a pool that connects to the cluster IP.
@@ -16,17 +16,17 @@ const CLUSTER_IP: &str = "ip";
 
 /// How the proxy connects to a Service. The default gives the plain pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Way<'a> {
+pub(crate) struct PoolOptions<'a> {
     pub(crate) protocol: UpstreamProtocol,
     /// Whether to connect to the cluster IP, if the Service has one.
     pub(crate) cluster_ip: bool,
     /// Lacks the CA bundle.
     pub(crate) tls: Option<BackendTls>,
     /// The name of the Secret with the CA bundle, and the bundle.
-    pub(crate) authorities: Option<(&'a str, &'a SecretFile)>,
+    pub(crate) ca_bundle: Option<(&'a str, &'a SecretFile)>,
 }
 
-impl Way<'_> {
+impl PoolOptions<'_> {
     /// Hashes the name of the CA Secret rather than its contents, so that rotating the CA changes no route.
     fn variant(&self) -> String {
         let protocol = match self.protocol {
@@ -35,7 +35,7 @@ impl Way<'_> {
             UpstreamProtocol::Raw => Some("raw"),
         };
         let tls = self.tls.as_ref().map(|tls| {
-            let text = serde_json::to_vec(&(tls, self.authorities.map(|(secret, _)| secret)));
+            let text = serde_json::to_vec(&(tls, self.ca_bundle.map(|(secret, _)| secret)));
             format!("tls-{}", &blake3::hash(&text.expect("it has only string keys")).to_hex()[..24])
         });
         let words = [self.cluster_ip.then_some(CLUSTER_IP), protocol, tls.as_deref()];
@@ -57,53 +57,53 @@ pub fn set_name(pool: &PoolName) -> MemberSetName {
 
 /// Adds the pool for a Service port and its dependencies to `shared`.
 pub(crate) fn of_service(
-    held: &mut Held,
+    shared: &mut SharedResources,
     service: &NamespacedName,
-    shape: &Shape,
+    info: &ServiceInfo,
     port: u16,
-    way: &Way<'_>,
+    options: &PoolOptions<'_>,
 ) -> PoolName {
-    let address = shape.cluster_ip.filter(|_| way.cluster_ip);
-    let mut way = Way { cluster_ip: address.is_some(), ..way.clone() };
+    let address = info.cluster_ip.filter(|_| options.cluster_ip);
+    let mut options = PoolOptions { cluster_ip: address.is_some(), ..options.clone() };
     let (namespace, service) = (service.namespace.to_string(), service.name.to_string());
-    let name = PoolName { namespace, service, port, variant: way.variant() };
+    let name = PoolName { namespace, service, port, variant: options.variant() };
     if let Some(address) = address {
-        held.set(set_name(&name), [SocketAddr::new(address, port).to_string().into()].into());
+        shared.set(set_name(&name), [SocketAddr::new(address, port).to_string().into()].into());
     } else {
-        held.pools.insert(name.clone(), ());
+        shared.pools.insert(name.clone(), ());
     }
-    if let Some(tls) = &mut way.tls {
-        if let Some((_, file)) = way.authorities {
+    if let Some(tls) = &mut options.tls {
+        if let Some((_, file)) = options.ca_bundle {
             tls.ca_bundle = Some(file.digest.clone());
-            held.file(file);
+            shared.file(file);
         }
         if let Some(certificate) = &tls.client_certificate {
-            held.certificate(certificate.clone());
+            shared.certificate(certificate.clone());
         }
     }
     if !name.variant.is_empty() {
-        held.resource(over(&name, shape, way));
+        shared.resource(service_pool(&name, info, options));
     }
     name
 }
 
 /// Builds the pool for a Service port with default options.
-pub(crate) fn plain(name: &PoolName, shape: &Shape) -> Resource {
-    over(name, shape, Way::default())
+pub(crate) fn plain(name: &PoolName, info: &ServiceInfo) -> Resource {
+    service_pool(name, info, PoolOptions::default())
 }
 
-fn over(name: &PoolName, shape: &Shape, way: Way<'_>) -> Resource {
-    let members = match &shape.external {
+fn service_pool(name: &PoolName, info: &ServiceInfo, options: PoolOptions<'_>) -> Resource {
+    let members = match &info.external {
         None => MemberSource::Set(set_name(name)),
-        Some(host) => MemberSource::Dns { host: host.clone(), port: shape.external_port(name.port) },
+        Some(host) => MemberSource::Dns { host: host.clone(), port: info.external_port(name.port) },
     };
     let origin =
         ObjectRef { kind: "Service".to_owned(), namespace: name.namespace.clone(), name: name.service.clone() };
-    resource(name, vec![origin], PoolBody { members, protocol: way.protocol, tls: way.tls })
+    resource(name, vec![origin], PoolBody { members, protocol: options.protocol, tls: options.tls })
 }
 
 /// Adds the pool for a server to `shared`. Pools are per namespace, so that tenants share no connections.
-pub(crate) fn of_server(held: &mut Held, namespace: &str, server: &Server, unverified: bool) -> PoolName {
+pub(crate) fn of_server(shared: &mut SharedResources, namespace: &str, server: &Server, unverified: bool) -> PoolName {
     let Server { https, host, port } = server.clone();
     let variant = match (https, unverified) {
         (false, _) => "dns",
@@ -114,7 +114,7 @@ pub(crate) fn of_server(held: &mut Held, namespace: &str, server: &Server, unver
     let tls = BackendTls { server_name: host.clone(), insecure_skip_verify: unverified, ..BackendTls::default() };
     let members = MemberSource::Dns { host, port };
     let body = PoolBody { members, protocol: UpstreamProtocol::Http1, tls: https.then_some(tls) };
-    held.resource(resource(&name, Vec::new(), body));
+    shared.resource(resource(&name, Vec::new(), body));
     name
 }
 

@@ -23,7 +23,7 @@ pub(crate) fn host(stages: &Stages, key: &HostKey) -> Vec<Resource> {
     origin.dedup();
     let passing = modes.passthrough.as_ref().and_then(|ingress| stages.ingresses.get(ingress)?.output.as_ref());
     let tls = passing
-        .and_then(|output| output.passed.get(&key.domain).cloned())
+        .and_then(|output| output.passthrough_hosts.get(&key.domain).cloned())
         .unwrap_or_else(|| HostTls::Terminate { certificates: state.certificates().to_vec(), fallback, client_auth });
     let ids = host_ids(key, &state.listeners);
     let resources = ids.into_iter().zip([None, Some(tls)]).map(|(id, tls)| {

@@ -36,16 +36,16 @@ pub(crate) enum Key {
     Tls(NamespacedName),
     Claims(HostKey),
     /// The decisions of main Ingresses for a canary.
-    Answers(NamespacedName),
+    Decisions(NamespacedName),
     /// The contenders and canary candidates for a path.
     Path(PathSlot),
     /// The owner and modes of a host.
     Host(HostKey),
-    Applicants(HostKey),
+    AliasClaims(HostKey),
     /// The winner of an alias.
     Alias(HostKey),
     /// The names covered by a certificate that an Ingress already reads.
     Coverage(NamespacedName),
     /// The Ingresses of a capped namespace before admission.
-    Demands(Tenant),
+    AdmissionQueue(Tenant),
 }

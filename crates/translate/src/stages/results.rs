@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use super::Key;
 use crate::cluster::FleetName;
-use crate::collections::{Set, Table};
+use crate::collections::{SmallSet, Table};
 use crate::fleet::{FleetOutput, FleetState, Unmatched};
-use crate::ingress::admission::Demands;
+use crate::ingress::admission::AdmissionQueue;
 use crate::ingress::canary::Canaries;
-use crate::ingress::hosts::{AliasState, Applicant, HostState, RequestIndex};
+use crate::ingress::hosts::{AliasClaim, AliasState, HostState, RequestIndex};
 use crate::ingress::output::Output;
 use crate::ingress::parse::Parsed;
 use crate::ingress::path_claims::PathClaims;
@@ -36,17 +36,17 @@ pub(crate) struct Stages {
     pub(crate) requests: RequestIndex,
     pub(crate) paths: PathClaims,
     pub(crate) hosts: Table<HostKey, Arc<HostState>>,
-    pub(crate) applicants: Table<HostKey, Set<Applicant>>,
+    pub(crate) alias_claims: Table<HostKey, SmallSet<AliasClaim>>,
     pub(crate) aliases: Table<HostKey, AliasState>,
     /// Only namespaces with caps have an entry.
-    pub(crate) demands: Table<Tenant, Demands>,
+    pub(crate) admission: Table<Tenant, AdmissionQueue>,
 }
 
 /// The results of the units of one Ingress.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct IngressStages {
     /// The Ingress before admission, if its namespace has caps.
-    pub(crate) asked: Option<Arc<Parsed>>,
+    pub(crate) requested: Option<Arc<Parsed>>,
     pub(crate) parsed: Option<Arc<Parsed>>,
     pub(crate) tls: Option<Arc<TlsChoices>>,
     pub(crate) output: Option<Arc<Output>>,

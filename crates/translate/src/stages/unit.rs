@@ -1,13 +1,13 @@
 //! Translation is divided into units of work, each of which declares the keys that it reads.
 
 use super::{Key, Stages};
-use crate::cluster::{BUILTIN_CLASS, FleetName, World};
-use crate::collections::Map;
+use crate::cluster::{BUILTIN_CLASS, ClusterState, FleetName};
+use crate::collections::SmallMap;
 use crate::fleet::{self, FleetState};
 use crate::ingress::admission;
 use crate::ingress::annotations::Annotations;
 use crate::ingress::class::{self, ClassChoice};
-use crate::ingress::hosts::Applicant;
+use crate::ingress::hosts::AliasClaim;
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, Object};
 use crate::references::certificate;
@@ -49,10 +49,10 @@ impl Key {
             Key::ProxyFleet(name) | Key::Consent(name) => Some(Unit::Fleet(name.clone())),
             Key::Ingress(key) => Some(Unit::Parse(key.clone())),
             Key::Service(key) | Key::Slices(key) => Some(Unit::Backend(key.clone())),
-            Key::Answers(key) => Some(Unit::Canary(key.clone())),
+            Key::Decisions(key) => Some(Unit::Canary(key.clone())),
             Key::Tls(key) => Some(Unit::Output(key.clone())),
-            Key::Applicants(key) => Some(Unit::Alias(key.clone())),
-            Key::Demands(tenant) => Some(Unit::Caps(tenant.clone())),
+            Key::AliasClaims(key) => Some(Unit::Alias(key.clone())),
+            Key::AdmissionQueue(tenant) => Some(Unit::Caps(tenant.clone())),
             Key::Claims(key) => Some(Unit::host(key.clone())),
             _ => None,
         }
@@ -96,7 +96,7 @@ impl Unit {
     }
 
     /// Returns every key that the unit may read, sorted and unique.
-    pub(crate) fn refs(&self, world: &World, stages: &Stages) -> Vec<Key> {
+    pub(crate) fn declared_reads(&self, cluster: &ClusterState, stages: &Stages) -> Vec<Key> {
         let mut keys = Vec::new();
         match self {
             Unit::Fleet(name) => {
@@ -109,8 +109,8 @@ impl Unit {
             }
             Unit::Parse(key) => {
                 keys.push(Key::Ingress(key.clone()));
-                if let Some(ingress) = world.ingress(key) {
-                    keys.extend(class::fleet_meant(world, ingress).map(Key::Fleet));
+                if let Some(ingress) = cluster.ingress(key) {
+                    keys.extend(class::fleet_name(cluster, ingress).map(Key::Fleet));
                     keys.push(match class::choice(ingress) {
                         ClassChoice::Named(name) => Key::Class(name.into()),
                         ClassChoice::Default => Key::DefaultClass,
@@ -128,20 +128,20 @@ impl Unit {
                     keys.extend(parsed.secrets().map(Key::Certificate));
                     keys.extend(parsed.fleet.clone().map(Key::Fleet));
                     keys.extend(annotation_reads(&parsed.annotations));
-                    if !parsed.shadows.is_empty() {
+                    if !parsed.canary_routes.is_empty() {
                         keys.extend(parsed.services().map(Key::Backend));
                     }
                 }
             }
             Unit::Caps(tenant) => {
-                keys.extend([Key::Fleet(tenant.fleet.clone()), Key::Demands(tenant.clone())]);
-                let demands = stages.demands.get(tenant).into_iter().flat_map(Map::values);
-                keys.extend(demands.flat_map(|parsed| admission::config_maps(parsed)).map(Key::ConfigMap));
+                keys.extend([Key::Fleet(tenant.fleet.clone()), Key::AdmissionQueue(tenant.clone())]);
+                let admission = stages.admission.get(tenant).into_iter().flat_map(SmallMap::values);
+                keys.extend(admission.flat_map(|parsed| admission::config_maps(parsed)).map(Key::ConfigMap));
             }
             Unit::Alias(key) => {
-                keys.extend([Key::Applicants(key.clone()), Key::Host(key.clone())]);
+                keys.extend([Key::AliasClaims(key.clone()), Key::Host(key.clone())]);
                 keys.extend(key.parent().map(Key::Host));
-                for Applicant { host, .. } in stages.applicants.get(key).into_iter().flat_map(Map::keys) {
+                for AliasClaim { host, .. } in stages.alias_claims.get(key).into_iter().flat_map(SmallMap::keys) {
                     let tls = stages.hosts.get(host).into_iter().flat_map(|host| &host.tls);
                     keys.extend(tls.flat_map(|tls| &tls.certificates).map(certificate::secret_of).map(Key::Coverage));
                     keys.push(Key::Host(host.clone()));
@@ -153,7 +153,7 @@ impl Unit {
                 keys.extend(key.parent().map(Key::Host));
             }
             Unit::Output(key) | Unit::Canary(key) => {
-                keys.push(Key::Answers(key.clone()));
+                keys.push(Key::Decisions(key.clone()));
                 keys.push(Key::Parsed(key.clone()));
                 keys.push(Key::Tls(key.clone()));
                 if let Some(parsed) = stages.parsed(key) {
@@ -198,16 +198,16 @@ pub(crate) fn fleet_reads(name: &FleetName, state: Option<&FleetState>) -> Vec<K
 }
 
 /// Returns the keys through which Ingresses read the classes of a fleet.
-pub(crate) fn class_reads(world: &World, name: &FleetName) -> Vec<Key> {
-    let settings = world.settings();
-    let classes = world.classes().filter(|class| matches!(class, Object::IngressClass(_)));
+pub(crate) fn class_reads(cluster: &ClusterState, name: &FleetName) -> Vec<Key> {
+    let settings = cluster.settings();
+    let classes = cluster.classes().filter(|class| matches!(class, Object::IngressClass(_)));
     let named = classes.filter(|class| fleet::named_by(settings, class).as_ref() == Some(name));
     let mut keys: Vec<Key> = named.map(|class| Key::Class(class.key().name.clone())).collect();
-    let default = world.default_class().map(|class| Key::Class(class.metadata.name().into()));
+    let default = cluster.default_class().map(|class| Key::Class(class.metadata.name().into()));
     if default.is_some_and(|default| keys.contains(&default)) {
         keys.push(Key::DefaultClass);
     }
-    if settings.builtin_classes && *name == settings.default_fleet && world.class(BUILTIN_CLASS).is_none() {
+    if settings.builtin_classes && *name == settings.default_fleet && cluster.class(BUILTIN_CLASS).is_none() {
         keys.push(Key::Class(BUILTIN_CLASS.into()));
     }
     keys

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use config::Domain;
 
 use super::{Key, Stages, Unit};
-use crate::cluster::{FleetName, FleetSettings, Settings, World};
-use crate::collections::{Map, Set};
+use crate::cluster::{ClusterState, FleetName, FleetSettings, Settings};
+use crate::collections::{SmallMap, SmallSet};
 use crate::fleet::{self, FleetOutput, FleetState};
 use crate::ingress::admission;
-use crate::ingress::canary::{Answers, Bid};
+use crate::ingress::canary::{Candidate, Decisions};
 use crate::ingress::class::ClassView;
-use crate::ingress::hosts::{AliasState, Applicant, HostRequests, HostState, HostView};
+use crate::ingress::hosts::{AliasClaim, AliasState, HostRequests, HostState, HostView};
 use crate::ingress::output::OutputView;
 use crate::ingress::parse::{Parsed, Route};
 use crate::ingress::path_claims::{Contender, PathSlot};
@@ -20,7 +20,7 @@ use crate::ingress::tls::{self, TlsChoices};
 use crate::model::{Draft, HostKey};
 use crate::objects::{ConfigMap, Ingress, IngressClass, NamespacedName, ProxyFleet, Secret};
 use crate::references::ReferenceView;
-use crate::references::backend::{self, BackendState, Shape};
+use crate::references::backend::{self, BackendState, ServiceInfo};
 use crate::references::certificate::CertificateState;
 use crate::references::files::Files;
 use crate::tenancy::caps::Tenant;
@@ -28,15 +28,15 @@ use crate::tenancy::claims::HostClaims;
 
 /// The read access of one unit. It implements the view traits of all lower modules.
 pub(crate) struct View<'a> {
-    world: &'a World,
+    cluster: &'a ClusterState,
     stages: &'a Stages,
     declared: Option<(Unit, Vec<Key>)>,
 }
 
 impl<'a> View<'a> {
-    pub(crate) fn new(world: &'a World, stages: &'a Stages, unit: &Unit) -> View<'a> {
-        let declared = cfg!(debug_assertions).then(|| (unit.clone(), unit.refs(world, stages)));
-        View { world, stages, declared }
+    pub(crate) fn new(cluster: &'a ClusterState, stages: &'a Stages, unit: &Unit) -> View<'a> {
+        let declared = cfg!(debug_assertions).then(|| (unit.clone(), unit.declared_reads(cluster, stages)));
+        View { cluster, stages, declared }
     }
 
     fn reads(&self, key: impl FnOnce() -> Key) {
@@ -48,19 +48,19 @@ impl<'a> View<'a> {
 
     pub(crate) fn proxy_fleet(&self, name: &FleetName) -> Option<&'a ProxyFleet> {
         self.reads(|| Key::ProxyFleet(name.clone()));
-        self.world.proxy_fleet(name)
+        self.cluster.proxy_fleet(name)
     }
 
     pub(crate) fn admit(&self, tenant: &Tenant) -> Vec<Arc<Parsed>> {
-        self.reads(|| Key::Demands(tenant.clone()));
-        self.stages.demands.get(tenant).map(|demands| admission::admit(self, tenant, demands)).unwrap_or_default()
+        self.reads(|| Key::AdmissionQueue(tenant.clone()));
+        self.stages.admission.get(tenant).map(|admission| admission::admit(self, tenant, admission)).unwrap_or_default()
     }
 
     pub(crate) fn read_backend(&self, key: &NamespacedName) -> BackendState {
         self.reads(|| Key::Service(key.clone()));
         self.reads(|| Key::Slices(key.clone()));
-        let Some(service) = self.world.service(key) else { return BackendState::default() };
-        backend::read(service, self.world.slices_of(key), self.settings().allow_loopback_endpoints)
+        let Some(service) = self.cluster.service(key) else { return BackendState::default() };
+        backend::read(service, self.cluster.slices_of(key), self.settings().allow_loopback_endpoints)
     }
 
     pub(crate) fn choose_tls(&self, key: &NamespacedName) -> Option<TlsChoices> {
@@ -69,7 +69,7 @@ impl<'a> View<'a> {
 
     pub(crate) fn fleet_output(&self, name: &FleetName) -> (Option<FleetOutput>, Option<Arc<Draft>>) {
         self.reads(|| Key::Consent(name.clone()));
-        fleet::output(self, name, self.proxy_fleet(name), self.world.fleets_named_by_classes().contains(name))
+        fleet::output(self, name, self.proxy_fleet(name), self.cluster.fleets_named_by_classes().contains(name))
     }
 
     fn fleet_state(&self, name: &FleetName) -> Option<&'a FleetState> {
@@ -79,14 +79,14 @@ impl<'a> View<'a> {
 
     pub(crate) fn secret(&self, key: &NamespacedName) -> Option<&'a Secret> {
         self.reads(|| Key::Secret(key.clone()));
-        self.world.secret(key)
+        self.cluster.secret(key)
     }
 }
 
 impl ReferenceView for View<'_> {
-    fn backend(&self, key: &NamespacedName) -> Option<&Arc<Shape>> {
+    fn backend(&self, key: &NamespacedName) -> Option<&Arc<ServiceInfo>> {
         self.reads(|| Key::Backend(key.clone()));
-        self.stages.backends.get(key)?.shape.as_ref()
+        self.stages.backends.get(key)?.info.as_ref()
     }
 
     fn certificate(&self, key: &NamespacedName) -> &CertificateState {
@@ -101,7 +101,7 @@ impl ReferenceView for View<'_> {
 
     fn config_map(&self, key: &NamespacedName) -> Option<&ConfigMap> {
         self.reads(|| Key::ConfigMap(key.clone()));
-        self.world.config_map(key)
+        self.cluster.config_map(key)
     }
 }
 
@@ -117,22 +117,22 @@ impl FleetView for View<'_> {
 
 impl ClassView for View<'_> {
     fn settings(&self) -> &Settings {
-        self.world.settings()
+        self.cluster.settings()
     }
 
     fn ingress(&self, key: &NamespacedName) -> Option<&Ingress> {
         self.reads(|| Key::Ingress(key.clone()));
-        self.world.ingress(key)
+        self.cluster.ingress(key)
     }
 
     fn class(&self, name: &str) -> Option<&IngressClass> {
         self.reads(|| Key::Class(name.into()));
-        self.world.class(name)
+        self.cluster.class(name)
     }
 
     fn default_class(&self) -> Option<&IngressClass> {
         self.reads(|| Key::DefaultClass);
-        self.world.default_class()
+        self.cluster.default_class()
     }
 
     fn is_declared(&self, fleet: &FleetName) -> bool {
@@ -151,9 +151,9 @@ impl HostView for View<'_> {
         self.stages.hosts.get(key).map(Arc::as_ref)
     }
 
-    fn applicants(&self, key: &HostKey) -> Option<&Set<Applicant>> {
-        self.reads(|| Key::Applicants(key.clone()));
-        self.stages.applicants.get(key)
+    fn alias_claims(&self, key: &HostKey) -> Option<&SmallSet<AliasClaim>> {
+        self.reads(|| Key::AliasClaims(key.clone()));
+        self.stages.alias_claims.get(key)
     }
 
     fn covers(&self, secret: &NamespacedName, name: &Domain) -> bool {
@@ -183,13 +183,13 @@ impl OutputView for View<'_> {
         self.stages.paths.winner(slot, namespace)
     }
 
-    fn bids(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&Bid> {
+    fn candidates(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&Candidate> {
         self.reads(|| Key::Path(route.slot(host.clone())));
-        self.stages.canaries.bids(host, route, namespace)
+        self.stages.canaries.candidates(host, route, namespace)
     }
 
-    fn answers(&self, canary: &NamespacedName) -> Option<&Map<NamespacedName, Answers>> {
-        self.reads(|| Key::Answers(canary.clone()));
-        self.stages.canaries.answers(canary)
+    fn decisions(&self, canary: &NamespacedName) -> Option<&SmallMap<NamespacedName, Decisions>> {
+        self.reads(|| Key::Decisions(canary.clone()));
+        self.stages.canaries.decisions(canary)
     }
 }

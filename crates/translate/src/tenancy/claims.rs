@@ -2,24 +2,24 @@
 
 use config::CertificateName;
 
-use crate::collections::{Map, Set, Table};
+use crate::collections::{SmallMap, SmallSet, Table};
 use crate::model::{Claimant, HostClaim, HostKey};
 
 /// All claims for one host.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HostClaims {
-    all: Set<Claimant>,
-    by_namespace: Map<Box<str>, NamespaceClaims>,
+    all: SmallSet<Claimant>,
+    by_namespace: SmallMap<Box<str>, NamespaceClaims>,
 }
 
 /// The claims of one namespace for one host.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NamespaceClaims {
-    all: Set<Claimant>,
+    all: SmallSet<Claimant>,
     /// The number of claims with a rule.
     rules: usize,
     /// The claims with TLS. Those with a rule sort first, and among them those with a certificate.
-    tls: Map<(bool, bool, Claimant), Vec<CertificateName>>,
+    tls: SmallMap<(bool, bool, Claimant), Vec<CertificateName>>,
 }
 
 impl NamespaceClaims {
@@ -97,7 +97,7 @@ impl Claims {
     pub(crate) fn add_host(&mut self, key: &HostKey, claim: &HostClaim) {
         let claimant = claim.claimant.clone();
         let host = self.hosts.or_default(key);
-        host.by_namespace.or_default(claimant.ingress.namespace.clone()).add(claim);
+        host.by_namespace.or_default(claimant.source.namespace.clone()).add(claim);
         host.all.insert(claimant, ());
     }
 
@@ -105,10 +105,10 @@ impl Claims {
         let claimant = &claim.claimant;
         let Some(host) = self.hosts.get_mut(key) else { return };
         host.all.remove(claimant);
-        if let Some(namespace) = host.by_namespace.get_mut(&claimant.ingress.namespace) {
+        if let Some(namespace) = host.by_namespace.get_mut(&claimant.source.namespace) {
             namespace.remove(claim);
             if namespace.all.is_empty() {
-                host.by_namespace.remove(&claimant.ingress.namespace);
+                host.by_namespace.remove(&claimant.source.namespace);
             }
         }
         if host.all.is_empty() {

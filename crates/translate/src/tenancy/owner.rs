@@ -36,7 +36,7 @@ pub(crate) struct HostTlsChoice {
 impl Ownership {
     /// Returns the namespace that owns the host.
     pub(crate) fn namespace(&self) -> &str {
-        &self.owner.ingress.namespace
+        &self.owner.source.namespace
     }
 }
 
@@ -51,18 +51,18 @@ pub(crate) fn decide(
     let own = claims.first()?;
     let parent_key = parent.and_then(|_| key.parent());
     let (owner, covered_by) = match parent {
-        Some(parent) if parent.owner < *own && parent.namespace() != &*own.ingress.namespace => {
+        Some(parent) if parent.owner < *own && parent.namespace() != &*own.source.namespace => {
             (parent.owner.clone(), parent_key.as_ref().map(|key| key.domain.clone()))
         }
         _ => (own.clone(), None),
     };
-    let namespace = &owner.ingress.namespace;
+    let namespace = &owner.source.namespace;
     let of_owner = claims.of(namespace);
-    let first = of_owner.and_then(NamespaceClaims::first).map(|claimant| claimant.ingress.clone());
+    let first = of_owner.and_then(NamespaceClaims::first).map(|claimant| claimant.source.clone());
     let has_rule = of_owner.is_some_and(NamespaceClaims::has_rule);
     let tls = match of_owner.and_then(NamespaceClaims::tls) {
         Some((claimant, certificates)) => Some(HostTlsChoice {
-            source: (!certificates.is_empty()).then(|| claimant.ingress.clone()),
+            source: (!certificates.is_empty()).then(|| claimant.source.clone()),
             certificates: certificates.clone(),
             inherited: None,
         }),

@@ -23,7 +23,7 @@ fn fault(value: Value) -> (String, String) {
 }
 
 #[test]
-fn faults_name_their_field() {
+fn errors_name_their_field() {
     let cases = [
         (json!({"kind": "Ingress"}), "apiVersion"),
         (json!({"apiVersion": "v1"}), "kind"),
@@ -112,7 +112,7 @@ fn nulls_count_as_absent_and_unknown_fields_are_dropped() {
 }
 
 #[test]
-fn no_fault_shows_a_value_of_a_secret() {
+fn errors_hide_secret_values() {
     for data in [json!({"tls.key": "hunter2!"}), json!({"tls.key": 12345}), json!("hunter2!")] {
         let value = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}, "data": data});
         let error = Object::from_value(value).unwrap_err();
@@ -124,7 +124,7 @@ fn no_fault_shows_a_value_of_a_secret() {
 }
 
 #[test]
-fn only_the_values_that_are_read_are_kept_and_the_others_are_checked_all_the_same() {
+fn unused_values_are_validated_and_discarded() {
     let object = |kind: &str, data: Value| {
         Object::from_value(json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": "s"}, "data": data}))
     };
@@ -142,7 +142,7 @@ fn only_the_values_that_are_read_are_kept_and_the_others_are_checked_all_the_sam
 }
 
 #[test]
-fn names_that_are_long_or_hold_control_characters_are_shown_short_and_escaped() {
+fn names_in_errors_are_truncated_and_escaped() {
     let name = format!("a\u{1b}[31m\n{}", "b".repeat(100_000));
     let labels = json!({ name.clone(): 7 });
     for value in [

@@ -41,7 +41,7 @@ fn fleet(name: &str, ports: Option<(u16, u16)>) -> Change {
     }))
 }
 
-fn gone(name: &str) -> Change {
+fn delete_fleet(name: &str) -> Change {
     let (kind, namespace, name) = ("ProxyFleet".to_owned(), "proxies".to_owned(), name.to_owned());
     Change::Delete(ObjectRef { kind, namespace, name })
 }
@@ -55,7 +55,7 @@ fn settings() -> Settings {
 }
 
 /// Creates two fleets besides the default one, with `first` and `second` Ingresses on the same hosts.
-fn world(first: usize, second: usize) -> Engine {
+fn two_fleets(first: usize, second: usize) -> Engine {
     let mut engine = Engine::new(settings());
     let mut changes = vec![
         class("first", Some("first")),
@@ -79,7 +79,7 @@ fn served(translation: &Translation, ingress: &str) -> Served {
 }
 
 /// Returns how much of a ProxyFleet is served and the reasons of its findings.
-fn said(translation: &Translation, name: &str) -> (Served, Vec<&'static str>) {
+fn fleet_status(translation: &Translation, name: &str) -> (Served, Vec<&'static str>) {
     let id = ObjectRef { kind: "ProxyFleet".to_owned(), namespace: "proxies".to_owned(), name: name.to_owned() };
     let draft = &translation.drafts[&(&id).into()];
     (draft.served, draft.findings.iter().map(|finding| finding.reason).collect())
@@ -88,15 +88,15 @@ fn said(translation: &Translation, name: &str) -> (Served, Vec<&'static str>) {
 /// Applies changes, and checks that they match the full translation and affect only the `touched` fleet.
 fn apply(engine: &mut Engine, touched: &str, changes: Vec<Change>) -> FleetDelta {
     let mut delta: Delta = engine.apply(changes);
-    assert_eq!(engine.translation(), translate(engine.world()));
+    assert_eq!(engine.translation(), translate(engine.cluster()));
     let of_fleet = delta.fleets.remove(&named(touched)).unwrap_or_default();
-    assert!(delta.fleets.is_empty(), "a change of {touched} says something about {:?}", delta.fleets.keys());
+    assert!(delta.fleets.is_empty(), "a change of {touched} affects {:?}", delta.fleets.keys());
     of_fleet
 }
 
 #[test]
 fn a_class_may_name_a_fleet_that_comes_later() {
-    let mut engine = world(2, 2);
+    let mut engine = two_fleets(2, 2);
     engine.apply(vec![class("third", Some("third")), ingress("late", "third", "h0.example")]);
     assert_eq!(served(&engine.translation(), "late"), Served::Refused);
     let delta = apply(&mut engine, "third", vec![fleet("third", Some((81, 444)))]);
@@ -104,25 +104,25 @@ fn a_class_may_name_a_fleet_that_comes_later() {
     assert_eq!(kinds.iter().filter(|kind| **kind == Kind::Host).count(), 2, "on both listeners: {kinds:?}");
     assert_eq!((kinds.len(), delta.ended), (2 + 2 + 1 + 1, false), "listeners, hosts, a fragment, a pool");
     assert_eq!(served(&engine.translation(), "late"), Served::Full);
-    assert_eq!(said(&engine.translation(), "third"), (Served::Full, vec![]));
+    assert_eq!(fleet_status(&engine.translation(), "third"), (Served::Full, vec![]));
 }
 
 #[test]
-fn the_end_of_a_fleet_is_one_word_and_no_removals() {
-    let mut engine = world(3, 2);
-    let delta = apply(&mut engine, "first", vec![gone("first")]);
+fn deleting_a_fleet_sends_no_removals() {
+    let mut engine = two_fleets(3, 2);
+    let delta = apply(&mut engine, "first", vec![delete_fleet("first")]);
     assert_eq!(delta, FleetDelta { ended: true, ..FleetDelta::default() });
     assert_eq!(served(&engine.translation(), "first-0"), Served::Refused);
     assert_eq!(served(&engine.translation(), "second-0"), Served::Full);
-    assert!(!engine.world().fleets().contains_key(&named("first")));
+    assert!(!engine.cluster().fleets().contains_key(&named("first")));
     let again = apply(&mut engine, "first", vec![fleet("first", None)]);
     assert_eq!(again.puts.len(), 2 + 3 * 3 + 1, "all of it comes again");
 }
 
 #[test]
-fn other_ports_cost_what_the_fleet_costs() {
+fn changing_ports_reruns_only_that_fleet() {
     let cost = |others: usize| {
-        let mut engine = world(3, others);
+        let mut engine = two_fleets(3, others);
         let delta = apply(&mut engine, "first", vec![fleet("first", Some((81, 444)))]);
         assert!(delta.removes.iter().all(|id| matches!(id.kind, Kind::Listener | Kind::Host)), "{:?}", delta.removes);
         assert_eq!((delta.removes.len(), delta.puts.len()), (2 + 2 * 3, 2 + 2 * 3 + 3));
@@ -133,21 +133,21 @@ fn other_ports_cost_what_the_fleet_costs() {
 
 #[test]
 fn another_workload_changes_no_configuration_and_runs_nothing_else() {
-    let mut engine = world(5, 5);
+    let mut engine = two_fleets(5, 5);
     let mut other = json!({
         "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"namespace": "proxies", "name": "first"},
         "spec": {"workload": {"kind": "Deployment", "name": "edge"}},
     });
     let delta = engine.apply(vec![put(other.clone())]);
     assert!(delta.is_empty() && engine.units_run() == 2, "more ran than the two units of the fleet");
-    let workload = engine.world().fleets()[&named("first")].clone().unwrap();
+    let workload = engine.cluster().fleets()[&named("first")].clone().unwrap();
     assert_eq!((workload.kind.as_str(), workload.name.as_str()), ("Deployment", "edge"));
     other["spec"]["workload"]["name"] = json!("Edge");
     assert!(translate::Object::from_value(other).unwrap_err().to_string().contains("spec.workload.name"));
 }
 
 #[test]
-fn listeners_that_cannot_be_are_said_and_the_fleet_is_none() {
+fn invalid_listeners_reject_the_fleet() {
     let listener = |name: &str, port: u16, protocol: &str| json!({"name": name, "port": port, "protocol": protocol});
     let (http, https) = (listener("a", 80, "HTTP"), listener("b", 443, "HTTPS"));
     let wrong = [
@@ -159,7 +159,7 @@ fn listeners_that_cannot_be_are_said_and_the_fleet_is_none() {
         json!([listener("a", 0, "HTTP"), https]),
     ];
     for listeners in wrong {
-        let mut engine = world(1, 1);
+        let mut engine = two_fleets(1, 1);
         let delta = apply(
             &mut engine,
             "first",
@@ -169,21 +169,21 @@ fn listeners_that_cannot_be_are_said_and_the_fleet_is_none() {
             }))],
         );
         assert!(delta.ended, "{listeners}");
-        assert_eq!(said(&engine.translation(), "first"), (Served::Refused, vec!["Rejected"]), "{listeners}");
+        assert_eq!(fleet_status(&engine.translation(), "first"), (Served::Refused, vec!["Rejected"]), "{listeners}");
         assert_eq!(served(&engine.translation(), "first-0"), Served::Refused);
-        assert!(!engine.world().fleets().contains_key(&named("first")), "its pods are nobody");
+        assert!(!engine.cluster().fleets().contains_key(&named("first")), "a rejected fleet must not be declared");
         let delta = apply(&mut engine, "first", vec![fleet("first", None)]);
-        assert!(!delta.puts.is_empty(), "mended");
+        assert!(!delta.puts.is_empty(), "the fixed fleet has no resources");
     }
 }
 
 #[test]
 fn a_fleet_without_a_class_has_its_listeners_and_nothing_else() {
-    let mut engine = world(2, 2);
+    let mut engine = two_fleets(2, 2);
     let delta = apply(&mut engine, "first", vec![class("first", Some("nobody"))]);
     assert!(delta.puts.is_empty() && delta.removes.iter().all(|id| id.kind != Kind::Listener));
-    assert_eq!(said(&engine.translation(), "first"), (Served::Full, vec!["NoClass"]));
-    assert!(!engine.world().fleets_named_by_classes().contains(&named("first")));
+    assert_eq!(fleet_status(&engine.translation(), "first"), (Served::Full, vec!["NoClass"]));
+    assert!(!engine.cluster().fleets_named_by_classes().contains(&named("first")));
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn a_fleet_of_the_command_line_takes_the_ports_of_its_object_unless_they_are_fix
         let notes: Vec<_> = translation.drafts[&(&id).into()].findings.iter().map(|finding| finding.reason).collect();
         assert_eq!(notes, if fixed { vec!["ListenersFixed"] } else { vec![] }, "the builtin class names it");
         assert!(
-            engine.world().fleets()[&FleetName::new("scalws", "default")].is_some(),
+            engine.cluster().fleets()[&FleetName::new("scalws", "default")].is_some(),
             "its workload counts either way"
         );
     }
@@ -225,8 +225,11 @@ fn with_settings(port: u16, settings: Value) -> Change {
 
 #[test]
 fn a_redirect_never_names_the_port_of_the_pod() {
-    let delta =
-        apply(&mut world(1, 0), "first", vec![with_settings(8443, json!({"defaults": {"forceSslRedirect": true}}))]);
+    let delta = apply(
+        &mut two_fleets(1, 0),
+        "first",
+        vec![with_settings(8443, json!({"defaults": {"forceSslRedirect": true}}))],
+    );
     let fragment = delta.puts.iter().find(|resource| resource.id.kind == Kind::Fragment).unwrap();
     let text = String::from_utf8_lossy(&fragment.bytes);
     assert!(text.contains(r#""toHttps":{"status":308,"port":443"#), "{text}");
@@ -245,7 +248,7 @@ fn changes_of_defaults() -> Vec<Change> {
     let backend = json!({"service": {"name": "own", "port": {"number": 80}}});
     [
         [with_settings(443, all.clone()), with_settings(8443, all)],
-        [with_settings(443, json!({"tls": {"rejectHandshake": true}})), gone("first")],
+        [with_settings(443, json!({"tls": {"rejectHandshake": true}})), delete_fleet("first")],
         [class("first", Some("first")), class("first", Some("second"))],
         [ingress("moves", "first", "a.example"), ingress("moves", "first", "b.example")],
         of("Ingress", json!({"spec": {"ingressClassName": "first", "defaultBackend": backend}})),
@@ -258,17 +261,17 @@ fn changes_of_defaults() -> Vec<Change> {
 }
 
 proptest::proptest! {
-    #![proptest_config(proptest::test_runner::Config::with_cases(48))]
+    #![proptest_config(proptest::test_runner::Config::with_cases(testkit::scaled(16, 48)))]
     #[test]
-    fn what_a_fleet_names_comes_and_goes_in_any_order(steps in vec(vec(select(changes_of_defaults()), 1..4), 1..30)) {
-        let mut engine = world(1, 0);
+    fn referenced_objects_can_change_in_any_order(steps in vec(vec(select(changes_of_defaults()), 1..4), 1..30)) {
+        let mut engine = two_fleets(1, 0);
         for step in steps {
             engine.apply(step);
             let translation = engine.translation();
-            assert_eq!(translation, translate(engine.world()));
-            support::is_sound(&translation);
+            assert_eq!(translation, translate(engine.cluster()));
+            support::assert_consistent(&translation);
             let has_a_key = translation.fleets.get(&named("first")).is_some_and(|fleet| !fleet.secrets.is_empty());
-            let consented = engine.world().fleets_named_by_classes().contains(&named("first"));
+            let consented = engine.cluster().fleets_named_by_classes().contains(&named("first"));
             assert!(consented || !has_a_key, "a fleet that no class names got a key");
         }
     }
@@ -282,11 +285,11 @@ fn ends_with(file: &str, mark: &str, wanted: &str) {
     if std::env::var_os("UPDATE_DOCS").is_some() {
         return std::fs::write(path, [head, mark, wanted].concat()).unwrap();
     }
-    assert!(tail == wanted, "{file} is not what the types of the settings say: `cargo xtask docs`");
+    assert!(tail == wanted, "{file} is stale; run `cargo xtask docs`");
 }
 
 #[test]
-fn the_reference_and_the_chart_know_every_setting() {
+fn docs_and_chart_list_every_setting() {
     // Otherwise Helm accepts a misspelled setting, and the API server drops it with only a warning.
     fn strict(schema: &mut Value) {
         let fields = schema.as_object_mut().unwrap();

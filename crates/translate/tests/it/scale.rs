@@ -71,7 +71,7 @@ fn costs(n: usize, one_host: bool) -> Vec<(usize, usize)> {
 }
 
 #[test]
-fn a_point_change_costs_the_same_in_a_large_world() {
+fn a_point_change_costs_the_same_in_a_large_cluster() {
     assert_eq!(costs(20, false), costs(3_000, false));
 }
 
@@ -159,7 +159,7 @@ fn big(paths: &[String]) -> (Translation, config::Loaded) {
 }
 
 #[test]
-fn a_path_too_long_to_travel_is_claimed_from_above_and_answers_503() {
+fn an_oversized_path_claims_its_parent_and_returns_503() {
     let long = format!("/a/{}/{}", "b".repeat(3_000), "c".repeat(9_000));
     let (translation, loaded) = big(&["/ok".to_owned(), long]);
     let claims = loaded.claims.unwrap();
@@ -186,7 +186,7 @@ fn an_ingress_with_too_many_paths_is_disabled_and_claims_its_host() {
 }
 
 #[test]
-fn an_ingress_full_of_faults_costs_what_it_is_long() {
+fn the_findings_of_an_ingress_are_bounded() {
     let host = |i: usize| format!("h{i}.x.io");
     let rules: Vec<Value> = (0..4_000)
         .map(|i| {
@@ -225,7 +225,7 @@ fn rules_without_host_do_not_multiply_without_bound() {
 }
 
 #[test]
-fn host_wide_modes_and_the_caps_of_others_do_not_make_a_point_change_dearer() {
+fn host_modes_and_unrelated_caps_keep_a_point_change_cheap() {
     let cost = |n| {
         let mut engine = engine(n, true);
         let annotated = |name: &str, path: &str| {

@@ -16,7 +16,7 @@ use std::path::Path;
 use base64::Engine as _;
 use config::{Action, Body, HostTls, MemberSource, PathMatch, Share, State, TypedName};
 use serde_json::{Map, Value, json};
-use translate::{Change, Engine, Object, Severity, Translation, World, translate};
+use translate::{Change, ClusterState, Engine, Object, Severity, Translation, translate};
 
 use crate::support;
 
@@ -67,7 +67,7 @@ fn certificates(story: &Value) -> Vec<Value> {
     secrets.collect()
 }
 
-fn referents(story: &Value) -> Vec<Value> {
+fn referenced_objects(story: &Value) -> Vec<Value> {
     let mut out = Vec::new();
     for (part, kind, field) in [("secrets", "Secret", "stringData"), ("configMaps", "ConfigMap", "data")] {
         for (name, mut data) in entries(story, part) {
@@ -279,16 +279,17 @@ fn stories(file: &Path) -> Vec<(String, Value)> {
 fn translated(name: &str, story: &Value) -> Translation {
     let mut settings = support::settings(true, false);
     settings.allow_loopback_endpoints = story.get("loopback").is_some_and(|v| v == true);
-    let mut objects = [services(story), certificates(story), referents(story), list(story, "objects")].concat();
+    let mut objects =
+        [services(story), certificates(story), referenced_objects(story), list(story, "objects")].concat();
     objects.extend(story.get("fleet").map(fleet));
     objects.extend(list(story, "ingresses").iter().map(ingress));
     let read = |value| Object::from_value(value).unwrap_or_else(|error| panic!("{name}: {error}"));
     let objects: Vec<Object> = objects.into_iter().map(read).collect();
-    let (mut world, mut engine) = (World::new(settings.clone()), Engine::new(settings));
+    let (mut cluster, mut engine) = (ClusterState::new(settings.clone()), Engine::new(settings));
     let mut step = |change: Change| {
-        world.apply(&change);
+        cluster.apply(&change);
         engine.apply(vec![change.clone()]);
-        let translation = translate(&world);
+        let translation = translate(&cluster);
         assert_eq!(translation, engine.translation(), "{name}: the engine differs after {change:?}");
         translation
     };
@@ -300,13 +301,13 @@ fn translated(name: &str, story: &Value) -> Translation {
         step(Change::Delete(object.reference()));
         step(Change::Put(object.clone().into()));
     }
-    support::is_sound(&whole);
+    support::assert_consistent(&whole);
     whole
 }
 
 fn check(name: &str, story: &Value) -> Vec<String> {
     let translation = translated(name, story);
-    let (seen, said) = (summary(&translation), findings(&translation));
+    let (seen, reported) = (summary(&translation), findings(&translation));
     let mut wrong = Vec::new();
     for (part, wanted) in entries(story, "expect") {
         if part != "findings" {
@@ -325,16 +326,16 @@ fn check(name: &str, story: &Value) -> Vec<String> {
         let (start, part) = wanted.split_once(" ... ").unwrap_or((wanted, ""));
         got.starts_with(start) && got.contains(part)
     };
-    if wanted.len() != said.len() || !wanted.iter().all(|w| said.iter().any(|got| fits(w, got))) {
-        wrong.push(format!("{name}: findings\n  wanted {wanted:#?}\n  got    {said:#?}"));
+    if wanted.len() != reported.len() || !wanted.iter().all(|w| reported.iter().any(|got| fits(w, got))) {
+        wrong.push(format!("{name}: findings\n  wanted {wanted:#?}\n  got    {reported:#?}"));
     }
     wrong
 }
 
 #[test]
-fn every_story_comes_true() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stories");
-    let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+fn all_stories_pass() {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stories");
+    let mut files: Vec<_> = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
     assert!(files.len() >= 25, "only {} stories were found", files.len());
     let wrong: Vec<String> =

@@ -9,8 +9,8 @@ use crate::stages::{Key, Unit, View};
 
 impl Engine {
     pub(super) fn fleet(&mut self, unit: &Unit, name: &FleetName) {
-        let view = View::new(&self.world, &self.stages, unit);
-        let new = fleet::state(self.world.settings(), name, view.proxy_fleet(name));
+        let view = View::new(&self.cluster, &self.stages, unit);
+        let new = fleet::state(self.cluster.settings(), name, view.proxy_fleet(name));
         let old = match &new {
             Some(new) => self.stages.fleets.insert(name.clone(), new.clone()),
             None => self.stages.fleets.remove(name),
@@ -25,11 +25,11 @@ impl Engine {
             Some(FleetState::Usable(..)) => self.ledger.fleet(name),
             Some(FleetState::Refused) | None => self.ledger.end_fleet(name),
         }
-        self.touch(&Key::Fleet(name.clone()));
+        self.invalidate(&Key::Fleet(name.clone()));
     }
 
     pub(super) fn fleet_output(&mut self, unit: &Unit, name: &FleetName) {
-        let (new, draft) = View::new(&self.world, &self.stages, unit).fleet_output(name);
+        let (new, draft) = View::new(&self.cluster, &self.stages, unit).fleet_output(name);
         self.ledger.draft(&ObjectId::new("ProxyFleet", name.key().clone()), draft);
         let old = match &new {
             Some(new) => self.stages.fleet_outputs.insert(name.clone(), new.clone()),
@@ -38,10 +38,10 @@ impl Engine {
         if old == new {
             return;
         }
-        for (output, more) in [(&new, true), (&old, false)] {
-            let Some(FleetOutput { held, backend, .. }) = output else { continue };
-            self.needs.hold(name, held, more);
-            backend.iter().for_each(|backend| self.needs.backend(backend, more));
+        for (output, add) in [(&new, true), (&old, false)] {
+            let Some(FleetOutput { shared, backend, .. }) = output else { continue };
+            self.refcounts.update(name, shared, add);
+            backend.iter().for_each(|backend| self.refcounts.backend(backend, add));
         }
         for listener in old.iter().flat_map(|old| &old.listeners) {
             self.ledger.resource(name, &listener.id, None);

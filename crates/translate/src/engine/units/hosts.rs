@@ -37,21 +37,21 @@ impl Engine {
         for (host, claim) in &new.hosts {
             if old.hosts.get(host) != Some(claim) {
                 self.stages.claims.add_host(host, &claim.0);
-                claim.1.iter().for_each(|wishes| self.stages.requests.add(host, &claim.0.claimant, wishes));
+                claim.1.iter().for_each(|request| self.stages.requests.add(host, &claim.0.claimant, request));
                 hosts.insert(host.clone());
             }
         }
         for host in hosts {
-            self.touch(&Key::Claims(host));
+            self.invalidate(&Key::Claims(host));
         }
         for (slot, contender) in old.slots.iter().filter(|slot| new.slots.binary_search(slot).is_err()) {
             if self.stages.paths.remove_path(slot, contender) {
-                self.touch(&Key::Path(slot.clone()));
+                self.invalidate(&Key::Path(slot.clone()));
             }
         }
         for (slot, contender) in new.slots.iter().filter(|slot| old.slots.binary_search(slot).is_err()) {
             if self.stages.paths.add_path(slot.clone(), contender.clone()) {
-                self.touch(&Key::Path(slot.clone()));
+                self.invalidate(&Key::Path(slot.clone()));
             }
         }
     }
@@ -59,18 +59,18 @@ impl Engine {
     pub(super) fn host(&mut self, unit: &Unit, key: &HostKey) {
         let claimed = self.stages.claims.host(key).is_some();
         self.declare_while(unit, claimed);
-        let new = if claimed { hosts::decide(&View::new(&self.world, &self.stages, unit), key) } else { None };
+        let new = if claimed { hosts::decide(&View::new(&self.cluster, &self.stages, unit), key) } else { None };
         let old = self.stages.hosts.get(key).cloned();
         if old.as_deref() == new.as_ref() {
             return;
         }
-        for (name, applicant) in old.iter().flat_map(|state| state.applications(key)) {
-            self.stages.applicants.or_default(&name).remove(&applicant);
-            self.touch(&Key::Applicants(name));
+        for (name, claim) in old.iter().flat_map(|state| state.alias_claims(key)) {
+            self.stages.alias_claims.or_default(&name).remove(&claim);
+            self.invalidate(&Key::AliasClaims(name));
         }
-        for (name, applicant) in new.iter().flat_map(|state| state.applications(key)) {
-            self.stages.applicants.or_default(&name).insert(applicant, ());
-            self.touch(&Key::Applicants(name));
+        for (name, claim) in new.iter().flat_map(|state| state.alias_claims(key)) {
+            self.stages.alias_claims.or_default(&name).insert(claim, ());
+            self.invalidate(&Key::AliasClaims(name));
         }
         let served = self.stages.served(key).cloned();
         match new {
@@ -78,16 +78,16 @@ impl Engine {
             None => drop(self.stages.hosts.remove(key)),
         }
         self.serve(key, served.as_deref());
-        self.touch(&Key::Host(key.clone()));
+        self.invalidate(&Key::Host(key.clone()));
     }
 
     pub(super) fn alias(&mut self, unit: &Unit, key: &HostKey) {
-        let asked = self.stages.applicants.get(key).is_some_and(|applicants| !applicants.is_empty());
-        self.declare_while(unit, asked);
-        if !asked {
-            self.stages.applicants.remove(key);
+        let requested = self.stages.alias_claims.get(key).is_some_and(|alias_claims| !alias_claims.is_empty());
+        self.declare_while(unit, requested);
+        if !requested {
+            self.stages.alias_claims.remove(key);
         }
-        let new = alias::decide(&View::new(&self.world, &self.stages, unit), key);
+        let new = alias::decide(&View::new(&self.cluster, &self.stages, unit), key);
         if self.stages.aliases.get(key) == new.as_ref() {
             return;
         }
@@ -97,16 +97,16 @@ impl Engine {
             None => drop(self.stages.aliases.remove(key)),
         }
         self.serve(key, served.as_deref());
-        self.touch(&Key::Alias(key.clone()));
+        self.invalidate(&Key::Alias(key.clone()));
     }
 
     /// Replaces the resources of a host name and their references.
     fn serve(&mut self, key: &HostKey, old: Option<&HostState>) {
         if let Some(new) = self.stages.served(key) {
-            self.needs.hold(&key.fleet, &new.held(), true);
+            self.refcounts.update(&key.fleet, &new.shared(), true);
         }
         if let Some(old) = old {
-            self.needs.hold(&key.fleet, &old.held(), false);
+            self.refcounts.update(&key.fleet, &old.shared(), false);
             let route = self.stages.unmatched(&key.fleet).and_then(|unmatched| unmatched.route.as_ref());
             let last = route.map(|_| fleet::default_backend_fragment(&key.fleet, &key.domain));
             for id in host_ids(key, &old.listeners).into_iter().chain(last) {

@@ -12,21 +12,21 @@ use crate::stages::{IngressStages, Key, Unit, View};
 
 impl Engine {
     pub(super) fn parse(&mut self, unit: &Unit, key: &NamespacedName) {
-        let exists = self.world.ingress(key).is_some();
-        let refs = if exists { unit.refs(&self.world, &self.stages) } else { Vec::new() };
-        self.declare(unit, refs);
-        let view = View::new(&self.world, &self.stages, unit);
+        let exists = self.cluster.ingress(key).is_some();
+        let declared_reads = if exists { unit.declared_reads(&self.cluster, &self.stages) } else { Vec::new() };
+        self.declare(unit, declared_reads);
+        let view = View::new(&self.cluster, &self.stages, unit);
         let new = parse::parse(&view, key).map(Arc::new);
         if let Some(tenant) = new.as_ref().and_then(|parsed| admission::capped_tenant(&view, parsed)) {
-            self.demand(key, new.map(|parsed| (tenant, parsed)));
+            self.set_pending(key, new.map(|parsed| (tenant, parsed)));
         } else {
-            self.demand(key, None);
-            self.pass_on(key, new);
+            self.set_pending(key, None);
+            self.set_parsed(key, new);
         }
     }
 
     /// Stores the parsed Ingress and queues its later units if it changed.
-    pub(super) fn pass_on(&mut self, key: &NamespacedName, new: Option<Arc<Parsed>>) {
+    pub(super) fn set_parsed(&mut self, key: &NamespacedName, new: Option<Arc<Parsed>>) {
         let ours = new.is_some();
         let ingress = self.stages.ingresses.or_default(key);
         if ingress.parsed == new {
@@ -35,29 +35,29 @@ impl Engine {
         }
         ingress.parsed = new;
         for later in [Unit::Tls(key.clone()), Unit::Output(key.clone())] {
-            let refs = if ours { later.refs(&self.world, &self.stages) } else { Vec::new() };
-            self.declare(&later, refs);
+            let declared_reads = if ours { later.declared_reads(&self.cluster, &self.stages) } else { Vec::new() };
+            self.declare(&later, declared_reads);
             self.queue.insert(later);
         }
     }
 
     pub(super) fn tls(&mut self, unit: &Unit, key: &NamespacedName) {
-        let new = View::new(&self.world, &self.stages, unit).choose_tls(key);
+        let new = View::new(&self.cluster, &self.stages, unit).choose_tls(key);
         let ingress = self.stages.ingresses.or_default(key);
         if ingress.tls.as_deref() != new.as_ref() {
             ingress.tls = new.map(Arc::new);
-            self.touch(&Key::Tls(key.clone()));
+            self.invalidate(&Key::Tls(key.clone()));
         }
         self.register(key);
-        let canary = self.stages.parsed(key).filter(|parsed| !parsed.shadows.is_empty());
-        let bids = canary.map(|parsed| canary::bids(&View::new(&self.world, &self.stages, unit), parsed));
-        for slot in self.stages.canaries.bid(key, bids.unwrap_or_default()) {
-            self.touch(&Key::Path(slot));
+        let canary = self.stages.parsed(key).filter(|parsed| !parsed.canary_routes.is_empty());
+        let candidates = canary.map(|parsed| canary::candidates(&View::new(&self.cluster, &self.stages, unit), parsed));
+        for slot in self.stages.canaries.set_candidates(key, candidates.unwrap_or_default()) {
+            self.invalidate(&Key::Path(slot));
         }
     }
 
     pub(super) fn output(&mut self, unit: &Unit, key: &NamespacedName) {
-        let new = output::output(&View::new(&self.world, &self.stages, unit), key);
+        let new = output::output(&View::new(&self.cluster, &self.stages, unit), key);
         let ingress = self.stages.ingresses.or_default(key);
         if ingress.output.as_deref() == new.as_ref() {
             self.prune(key);
@@ -67,9 +67,9 @@ impl Engine {
         let old = std::mem::replace(&mut ingress.output, new.clone());
         self.count(new.as_deref(), true);
         self.count(old.as_deref(), false);
-        for canary in old.iter().chain(&new).flat_map(|output| output.answers.keys()) {
-            self.stages.canaries.answer(canary, key, new.as_ref().and_then(|new| new.answers.get(canary)));
-            self.touch(&Key::Answers(canary.clone()));
+        for canary in old.iter().chain(&new).flat_map(|output| output.decisions.keys()) {
+            self.stages.canaries.set_decisions(canary, key, new.as_ref().and_then(|new| new.decisions.get(canary)));
+            self.invalidate(&Key::Decisions(canary.clone()));
         }
         if let Some(old) = &old
             && let Some(fleet) = &old.fleet
@@ -82,7 +82,7 @@ impl Engine {
         for output in old.iter().chain(&new) {
             let Some(fleet) = &output.fleet else { continue };
             output
-                .passed
+                .passthrough_hosts
                 .keys()
                 .for_each(|domain| self.emit_host(&HostKey { fleet: fleet.clone(), domain: domain.clone() }));
         }
@@ -98,12 +98,12 @@ impl Engine {
         self.prune(key);
     }
 
-    fn count(&mut self, output: Option<&Output>, more: bool) {
+    fn count(&mut self, output: Option<&Output>, add: bool) {
         let Some(output) = output else { return };
         if let Some(fleet) = &output.fleet {
-            self.needs.hold(fleet, &output.held, more);
+            self.refcounts.update(fleet, &output.shared, add);
         }
-        output.backends.iter().for_each(|backend| self.needs.backend(backend, more));
+        output.backends.iter().for_each(|backend| self.refcounts.backend(backend, add));
     }
 
     /// Removes the entry of an Ingress once it is empty.

@@ -1,7 +1,7 @@
 //! A changed object or result queues the units that read it.
 
 use crate::cluster::{Change, FleetName};
-use crate::collections::Set;
+use crate::collections::SmallSet;
 use crate::engine::Engine;
 use crate::objects::{Object, ObjectId};
 use crate::stages::{Key, Unit, class_reads};
@@ -10,52 +10,52 @@ use crate::{fleet, gateway};
 
 impl Engine {
     /// Applies a change to the cluster state and queues the affected units.
-    pub(crate) fn take(&mut self, change: &Change) {
+    pub(crate) fn apply_change(&mut self, change: &Change) {
         let (id, new): (ObjectId, _) = match change {
             Change::Settings(_) => return,
             Change::Put(object) => (object.id(), Some(object)),
             Change::Delete(reference) => (reference.into(), None),
         };
-        let old = self.world.object(&id).cloned();
+        let old = self.cluster.object(&id).cloned();
         if old.as_ref() == new {
             return;
         }
-        self.world.apply(change);
+        self.cluster.apply(change);
         if old.as_ref().or(new).is_some_and(|object| matches!(object.as_ref(), Object::Gateway(_))) {
             self.ledger.draft(&id, new.and_then(|object| gateway::draft(object)));
         }
         for object in [old.as_ref(), new].into_iter().flatten() {
             let key = object.key().clone();
-            if let Some(fleet) = fleet::named_by(self.world.settings(), object) {
-                self.touch(&Key::Consent(fleet));
+            if let Some(fleet) = fleet::named_by(self.cluster.settings(), object) {
+                self.invalidate(&Key::Consent(fleet));
             }
             match object.as_ref() {
-                Object::ProxyFleet(_) => self.touch(&Key::ProxyFleet(FleetName::of(&key))),
-                Object::Ingress(_) => self.touch(&Key::Ingress(key)),
+                Object::ProxyFleet(_) => self.invalidate(&Key::ProxyFleet(FleetName::of(&key))),
+                Object::Ingress(_) => self.invalidate(&Key::Ingress(key)),
                 Object::IngressClass(class) => {
-                    self.touch(&Key::Class(class.metadata.name().into()));
-                    self.touch(&Key::DefaultClass);
+                    self.invalidate(&Key::Class(class.metadata.name().into()));
+                    self.invalidate(&Key::DefaultClass);
                     // The class may replace the built-in class, which refers to the default fleet.
-                    self.touch(&Key::Consent(self.world.settings().default_fleet.clone()));
+                    self.invalidate(&Key::Consent(self.cluster.settings().default_fleet.clone()));
                 }
-                Object::Service(_) => self.touch(&Key::Service(key)),
+                Object::Service(_) => self.invalidate(&Key::Service(key)),
                 Object::EndpointSlice(slice) => {
                     if let Some(service) = slice.service() {
-                        self.touch(&Key::Slices(service));
+                        self.invalidate(&Key::Slices(service));
                     }
                 }
-                Object::Secret(_) => self.touch(&Key::Secret(key)),
-                Object::ConfigMap(_) => self.touch(&Key::ConfigMap(key)),
+                Object::Secret(_) => self.invalidate(&Key::Secret(key)),
+                Object::ConfigMap(_) => self.invalidate(&Key::ConfigMap(key)),
                 Object::Namespace(_) | Object::Gateway(_) => {}
             }
         }
     }
 
     /// Queues every unit that reads `key`.
-    pub(super) fn touch(&mut self, key: &Key) {
+    pub(super) fn invalidate(&mut self, key: &Key) {
         if let Some(unit) = key.reader() {
             // Unreferenced Services are not translated.
-            if unit.product().is_none_or(|product| self.dependents.contains_key(&product)) {
+            if unit.product().is_none_or(|product| self.readers.contains_key(&product)) {
                 self.queue.insert(unit);
             }
             return;
@@ -63,8 +63,8 @@ impl Engine {
         match key {
             Key::Secret(secret) => {
                 let products = [Key::Certificate(secret.clone()), Key::Files(secret.clone())];
-                let asked_for = products.iter().filter(|product| self.dependents.contains_key(product));
-                self.queue.extend(asked_for.filter_map(Key::source));
+                let in_use = products.iter().filter(|product| self.readers.contains_key(product));
+                self.queue.extend(in_use.filter_map(Key::source));
             }
             Key::Fleet(fleet) => {
                 let readers = self.readers_of_fleet(fleet);
@@ -72,21 +72,21 @@ impl Engine {
             }
             Key::Host(host) => {
                 let claimants = self.stages.claims.host(host).into_iter().flat_map(HostClaims::all);
-                self.queue.extend(claimants.map(|claimant| Unit::Output(claimant.ingress.clone())));
+                self.queue.extend(claimants.map(|claimant| Unit::Output(claimant.source.clone())));
             }
             Key::Alias(name) => {
-                let applicants = self.stages.applicants.get(name).into_iter().flat_map(Set::keys);
+                let alias_claims = self.stages.alias_claims.get(name).into_iter().flat_map(SmallSet::keys);
                 let claimants =
-                    applicants.filter_map(|one| self.stages.claims.host(&one.host)).flat_map(HostClaims::all);
-                self.queue.extend(claimants.map(|claimant| Unit::Output(claimant.ingress.clone())));
+                    alias_claims.filter_map(|one| self.stages.claims.host(&one.host)).flat_map(HostClaims::all);
+                self.queue.extend(claimants.map(|claimant| Unit::Output(claimant.source.clone())));
             }
             Key::Path(slot) => {
                 let contenders = self.stages.paths.contenders(slot);
-                self.queue.extend(contenders.map(|contender| Unit::Output(contender.claimant.ingress.clone())));
+                self.queue.extend(contenders.map(|contender| Unit::Output(contender.claimant.source.clone())));
             }
             _ => {}
         }
-        if let Some(units) = self.dependents.get(key) {
+        if let Some(units) = self.readers.get(key) {
             self.queue.extend(units.keys().cloned());
         }
     }
@@ -94,8 +94,8 @@ impl Engine {
     /// Returns the units of a fleet's Ingresses and hosts. A class that left the fleet has queued its own Ingresses.
     fn readers_of_fleet(&self, name: &FleetName) -> Vec<Unit> {
         let mut readers = Vec::new();
-        let classes = class_reads(&self.world, name);
-        for unit in classes.iter().filter_map(|class| self.dependents.get(class)).flat_map(Set::keys) {
+        let classes = class_reads(&self.cluster, name);
+        for unit in classes.iter().filter_map(|class| self.readers.get(class)).flat_map(SmallSet::keys) {
             let Unit::Parse(key) = unit else { continue };
             readers.push(unit.clone());
             if let Some(parsed) = self.stages.parsed(key).filter(|parsed| parsed.fleet.as_ref() == Some(name)) {
@@ -120,7 +120,7 @@ impl Engine {
             | Unit::Backend(_)
             | Unit::Certificate(_)
             | Unit::Files(_) => {
-                return self.host_reads.or_default(unit);
+                return self.unit_reads.or_default(unit);
             }
         };
         let ingress = self.stages.ingresses.or_default(key);

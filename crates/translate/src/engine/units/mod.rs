@@ -14,11 +14,11 @@ use crate::stages::Unit;
 impl Engine {
     /// Queues every unit that depends only on an object.
     pub(super) fn enqueue_all(&mut self) {
-        for object in self.world.gateway_objects() {
+        for object in self.cluster.gateway_objects() {
             self.ledger.draft(&object.id(), gateway::draft(object));
         }
-        self.queue.extend(self.world.fleet_names().into_iter().map(Unit::Fleet));
-        self.queue.extend(self.world.ingress_keys().cloned().map(Unit::Parse));
+        self.queue.extend(self.cluster.fleet_names().into_iter().map(Unit::Fleet));
+        self.queue.extend(self.cluster.ingress_keys().cloned().map(Unit::Parse));
     }
 
     pub(super) fn run_unit(&mut self, unit: &Unit) {

@@ -8,49 +8,49 @@ use crate::stages::{Key, Unit, View};
 
 impl Engine {
     pub(super) fn backend(&mut self, unit: &Unit, key: &NamespacedName) {
-        if !self.dependents.contains_key(&Key::Backend(key.clone())) {
+        if !self.readers.contains_key(&Key::Backend(key.clone())) {
             if self.stages.backends.remove(key).is_some() {
-                self.needs.service_changed(key);
+                self.refcounts.service_changed(key);
             }
             return;
         }
-        let new = View::new(&self.world, &self.stages, unit).read_backend(key);
+        let new = View::new(&self.cluster, &self.stages, unit).read_backend(key);
         let old = self.stages.backends.insert(key.clone(), new.clone());
         if old.as_ref() != Some(&new) {
-            self.needs.service_changed(key);
+            self.refcounts.service_changed(key);
         }
         // Endpoint changes must not rerun Ingresses.
-        if old.is_none_or(|old| old.shape != new.shape) {
-            self.touch(&Key::Backend(key.clone()));
+        if old.is_none_or(|old| old.info != new.info) {
+            self.invalidate(&Key::Backend(key.clone()));
         }
     }
 
     pub(super) fn files(&mut self, unit: &Unit, key: &NamespacedName) {
         let product = Key::Files(key.clone());
-        let secret = View::new(&self.world, &self.stages, unit).secret(key);
-        let new = secret.filter(|_| self.dependents.contains_key(&product)).map(Files::read);
+        let secret = View::new(&self.cluster, &self.stages, unit).secret(key);
+        let new = secret.filter(|_| self.readers.contains_key(&product)).map(Files::read);
         if self.stages.files.get(key) != new.as_ref() {
             match new {
                 Some(new) => self.stages.files.insert(key.clone(), new),
                 None => self.stages.files.remove(key),
             };
-            self.touch(&product);
+            self.invalidate(&product);
         }
     }
 
     pub(super) fn certificate(&mut self, unit: &Unit, key: &NamespacedName) {
-        if !self.dependents.contains_key(&Key::Certificate(key.clone())) {
+        if !self.readers.contains_key(&Key::Certificate(key.clone())) {
             if self.stages.certificates.remove(key).is_some() {
-                self.needs.secret_changed(key);
+                self.refcounts.secret_changed(key);
             }
             return;
         }
-        let new = certificate::read(View::new(&self.world, &self.stages, unit).secret(key));
+        let new = certificate::read(View::new(&self.cluster, &self.stages, unit).secret(key));
         let old = self.stages.certificates.insert(key.clone(), new.clone());
         if old.as_ref() != Some(&new) {
-            self.needs.secret_changed(key);
-            self.touch(&Key::Certificate(key.clone()));
-            self.touch(&Key::Coverage(key.clone()));
+            self.refcounts.secret_changed(key);
+            self.invalidate(&Key::Certificate(key.clone()));
+            self.invalidate(&Key::Coverage(key.clone()));
         }
     }
 }

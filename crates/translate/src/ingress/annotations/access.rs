@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use config::{ClientVerify, Cors, ExternalAuth, Limits, Network, Piece, Rate, Satisfy, Template, UrlTemplate};
 
 use super::grammar::Networks;
-use super::reader::Given;
+use super::reader::Reader;
 use super::table::{self as a, Annotation};
-use crate::objects::{GlobalAuth, IngressSettings, NamespacedName, Texts};
+use crate::objects::{GlobalAuth, IngressSettings, NamespacedName, StringMap};
 use crate::references::pool::Server;
 
 /// The access control of one Ingress, without that of the fleet.
@@ -58,23 +58,23 @@ pub(crate) struct ClientCertificates {
 }
 
 impl Access {
-    pub(super) fn read(given: &mut Given<'_>) -> Access {
-        let external = external(given);
+    pub(super) fn read(reader: &mut Reader<'_>) -> Access {
+        let external = external(reader);
         Access {
-            allow: either(given, &a::ALLOWLIST_SOURCE_RANGE, &a::WHITELIST_SOURCE_RANGE),
-            deny: given.take(&a::DENYLIST_SOURCE_RANGE),
-            basic: basic(given),
-            global_auth: global_auth(given, external.is_some()),
+            allow: either(reader, &a::ALLOWLIST_SOURCE_RANGE, &a::WHITELIST_SOURCE_RANGE),
+            deny: reader.take(&a::DENYLIST_SOURCE_RANGE),
+            basic: basic(reader),
+            global_auth: global_auth(reader, external.is_some()),
             external,
-            satisfy: given.take(&a::SATISFY).unwrap_or_default(),
-            client_certificates: client_certificates(given),
-            limits: limits(given),
-            cors: cors(given),
+            satisfy: reader.take(&a::SATISFY).unwrap_or_default(),
+            client_certificates: client_certificates(reader),
+            limits: limits(reader),
+            cors: cors(reader),
         }
     }
 
     /// Returns whether clients need credentials, which the proxy can check only if it terminates TLS.
-    pub(crate) fn asks_for_credentials(&self) -> bool {
+    pub(crate) fn requires_credentials(&self) -> bool {
         self.basic.is_some() || self.external.is_some() || self.client_certificates.is_some()
     }
 
@@ -85,7 +85,7 @@ impl Access {
         }
         let asks = other.allow.is_some() || other.basic.is_some() || other.external.is_some();
         let any = asks && self.satisfy == Satisfy::Any;
-        !other.keeps_out()
+        !other.restricts_clients()
             || (has(&self.deny, &other.deny, false)
                 && has(&self.client_certificates, &other.client_certificates, false)
                 && has(&self.allow, &other.allow, any)
@@ -95,9 +95,9 @@ impl Access {
     }
 
     /// Returns whether any client can be denied. An allow list of all addresses, as on ACME solvers, denies none.
-    pub(crate) fn keeps_out(&self) -> bool {
+    pub(crate) fn restricts_clients(&self) -> bool {
         let narrow = |allow: &Vec<Network>| allow.iter().filter(|network| network.is_all()).count() < 2;
-        self.asks_for_credentials() || self.deny.is_some() || self.allow.as_ref().is_some_and(narrow)
+        self.requires_credentials() || self.deny.is_some() || self.allow.as_ref().is_some_and(narrow)
     }
 }
 
@@ -113,54 +113,54 @@ impl External {
             (a::AUTH_RESPONSE_HEADERS.entry.name, global.response_headers.join(",")),
         ];
         let texts = texts.map(|(name, text)| (format!("{}/{name}", settings.annotations_prefix), text));
-        let texts = Texts::from(BTreeMap::from(texts));
-        let mut given = Given::new(&texts, "", &settings);
-        let read = external(&mut given);
-        let faults: Vec<String> = given.finish().0.into_iter().map(|refusal| refusal.why).collect();
+        let texts = StringMap::from(BTreeMap::from(texts));
+        let mut reader = Reader::new(&texts, "", &settings);
+        let read = external(&mut reader);
+        let faults: Vec<String> = reader.finish().0.into_iter().map(|rejection| rejection.why).collect();
         read.filter(|_| faults.is_empty()).ok_or_else(|| faults.join("; "))
     }
 }
 
 /// Reads a list annotation that has two names. The newer name wins.
-fn either(given: &mut Given<'_>, newer: &Annotation<Networks>, older: &Annotation<Networks>) -> Option<Vec<Network>> {
-    let (first, second) = (given.take(newer), given.take(older));
+fn either(reader: &mut Reader<'_>, newer: &Annotation<Networks>, older: &Annotation<Networks>) -> Option<Vec<Network>> {
+    let (first, second) = (reader.take(newer), reader.take(older));
     if first.is_some() && second.is_some() && first != second {
-        given.ignore(older, &format!("{} has a different value and takes precedence", newer.entry.name));
+        reader.ignore(older, &format!("{} has a different value and takes precedence", newer.entry.name));
     }
     first.or(second)
 }
 
-fn basic(given: &mut Given<'_>) -> Option<Basic> {
-    given.take(&a::AUTH_TYPE)?;
-    if !given.has(&a::AUTH_SECRET) {
-        given.refuse(&a::AUTH_TYPE, "no users are configured; set auth-secret");
+fn basic(reader: &mut Reader<'_>) -> Option<Basic> {
+    reader.take(&a::AUTH_TYPE)?;
+    if !reader.has(&a::AUTH_SECRET) {
+        reader.refuse(&a::AUTH_TYPE, "no users are configured; set auth-secret");
     }
     Some(Basic {
-        is_map: given.take(&a::AUTH_SECRET_TYPE).unwrap_or(false),
-        realm: given.take(&a::AUTH_REALM).unwrap_or_default(),
-        secret: given.object(&a::AUTH_SECRET)?,
+        is_map: reader.take(&a::AUTH_SECRET_TYPE).unwrap_or(false),
+        realm: reader.take(&a::AUTH_REALM).unwrap_or_default(),
+        secret: reader.object(&a::AUTH_SECRET)?,
     })
 }
 
-fn external(given: &mut Given<'_>) -> Option<External> {
-    let (server, target) = given.take(&a::AUTH_URL)?;
-    let parameter = given.take(&a::AUTH_SIGNIN_REDIRECT_PARAM).unwrap_or_else(|| "rd".to_owned());
-    let redirect = given.take(&a::AUTH_REQUEST_REDIRECT).map(|to| ("x-auth-request-redirect".to_owned(), to));
+fn external(reader: &mut Reader<'_>) -> Option<External> {
+    let (server, target) = reader.take(&a::AUTH_URL)?;
+    let parameter = reader.take(&a::AUTH_SIGNIN_REDIRECT_PARAM).unwrap_or_else(|| "rd".to_owned());
+    let redirect = reader.take(&a::AUTH_REQUEST_REDIRECT).map(|to| ("x-auth-request-redirect".to_owned(), to));
     let auth = ExternalAuth {
         pool: None,
         host: server.as_ref().map(|server| server.host.clone()),
         target,
-        method: given.take(&a::AUTH_METHOD).unwrap_or_default(),
+        method: reader.take(&a::AUTH_METHOD).unwrap_or_default(),
         request_headers: redirect.into_iter().collect(),
-        response_headers: given.take(&a::AUTH_RESPONSE_HEADERS).unwrap_or_default(),
-        signin: given.take(&a::AUTH_SIGNIN).map(|url| with_way_back(url, &parameter)),
-        always_set_cookie: given.on(&a::AUTH_ALWAYS_SET_COOKIE),
+        response_headers: reader.take(&a::AUTH_RESPONSE_HEADERS).unwrap_or_default(),
+        signin: reader.take(&a::AUTH_SIGNIN).map(|url| with_return_url(url, &parameter)),
+        always_set_cookie: reader.on(&a::AUTH_ALWAYS_SET_COOKIE),
     };
-    Some(External { server, auth, headers: given.object(&a::AUTH_PROXY_SET_HEADERS) })
+    Some(External { server, auth, headers: reader.object(&a::AUTH_PROXY_SET_HEADERS) })
 }
 
 /// Adds the original URL as a query parameter, unless the sign-in URL already has that parameter.
-fn with_way_back(mut url: UrlTemplate, parameter: &str) -> UrlTemplate {
+fn with_return_url(mut url: UrlTemplate, parameter: &str) -> UrlTemplate {
     let has = |part: &str| url.target.0.iter().any(|piece| matches!(piece, Piece::Text(text) if text.contains(part)));
     if !has(&format!("?{parameter}=")) && !has(&format!("&{parameter}=")) {
         let joint = if has("?") { '&' } else { '?' };
@@ -171,13 +171,13 @@ fn with_way_back(mut url: UrlTemplate, parameter: &str) -> UrlTemplate {
     url
 }
 
-fn global_auth(given: &mut Given<'_>, has_its_own: bool) -> bool {
-    let wanted = given.take(&a::ENABLE_GLOBAL_AUTH).unwrap_or(true);
-    if given.settings.tenancy.global_auth_opt_out.contains(given.namespace) {
+fn global_auth(reader: &mut Reader<'_>, has_its_own: bool) -> bool {
+    let wanted = reader.take(&a::ENABLE_GLOBAL_AUTH).unwrap_or(true);
+    if reader.settings.tenancy.global_auth_opt_out.contains(reader.namespace) {
         return wanted && !has_its_own;
     }
-    if !wanted && given.settings.global_auth.is_some() {
-        given.ignore(
+    if !wanted && reader.settings.global_auth.is_some() {
+        reader.ignore(
             &a::ENABLE_GLOBAL_AUTH,
             "the fleet owner must add this namespace to spec.ingress.tenancy.globalAuthOptOut",
         );
@@ -185,47 +185,47 @@ fn global_auth(given: &mut Given<'_>, has_its_own: bool) -> bool {
     true
 }
 
-fn client_certificates(given: &mut Given<'_>) -> Option<ClientCertificates> {
-    let secret = given.object(&a::AUTH_TLS_SECRET)?;
-    let verify = given.take(&a::AUTH_TLS_VERIFY_CLIENT).unwrap_or(Some(ClientVerify::Required));
-    let depth = given.take(&a::AUTH_TLS_VERIFY_DEPTH).filter(|depth| *depth > 1);
-    let subject = given.take(&a::AUTH_TLS_MATCH_CN);
+fn client_certificates(reader: &mut Reader<'_>) -> Option<ClientCertificates> {
+    let secret = reader.object(&a::AUTH_TLS_SECRET)?;
+    let verify = reader.take(&a::AUTH_TLS_VERIFY_CLIENT).unwrap_or(Some(ClientVerify::Required));
+    let depth = reader.take(&a::AUTH_TLS_VERIFY_DEPTH).filter(|depth| *depth > 1);
+    let subject = reader.take(&a::AUTH_TLS_MATCH_CN);
     if subject.is_some() && matches!(verify, None | Some(ClientVerify::ReportOnly)) {
         let why = "the subject of an unverified certificate can be forged; set auth-tls-verify-client to on";
-        given.refuse(&a::AUTH_TLS_MATCH_CN, why);
+        reader.refuse(&a::AUTH_TLS_MATCH_CN, why);
         return None;
     }
     Some(ClientCertificates { secret, verify: verify?, depth, subject })
 }
 
-fn limits(given: &mut Given<'_>) -> Option<Limits> {
-    let multiplier = given.take(&a::LIMIT_BURST_MULTIPLIER).unwrap_or(5);
+fn limits(reader: &mut Reader<'_>) -> Option<Limits> {
+    let multiplier = reader.take(&a::LIMIT_BURST_MULTIPLIER).unwrap_or(5);
     let mut rate = |annotation, seconds| {
-        let requests: u32 = given.take(annotation).filter(|requests| *requests > 0)?;
+        let requests: u32 = reader.take(annotation).filter(|requests| *requests > 0)?;
         Some(Rate { requests, seconds, burst: requests.saturating_mul(multiplier) })
     };
     let rates: Vec<Rate> = [rate(&a::LIMIT_RPS, 1), rate(&a::LIMIT_RPM, 60)].into_iter().flatten().collect();
-    let concurrent = given.take(&a::LIMIT_CONNECTIONS).filter(|most| *most > 0);
-    let exempt = either(given, &a::LIMIT_ALLOWLIST, &a::LIMIT_WHITELIST).unwrap_or_default();
+    let concurrent = reader.take(&a::LIMIT_CONNECTIONS).filter(|most| *most > 0);
+    let exempt = either(reader, &a::LIMIT_ALLOWLIST, &a::LIMIT_WHITELIST).unwrap_or_default();
     let any = !rates.is_empty() || concurrent.is_some();
-    any.then_some(Limits { rates, concurrent, exempt, status: given.settings.limit_status })
+    any.then_some(Limits { rates, concurrent, exempt, status: reader.settings.limit_status })
 }
 
-fn cors(given: &mut Given<'_>) -> Option<Cors> {
-    if !given.on(&a::ENABLE_CORS) {
+fn cors(reader: &mut Reader<'_>) -> Option<Cors> {
+    if !reader.on(&a::ENABLE_CORS) {
         return None;
     }
     let mut list =
-        |annotation: &Annotation<_>| given.take(annotation).unwrap_or_else(|| annotation.entry.default.to_owned());
+        |annotation: &Annotation<_>| reader.take(annotation).unwrap_or_else(|| annotation.entry.default.to_owned());
     Some(Cors {
         methods: list(&a::CORS_ALLOW_METHODS),
         headers: list(&a::CORS_ALLOW_HEADERS),
-        expose: given.take(&a::CORS_EXPOSE_HEADERS),
-        max_age: given.take(&a::CORS_MAX_AGE).unwrap_or(1_728_000),
+        expose: reader.take(&a::CORS_EXPOSE_HEADERS),
+        max_age: reader.take(&a::CORS_MAX_AGE).unwrap_or(1_728_000),
         // The defaults of these two are the most permissive values, so a typo must not select them.
-        credentials: given.take(&a::CORS_ALLOW_CREDENTIALS).unwrap_or(!given.has(&a::CORS_ALLOW_CREDENTIALS)),
-        origins: if given.has(&a::CORS_ALLOW_ORIGIN) {
-            given.take(&a::CORS_ALLOW_ORIGIN)?
+        credentials: reader.take(&a::CORS_ALLOW_CREDENTIALS).unwrap_or(!reader.has(&a::CORS_ALLOW_CREDENTIALS)),
+        origins: if reader.has(&a::CORS_ALLOW_ORIGIN) {
+            reader.take(&a::CORS_ALLOW_ORIGIN)?
         } else {
             vec!["*".to_owned()]
         },

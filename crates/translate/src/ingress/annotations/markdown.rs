@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use super::table::{Entry, OnBad, TABLE, Treatment, entries};
+use super::table::{Entry, OnInvalid, TABLE, Treatment, entries};
 use super::variables::VARIABLES;
 
 const INTRODUCTION: &str = "\
 # Annotations
 
-<!-- Generated from crates/translate/src/annotations/table.rs. Change that, then run `cargo xtask docs`. -->
+<!-- Generated from crates/translate/src/ingress/annotations/table.rs. Change that, then run `cargo xtask docs`. -->
 
 This page lists every ingress-nginx 1.15 annotation. All names start with `nginx.ingress.kubernetes.io/`. Unless a difference is
 listed, the behavior matches ingress-nginx. The fleet owner can change [the prefix and many defaults](proxy-fleet.md).
@@ -51,23 +51,23 @@ fn cells(entry: &Entry) -> [String; 7] {
         Some(class) => format!("[{}](#grammar)", class.name),
         None => "not parsed".to_owned(),
     };
-    let (on_bad, verdict) = match entry.treatment {
-        Treatment::Honoured(OnBad::Default) => ("default", ""),
-        Treatment::Honoured(OnBad::Off) => ("off", ""),
-        Treatment::Honoured(OnBad::Refuse) => ("refused", ""),
-        Treatment::Honoured(OnBad::Guard) => ("rejected, even if empty", ""),
+    let (on_invalid, label) = match entry.treatment {
+        Treatment::Supported(OnInvalid::Default) => ("default", ""),
+        Treatment::Supported(OnInvalid::Off) => ("off", ""),
+        Treatment::Supported(OnInvalid::Refuse) => ("refused", ""),
+        Treatment::Supported(OnInvalid::Guard) => ("rejected, even if empty", ""),
         Treatment::Harmless => ("", "**Not needed**: "),
         Treatment::Ignored => ("", "**Ignored with a Warning**: "),
         Treatment::Snippet | Treatment::Refused => ("", "**Rejected**: "),
     };
     let needs = if entry.needs.is_empty() { String::new() } else { format!("; requires {}", entry.needs) };
     let default = if entry.default.is_empty() { String::new() } else { format!("`{}`", entry.default) };
-    let meaning = format!("{verdict}{}{needs}", entry.meaning);
+    let meaning = format!("{label}{}{needs}", entry.meaning);
     [
         format!("`{}`", entry.name),
         grammar,
         default,
-        on_bad.to_owned(),
+        on_invalid.to_owned(),
         meaning,
         entry.difference.to_owned(),
         entry.since.to_owned(),

@@ -16,13 +16,13 @@ pub(crate) use access::{Access, Basic, ClientCertificates, External};
 pub use grammar::Class;
 pub use markdown::reference_markdown;
 pub(crate) use routing::Routing;
-pub use table::{Entry, Group, OnBad, TABLE, Treatment, entries, entry};
+pub use table::{Entry, Group, OnInvalid, TABLE, Treatment, entries, entry};
 pub(crate) use upstream::Upstream;
-pub(crate) use variables::{Names, Rewrite, header_template};
+pub(crate) use variables::{Rewrite, RouteVariables, header_template};
 
 use crate::model::Finding;
-use crate::objects::{IngressSettings, Texts};
-use reader::Given;
+use crate::objects::{IngressSettings, StringMap};
+use reader::Reader;
 
 /// The annotations of an Ingress, merged with the defaults of its fleet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,14 +31,14 @@ pub(crate) struct Annotations {
     pub(crate) access: Access,
     pub(crate) upstream: Upstream,
     /// Why the Ingress must not be served. The other fields are still set, because they determine its claims.
-    pub(crate) refusals: Vec<Refusal>,
+    pub(crate) rejections: Vec<Rejection>,
     /// Problems that do not reject the Ingress.
     pub(crate) findings: Vec<Finding>,
 }
 
 /// One reason why an Ingress is not served.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct Rejection {
     /// The annotation with its prefix; empty if the cause is a fleet setting.
     pub(crate) annotation: String,
     /// The problem and how to fix it.
@@ -46,16 +46,16 @@ pub(crate) struct Refusal {
 }
 
 /// Parses the annotations of an Ingress in `namespace`.
-pub(crate) fn read(texts: &Texts, namespace: &str, settings: &IngressSettings) -> Annotations {
-    let mut given = Given::new(texts, namespace, settings);
-    let access = Access::read(&mut given);
-    let routing = Routing::read(&mut given, &access);
-    let upstream = Upstream::read(&mut given, &access);
-    let (refusals, findings) = given.finish();
-    Annotations { routing, access, upstream, refusals, findings }
+pub(crate) fn read(texts: &StringMap, namespace: &str, settings: &IngressSettings) -> Annotations {
+    let mut reader = Reader::new(texts, namespace, settings);
+    let access = Access::read(&mut reader);
+    let routing = Routing::read(&mut reader, &access);
+    let upstream = Upstream::read(&mut reader, &access);
+    let (rejections, findings) = reader.finish();
+    Annotations { routing, access, upstream, rejections, findings }
 }
 
 /// Returns whether any annotation is relevant to [`read`].
-pub(crate) fn any(texts: &Texts, settings: &IngressSettings) -> bool {
-    texts.iter().any(|(name, _)| name.starts_with(&settings.annotations_prefix) || reader::is_of_a_relative(name))
+pub(crate) fn any(texts: &StringMap, settings: &IngressSettings) -> bool {
+    texts.iter().any(|(name, _)| name.starts_with(&settings.annotations_prefix) || reader::is_foreign(name))
 }

@@ -2,42 +2,42 @@
 
 use std::collections::BTreeMap;
 
-use super::Refusal;
+use super::Rejection;
 use super::grammar::{Bool, Class, Grammar, Invalid, NAMES_MAX, Reference};
-use super::table::{Annotation, Entry, OnBad, Treatment, entries, entry};
+use super::table::{Annotation, Entry, OnInvalid, Treatment, entries, entry};
 use crate::model::{Finding, reasons};
-use crate::objects::{FINDINGS_MAX, IngressSettings, NamespacedName, Texts};
+use crate::objects::{FINDINGS_MAX, IngressSettings, NamespacedName, StringMap};
 
 /// The maximum number of characters of a name or value in a message.
 const SHOWN_MAX: usize = 120;
 /// Prefixes of other controllers that are often confused with ingress-nginx.
-const RELATIVES: [&str; 2] = ["nginx.org/", "nginx.com/"];
+const FOREIGN_PREFIXES: [&str; 2] = ["nginx.org/", "nginx.com/"];
 /// The prefix of ingress-nginx before 0.9.
 const OLD_PREFIX: &str = "ingress.kubernetes.io/";
 
 /// Tracks which annotations have been read, and collects their findings.
-pub(super) struct Given<'a> {
+pub(super) struct Reader<'a> {
     pub(super) namespace: &'a str,
     pub(super) settings: &'a IngressSettings,
-    texts: &'a Texts,
+    texts: &'a StringMap,
     /// By name without prefix.
     all: BTreeMap<&'a str, &'a str>,
     taken: Vec<&'static str>,
-    refusals: Vec<Refusal>,
+    rejections: Vec<Rejection>,
     findings: Vec<Finding>,
 }
 
-impl<'a> Given<'a> {
-    pub(super) fn new(texts: &'a Texts, namespace: &'a str, settings: &'a IngressSettings) -> Given<'a> {
+impl<'a> Reader<'a> {
+    pub(super) fn new(texts: &'a StringMap, namespace: &'a str, settings: &'a IngressSettings) -> Reader<'a> {
         let prefix = settings.annotations_prefix.as_str();
         let all = texts.iter().filter_map(|(name, text)| Some((name.strip_prefix(prefix)?.strip_prefix('/')?, text)));
-        Given {
+        Reader {
             namespace,
             settings,
             texts,
             all: all.collect(),
             taken: Vec::new(),
-            refusals: Vec::new(),
+            rejections: Vec::new(),
             findings: Vec::new(),
         }
     }
@@ -48,7 +48,7 @@ impl<'a> Given<'a> {
 
     /// Returns the raw value. An empty value counts as absent, unless that would turn off access control.
     fn text(&self, entry: &Entry) -> Option<&'a str> {
-        let guards = matches!(entry.treatment, Treatment::Honoured(OnBad::Guard));
+        let guards = matches!(entry.treatment, Treatment::Supported(OnInvalid::Guard));
         self.all.get(entry.name).copied().filter(|text| guards || !text.trim_ascii().is_empty())
     }
 
@@ -62,10 +62,10 @@ impl<'a> Given<'a> {
             Err(error) => describe(&error, text, G::CLASS),
         };
         match entry.treatment {
-            Treatment::Honoured(OnBad::Default) => {
+            Treatment::Supported(OnInvalid::Default) => {
                 self.warn(reasons::ANNOTATION_INVALID, entry.name, &format!("{why}; using the default"))
             }
-            Treatment::Honoured(OnBad::Off) => {
+            Treatment::Supported(OnInvalid::Off) => {
                 self.warn(reasons::ANNOTATION_INVALID, entry.name, &format!("{why}; the feature is disabled"))
             }
             _ => self.refuse_name(entry.name, why),
@@ -74,7 +74,7 @@ impl<'a> Given<'a> {
     }
 
     /// Returns the valid entries of a list.
-    pub(super) fn good_entries<G: Grammar<Value = Vec<T>>, T>(&self, annotation: &Annotation<G>) -> Vec<T> {
+    pub(super) fn valid_entries<G: Grammar<Value = Vec<T>>, T>(&self, annotation: &Annotation<G>) -> Vec<T> {
         let texts = self.text(&annotation.entry).unwrap_or_default().split([',', ' ']).filter(|one| !one.is_empty());
         texts.take(NAMES_MAX).filter_map(|one| G::read(one).ok()).flatten().collect()
     }
@@ -112,41 +112,47 @@ impl<'a> Given<'a> {
     }
 
     fn refuse_name(&mut self, name: &str, why: String) {
-        if self.refusals.len() < FINDINGS_MAX {
-            self.refusals.push(Refusal { annotation: self.full(name), why });
+        if self.rejections.len() < FINDINGS_MAX {
+            self.rejections.push(Rejection { annotation: self.full(name), why });
         }
     }
 
     fn warn(&mut self, reason: &'static str, name: &str, what: &str) {
-        self.say(Finding::warning, reason, &self.full(name), what);
+        self.report(Finding::warning, reason, &self.full(name), what);
     }
 
-    fn say(&mut self, make: fn(&'static str, String, String) -> Finding, reason: &'static str, full: &str, what: &str) {
+    fn report(
+        &mut self,
+        make: fn(&'static str, String, String) -> Finding,
+        reason: &'static str,
+        full: &str,
+        what: &str,
+    ) {
         if self.findings.len() < FINDINGS_MAX {
             self.findings.push(make(reason, format!("metadata.annotations[{full}]"), what.to_owned()));
         }
     }
 
     /// Reports every annotation that was not read.
-    pub(super) fn finish(mut self) -> (Vec<Refusal>, Vec<Finding>) {
+    pub(super) fn finish(mut self) -> (Vec<Rejection>, Vec<Finding>) {
         let left: Vec<&str> = self.all.keys().copied().filter(|name| !self.taken.contains(name)).collect();
         for name in left {
             match entry(name) {
-                Some(entry) => self.idle(entry),
+                Some(entry) => self.report_unused(entry),
                 None => self.unknown(name),
             }
         }
-        self.relatives();
-        (self.refusals, self.findings)
+        self.report_foreign();
+        (self.rejections, self.findings)
     }
 
-    fn idle(&mut self, entry: &Entry) {
+    fn report_unused(&mut self, entry: &Entry) {
         let Some(text) = self.text(entry) else { return };
         let switched_off = text == "off" || Bool::read(text) == Ok(false);
         match entry.treatment {
             Treatment::Harmless => {
                 let what = format!("not needed: {}", entry.meaning);
-                self.say(Finding::note, reasons::ANNOTATION_IGNORED, &self.full(entry.name), &what);
+                self.report(Finding::note, reasons::ANNOTATION_IGNORED, &self.full(entry.name), &what);
             }
             _ if switched_off => {}
             Treatment::Ignored => self.ignore_name(entry.name, entry.meaning),
@@ -156,19 +162,20 @@ impl<'a> Given<'a> {
             // The value is never shown: snippets often hold credentials.
             Treatment::Snippet | Treatment::Refused => self.refuse_name(entry.name, entry.meaning.to_owned()),
             // The prerequisite is present, but is turned off or has been reported already.
-            Treatment::Honoured(_) if super::entry(entry.needs).is_some_and(|lead| self.text(lead).is_some()) => {}
-            Treatment::Honoured(_) if entry.name.starts_with("auth-") => {
+            Treatment::Supported(_)
+                if super::entry(entry.needs).is_some_and(|required| self.text(required).is_some()) => {}
+            Treatment::Supported(_) if entry.name.starts_with("auth-") => {
                 self.refuse_name(
                     entry.name,
                     format!("has no effect without {}; add that annotation or remove this one", entry.needs),
                 );
             }
-            Treatment::Honoured(_) => self.ignore_name(entry.name, &format!("requires {}", entry.needs)),
+            Treatment::Supported(_) => self.ignore_name(entry.name, &format!("requires {}", entry.needs)),
         }
     }
 
     fn unknown(&mut self, name: &str) {
-        if self.findings.len() >= FINDINGS_MAX && !self.refusals.is_empty() {
+        if self.findings.len() >= FINDINGS_MAX && !self.rejections.is_empty() {
             return;
         }
         let spelled = name.to_ascii_lowercase().replace('_', "-");
@@ -188,25 +195,26 @@ impl<'a> Given<'a> {
     }
 
     /// Notes annotations of similar controllers. ingress-nginx ignores them too.
-    fn relatives(&mut self) {
+    fn report_foreign(&mut self) {
         let prefix = &self.settings.annotations_prefix;
         let mut names = self.texts.iter().map(|(name, _)| name).filter(|name| !name.starts_with(prefix));
         // Charts often write an annotation under both prefixes.
         let doubled = |name: &str| name.strip_prefix(OLD_PREFIX).is_some_and(|name| self.all.contains_key(name));
-        if let Some(name) = names.find(|name| is_of_a_relative(name) && !doubled(name)) {
+        if let Some(name) = names.find(|name| is_foreign(name) && !doubled(name)) {
             let what = format!("ignored because of its prefix; use {prefix}/");
-            self.say(Finding::note, reasons::ANNOTATION_UNKNOWN, &config::text::sanitize(name, SHOWN_MAX), &what);
+            self.report(Finding::note, reasons::ANNOTATION_UNKNOWN, &config::text::sanitize(name, SHOWN_MAX), &what);
         }
     }
 }
 
-pub(super) fn is_of_a_relative(name: &str) -> bool {
-    RELATIVES.iter().any(|prefix| name.starts_with(prefix)) || name.strip_prefix(OLD_PREFIX).and_then(entry).is_some()
+pub(super) fn is_foreign(name: &str) -> bool {
+    FOREIGN_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+        || name.strip_prefix(OLD_PREFIX).and_then(entry).is_some()
 }
 
 fn controls_access(name: &str) -> bool {
-    let beginnings = ["auth-", "whitelist", "allowlist", "denylist", "blocklist", "blacklist", "satisfy"];
-    beginnings.iter().any(|beginning| name.starts_with(beginning)) || name.contains("source-range")
+    let prefixes = ["auth-", "whitelist", "allowlist", "denylist", "blocklist", "blacklist", "satisfy"];
+    prefixes.iter().any(|prefix| name.starts_with(prefix)) || name.contains("source-range")
 }
 
 /// Quotes and truncates a value for a message, omitting URL userinfo and query, which may hold credentials.

@@ -33,7 +33,7 @@ pub struct Entry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Treatment {
     /// The annotation takes effect.
-    Honoured(OnBad),
+    Supported(OnInvalid),
     /// Ignored, with no difference that clients can observe.
     Harmless,
     /// Ignored with a warning.
@@ -46,7 +46,7 @@ pub enum Treatment {
 
 /// The consequence of an invalid value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OnBad {
+pub enum OnInvalid {
     /// The default is used, with a warning.
     Default,
     /// The feature is turned off, with a warning.
@@ -89,11 +89,11 @@ const fn bare(name: &'static str, treatment: Treatment, class: Option<Class>) ->
 /// Defines [`TABLE`] and a typed constant for each supported annotation.
 macro_rules! table {
     ($($title:literal {
-        $($constant:ident = $name:literal: $grammar:ty, $on_bad:ident $(, $field:ident: $text:expr)*;)*
+        $($constant:ident = $name:literal: $grammar:ty, $on_invalid:ident $(, $field:ident: $text:expr)*;)*
         $($other:literal: $treatment:ident, $why:literal;)*
     })*) => {
         $($(pub(super) const $constant: Annotation<$grammar> = Annotation {
-            entry: Entry { $($field: $text,)* ..bare($name, Treatment::Honoured(OnBad::$on_bad), Some(<$grammar>::CLASS)) },
+            entry: Entry { $($field: $text,)* ..bare($name, Treatment::Supported(OnInvalid::$on_invalid), Some(<$grammar>::CLASS)) },
             grammar: PhantomData,
         };)*)*
 

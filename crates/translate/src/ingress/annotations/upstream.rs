@@ -8,9 +8,9 @@ use config::{
 
 use super::access::Access;
 use super::grammar::{Conditions, Grammar};
-use super::reader::Given;
+use super::reader::Reader;
 use super::table as a;
-use super::variables::HostText;
+use super::variables::HostTemplate;
 use crate::objects::NamespacedName;
 use crate::references::pool::Server;
 
@@ -25,7 +25,7 @@ pub(crate) struct Upstream {
     pub(crate) unverified: bool,
     /// Whether to connect to the Service's cluster IP instead of its endpoints.
     pub(crate) service_upstream: bool,
-    pub(crate) host: Option<HostText>,
+    pub(crate) host: Option<HostTemplate>,
     pub(crate) timeouts: Timeouts,
     pub(crate) retries: u8,
     /// Lacks what depends on a path or pool. An empty cookie path means the path of the route.
@@ -55,36 +55,36 @@ pub(crate) struct UpstreamTls {
 pub(crate) struct Mirror {
     pub(crate) server: Server,
     /// Overrides the Host header.
-    pub(crate) host: Option<HostText>,
+    pub(crate) host: Option<HostTemplate>,
     pub(crate) target: Template,
     pub(crate) without_body: bool,
 }
 
 impl Upstream {
-    pub(super) fn read(given: &mut Given<'_>, access: &Access) -> Upstream {
-        let defaults = &given.settings.defaults;
-        let (protocol, has_tls) = given.take(&a::BACKEND_PROTOCOL).unwrap_or_default();
-        given.take(&a::PROXY_HTTP_VERSION);
-        let mirror = mirror(given);
+    pub(super) fn read(reader: &mut Reader<'_>, access: &Access) -> Upstream {
+        let defaults = &reader.settings.defaults;
+        let (protocol, has_tls) = reader.take(&a::BACKEND_PROTOCOL).unwrap_or_default();
+        reader.take(&a::PROXY_HTTP_VERSION);
+        let mirror = mirror(reader);
         let auth_server = access.external.iter().flat_map(|external| &external.server);
         let any_tls =
             has_tls || auth_server.chain(mirror.iter().map(|mirror| &mirror.server)).any(|server| server.https);
         // 0 selects the maximum.
-        let tries = given.take(&a::PROXY_NEXT_UPSTREAM_TRIES).unwrap_or(defaults.proxy_next_upstream_tries);
+        let tries = reader.take(&a::PROXY_NEXT_UPSTREAM_TRIES).unwrap_or(defaults.proxy_next_upstream_tries);
         Upstream {
             protocol,
-            tls: has_tls.then(|| tls(given)),
-            unverified: any_tls && unverified(given),
-            service_upstream: given.take(&a::SERVICE_UPSTREAM).unwrap_or(defaults.service_upstream),
-            host: given.take(&a::UPSTREAM_VHOST),
-            timeouts: timeouts(given),
+            tls: has_tls.then(|| tls(reader)),
+            unverified: any_tls && unverified(reader),
+            service_upstream: reader.take(&a::SERVICE_UPSTREAM).unwrap_or(defaults.service_upstream),
+            host: reader.take(&a::UPSTREAM_VHOST),
+            timeouts: timeouts(reader),
             retries: u8::try_from(tries.wrapping_sub(1)).unwrap_or(RETRIES_MAX).min(RETRIES_MAX),
-            options: options(given, protocol),
+            options: options(reader, protocol),
             mirror,
-            default_backend: given.take(&a::DEFAULT_BACKEND).map(|name| NamespacedName::new(given.namespace, name)),
+            default_backend: reader.take(&a::DEFAULT_BACKEND).map(|name| NamespacedName::new(reader.namespace, name)),
             fleet_backend: None,
-            error_statuses: given.take(&a::CUSTOM_HTTP_ERRORS).unwrap_or_else(|| defaults.custom_http_errors.clone()),
-            only_own_errors: given.on(&a::DISABLE_PROXY_INTERCEPT_ERRORS),
+            error_statuses: reader.take(&a::CUSTOM_HTTP_ERRORS).unwrap_or_else(|| defaults.custom_http_errors.clone()),
+            only_own_errors: reader.on(&a::DISABLE_PROXY_INTERCEPT_ERRORS),
         }
     }
 
@@ -99,32 +99,32 @@ impl Upstream {
     }
 }
 
-fn tls(given: &mut Given<'_>) -> UpstreamTls {
+fn tls(reader: &mut Reader<'_>) -> UpstreamTls {
     UpstreamTls {
-        secret: given.object(&a::PROXY_SSL_SECRET),
-        name: given.take(&a::PROXY_SSL_NAME),
-        depth: given.take(&a::PROXY_SSL_VERIFY_DEPTH).map(|depth| depth.max(1)),
-        without_sni: given.take(&a::PROXY_SSL_SERVER_NAME) == Some(false),
-        versions: given.take(&a::PROXY_SSL_PROTOCOLS).unwrap_or_default(),
+        secret: reader.object(&a::PROXY_SSL_SECRET),
+        name: reader.take(&a::PROXY_SSL_NAME),
+        depth: reader.take(&a::PROXY_SSL_VERIFY_DEPTH).map(|depth| depth.max(1)),
+        without_sni: reader.take(&a::PROXY_SSL_SERVER_NAME) == Some(false),
+        versions: reader.take(&a::PROXY_SSL_PROTOCOLS).unwrap_or_default(),
     }
 }
 
-fn unverified(given: &mut Given<'_>) -> bool {
-    let asked = given.take(&a::PROXY_SSL_VERIFY) == Some(false);
-    let allowed = given.settings.tenancy.unverified_backends.contains(given.namespace);
-    if asked && !allowed {
+fn unverified(reader: &mut Reader<'_>) -> bool {
+    let requested = reader.take(&a::PROXY_SSL_VERIFY) == Some(false);
+    let allowed = reader.settings.tenancy.unverified_backends.contains(reader.namespace);
+    if requested && !allowed {
         let why = "the certificate is still verified; put its CA in proxy-ssl-secret, or ask the fleet owner to add \
                    this namespace to spec.ingress.tenancy.unverifiedBackends";
-        given.ignore(&a::PROXY_SSL_VERIFY, why);
+        reader.ignore(&a::PROXY_SSL_VERIFY, why);
     }
-    asked && allowed
+    requested && allowed
 }
 
-fn timeouts(given: &mut Given<'_>) -> Timeouts {
-    let defaults = &given.settings.defaults;
-    let connect = given.take(&a::PROXY_CONNECT_TIMEOUT).unwrap_or(defaults.proxy_connect_timeout).min(75);
-    let read = given.take(&a::PROXY_READ_TIMEOUT).unwrap_or(defaults.proxy_read_timeout);
-    let send = given.take(&a::PROXY_SEND_TIMEOUT).unwrap_or(defaults.proxy_send_timeout);
+fn timeouts(reader: &mut Reader<'_>) -> Timeouts {
+    let defaults = &reader.settings.defaults;
+    let connect = reader.take(&a::PROXY_CONNECT_TIMEOUT).unwrap_or(defaults.proxy_connect_timeout).min(75);
+    let read = reader.take(&a::PROXY_READ_TIMEOUT).unwrap_or(defaults.proxy_read_timeout);
+    let send = reader.take(&a::PROXY_SEND_TIMEOUT).unwrap_or(defaults.proxy_send_timeout);
     let unless = |seconds: u32, usual: u32| (seconds != usual).then(|| milliseconds(seconds));
     Timeouts {
         connect_ms: unless(connect, 5),
@@ -138,48 +138,49 @@ fn milliseconds(seconds: u32) -> u64 {
     (u64::from(seconds) * 1000).min(config::limits::TIMEOUT_MS_MAX)
 }
 
-fn options(given: &mut Given<'_>, protocol: UpstreamProtocol) -> ForwardOptions {
-    let defaults = &given.settings.defaults;
-    let body_bytes = given.take(&a::PROXY_BODY_SIZE).unwrap_or(defaults.proxy_body_size);
-    let head_bytes = given.take(&a::PROXY_BUFFER_SIZE).map(|bytes| u32::try_from(bytes).unwrap_or(u32::MAX));
-    let buffers_request = given.take(&a::PROXY_REQUEST_BUFFERING).unwrap_or(defaults.proxy_request_buffering);
+fn options(reader: &mut Reader<'_>, protocol: UpstreamProtocol) -> ForwardOptions {
+    let defaults = &reader.settings.defaults;
+    let body_bytes = reader.take(&a::PROXY_BODY_SIZE).unwrap_or(defaults.proxy_body_size);
+    let head_bytes = reader.take(&a::PROXY_BUFFER_SIZE).map(|bytes| u32::try_from(bytes).unwrap_or(u32::MAX));
+    let buffers_request = reader.take(&a::PROXY_REQUEST_BUFFERING).unwrap_or(defaults.proxy_request_buffering);
     ForwardOptions {
         body_bytes: (body_bytes != BODY_BYTES_DEFAULT).then_some(body_bytes),
         // A gRPC client may wait for a response before it finishes the request.
         stream_request: !buffers_request || protocol == UpstreamProtocol::H2,
-        buffer_response: given.take(&a::PROXY_BUFFERING).unwrap_or(defaults.proxy_buffering),
+        buffer_response: reader.take(&a::PROXY_BUFFERING).unwrap_or(defaults.proxy_buffering),
         response_head_bytes: head_bytes
             .filter(|bytes| *bytes > RESPONSE_HEAD_BYTES)
             .map(|bytes| bytes.min(RESPONSE_HEAD_BYTES_MAX)),
-        pass_client_certificate: given.has(&a::AUTH_TLS_SECRET) && given.on(&a::AUTH_TLS_PASS_CERTIFICATE_TO_UPSTREAM),
-        retry: retry(given),
-        balancing: balancing(given),
-        location: location(given),
-        cookie_domain: given.take(&a::PROXY_COOKIE_DOMAIN).flatten(),
-        cookie_path: given.take(&a::PROXY_COOKIE_PATH).flatten(),
+        pass_client_certificate: reader.has(&a::AUTH_TLS_SECRET)
+            && reader.on(&a::AUTH_TLS_PASS_CERTIFICATE_TO_UPSTREAM),
+        retry: retry(reader),
+        balancing: balancing(reader),
+        location: location(reader),
+        cookie_domain: reader.take(&a::PROXY_COOKIE_DOMAIN).flatten(),
+        cookie_path: reader.take(&a::PROXY_COOKIE_PATH).flatten(),
         ..ForwardOptions::default()
     }
 }
 
-fn retry(given: &mut Given<'_>) -> Retry {
-    let defaults = &given.settings.defaults;
+fn retry(reader: &mut Reader<'_>) -> Retry {
+    let defaults = &reader.settings.defaults;
     let usual = || Conditions::read(&defaults.proxy_next_upstream.join(" ")).unwrap_or_default();
-    let within = given.take(&a::PROXY_NEXT_UPSTREAM_TIMEOUT).unwrap_or(defaults.proxy_next_upstream_timeout);
-    Retry { within_ms: milliseconds(within), ..given.take(&a::PROXY_NEXT_UPSTREAM).unwrap_or_else(usual) }
+    let within = reader.take(&a::PROXY_NEXT_UPSTREAM_TIMEOUT).unwrap_or(defaults.proxy_next_upstream_timeout);
+    Retry { within_ms: milliseconds(within), ..reader.take(&a::PROXY_NEXT_UPSTREAM).unwrap_or_else(usual) }
 }
 
-fn location(given: &mut Given<'_>) -> Option<Replace> {
-    let from = given.take(&a::PROXY_REDIRECT_FROM)??;
-    if !given.has(&a::PROXY_REDIRECT_TO) {
-        given.ignore(&a::PROXY_REDIRECT_FROM, "requires proxy-redirect-to");
+fn location(reader: &mut Reader<'_>) -> Option<Replace> {
+    let from = reader.take(&a::PROXY_REDIRECT_FROM)??;
+    if !reader.has(&a::PROXY_REDIRECT_TO) {
+        reader.ignore(&a::PROXY_REDIRECT_FROM, "requires proxy-redirect-to");
     }
-    Some(Replace { from, to: given.take(&a::PROXY_REDIRECT_TO).filter(|to| to.literal() != Some("off"))? })
+    Some(Replace { from, to: reader.take(&a::PROXY_REDIRECT_TO).filter(|to| to.literal() != Some("off"))? })
 }
 
 /// Cookie affinity takes precedence over hashing, and hashing over `load-balance`.
-fn balancing(given: &mut Given<'_>) -> Balancing {
-    let round_robin = given.take(&a::LOAD_BALANCE).unwrap_or(given.settings.defaults.round_robin);
-    match (affinity(given), given.take(&a::UPSTREAM_HASH_BY)) {
+fn balancing(reader: &mut Reader<'_>) -> Balancing {
+    let round_robin = reader.take(&a::LOAD_BALANCE).unwrap_or(reader.settings.defaults.round_robin);
+    match (affinity(reader), reader.take(&a::UPSTREAM_HASH_BY)) {
         (Some(affinity), _) => Balancing::Cookie(Box::new(affinity)),
         (None, Some(key)) => Balancing::Hash(key),
         (None, None) if round_robin => Balancing::RoundRobin,
@@ -187,26 +188,26 @@ fn balancing(given: &mut Given<'_>) -> Balancing {
     }
 }
 
-fn affinity(given: &mut Given<'_>) -> Option<Affinity> {
-    given.take(&a::AFFINITY)?;
+fn affinity(reader: &mut Reader<'_>) -> Option<Affinity> {
+    reader.take(&a::AFFINITY)?;
     Some(Affinity {
-        name: given.take(&a::SESSION_COOKIE_NAME).unwrap_or_else(|| a::SESSION_COOKIE_NAME.entry.default.to_owned()),
-        path: given.take(&a::SESSION_COOKIE_PATH).unwrap_or_default(),
-        domain: given.take(&a::SESSION_COOKIE_DOMAIN),
-        max_age: given.take(&a::SESSION_COOKIE_MAX_AGE),
-        expires: given.take(&a::SESSION_COOKIE_EXPIRES),
-        same_site: given.take(&a::SESSION_COOKIE_SAMESITE),
-        secure: given.on(&a::SESSION_COOKIE_SECURE),
-        persistent: given.take(&a::AFFINITY_MODE).unwrap_or(false),
-        change_on_failure: given.on(&a::SESSION_COOKIE_CHANGE_ON_FAILURE),
+        name: reader.take(&a::SESSION_COOKIE_NAME).unwrap_or_else(|| a::SESSION_COOKIE_NAME.entry.default.to_owned()),
+        path: reader.take(&a::SESSION_COOKIE_PATH).unwrap_or_default(),
+        domain: reader.take(&a::SESSION_COOKIE_DOMAIN),
+        max_age: reader.take(&a::SESSION_COOKIE_MAX_AGE),
+        expires: reader.take(&a::SESSION_COOKIE_EXPIRES),
+        same_site: reader.take(&a::SESSION_COOKIE_SAMESITE),
+        secure: reader.on(&a::SESSION_COOKIE_SECURE),
+        persistent: reader.take(&a::AFFINITY_MODE).unwrap_or(false),
+        change_on_failure: reader.on(&a::SESSION_COOKIE_CHANGE_ON_FAILURE),
     })
 }
 
-fn mirror(given: &mut Given<'_>) -> Option<Mirror> {
-    let (server, target) = given.take(&a::MIRROR_TARGET)?;
+fn mirror(reader: &mut Reader<'_>) -> Option<Mirror> {
+    let (server, target) = reader.take(&a::MIRROR_TARGET)?;
     if server.is_none() {
-        given.refuse(&a::MIRROR_TARGET, "mirroring to $host would loop; use another host");
+        reader.refuse(&a::MIRROR_TARGET, "mirroring to $host would loop; use another host");
     }
-    let without_body = given.take(&a::MIRROR_REQUEST_BODY) == Some(false);
-    Some(Mirror { server: server?, host: given.take(&a::MIRROR_HOST), target, without_body })
+    let without_body = reader.take(&a::MIRROR_REQUEST_BODY) == Some(false);
+    Some(Mirror { server: server?, host: reader.take(&a::MIRROR_HOST), target, without_body })
 }

@@ -24,7 +24,7 @@ classes! {
     Path("CAP", "a path, with variables", "/app") -> Template = path;
     Key("VAR", "text without spaces, with variables", "$request_uri") -> Template = |text| template(line(text)?);
     Authority("AUTHORITY", "host[:port], with $host, $http_host, $service_name, $service_port, $namespace, $ingress_name", "app.internal")
-        -> HostText = HostText::read;
+        -> HostTemplate = HostTemplate::read;
     Prefix("PREFIX", "off, default, or a URL prefix without variables", "http://backend/") -> Option<String> = prefix;
     Replacement("TO", "text without spaces, with variables other than $1 to $9", "https://$host/") -> Template = replacement;
     Pair("PAIR", "off, or a value and its replacement separated by a space, without ~regexes", "/ /app") -> Option<Replace> = pair;
@@ -32,7 +32,7 @@ classes! {
 
 /// The values of the variables that are constant for a route.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Names<'a> {
+pub(crate) struct RouteVariables<'a> {
     pub(crate) namespace: &'a str,
     pub(crate) ingress: &'a str,
     pub(crate) service: &'a str,
@@ -41,22 +41,22 @@ pub(crate) struct Names<'a> {
 
 /// A validated template for the upstream Host header.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HostText(String);
+pub(crate) struct HostTemplate(String);
 
-impl HostText {
-    fn read(text: &str) -> Read<HostText> {
-        let host = HostText(only(text.len() <= HOST_BYTES_MAX, line(text)?)?.to_owned());
-        let sample = host.fill(Names { namespace: "a", ingress: "a", service: "a", port: 1 })?;
+impl HostTemplate {
+    fn read(text: &str) -> Read<HostTemplate> {
+        let host = HostTemplate(only(text.len() <= HOST_BYTES_MAX, line(text)?)?.to_owned());
+        let sample = host.fill(RouteVariables { namespace: "a", ingress: "a", service: "a", port: 1 })?;
         check_authority(&sample).map(|()| host)
     }
 
     /// Returns the Host header of one route.
-    pub(crate) fn template(&self, names: Names<'_>) -> Template {
+    pub(crate) fn template(&self, names: RouteVariables<'_>) -> Template {
         // Expansion succeeded during parsing, and does not depend on the values.
         self.fill(names).unwrap_or_default()
     }
 
-    fn fill(&self, names: Names<'_>) -> Read<Template> {
+    fn fill(&self, names: RouteVariables<'_>) -> Read<Template> {
         pieces(&self.0, |name| {
             Some(vec![Piece::Text(match name {
                 "namespace" => names.namespace.to_owned(),
@@ -137,7 +137,7 @@ fn template(text: &str) -> Read<Template> {
 }
 
 /// Splits a template before the first character in `at` or the first piece for which `ends` is true.
-fn cut(template: Template, at: &[char], ends: fn(&Piece) -> bool) -> (Template, Template) {
+fn split_template(template: Template, at: &[char], ends: fn(&Piece) -> bool) -> (Template, Template) {
     let (mut front, mut back) = (Template::default(), Template::default());
     for piece in template.0 {
         match piece {
@@ -173,7 +173,7 @@ fn absolute(text: &str) -> Read<Option<(Piece, Template, Template)>> {
     };
     let begins_target =
         |piece: &Piece| matches!(piece, Piece::Target | Piece::Path | Piece::Group(_) | Piece::IfQuery(_));
-    let (authority, target) = cut(template(rest)?, &['/', '?', '#'], begins_target);
+    let (authority, target) = split_template(template(rest)?, &['/', '?', '#'], begins_target);
     Ok(Some((scheme, authority, target)))
 }
 
@@ -225,7 +225,7 @@ fn rewrite(text: &str) -> Read<Rewrite> {
     };
     if absolute(text)?.is_some() {
         let UrlTemplate { origin, target } = url(text)?;
-        let (target, fragment) = cut(target, &['#'], |_| false);
+        let (target, fragment) = split_template(target, &['#'], |_| false);
         let mut target = with_query(target);
         fragment.0.into_iter().for_each(|piece| target.push(piece));
         return Ok(Rewrite::Redirect(UrlTemplate { origin, target }));

@@ -6,13 +6,13 @@ mod requests;
 
 use config::{CertificateName, Domain};
 
-pub(crate) use alias::{AliasState, Applicant};
+pub(crate) use alias::{AliasClaim, AliasState};
 pub(crate) use modes::{Modes, NAMES_MAX, RegexMode};
-pub(crate) use requests::{HostRequests, Purpose, RequestIndex, Topic, Wishes};
+pub(crate) use requests::{AliasKind, HostRequests, Mode, ModeRequest, RequestIndex};
 
 use super::rules::FleetView;
-use crate::collections::Set;
-use crate::model::{Held, HostKey};
+use crate::collections::SmallSet;
+use crate::model::{HostKey, SharedResources};
 use crate::objects::NamespacedName;
 use crate::tenancy::claims::HostClaims;
 use crate::tenancy::owner::{self, Ownership};
@@ -22,7 +22,7 @@ pub(crate) trait HostView: FleetView {
     fn claims(&self, key: &HostKey) -> Option<(&HostClaims, Option<&HostRequests>)>;
     fn host(&self, key: &HostKey) -> Option<&HostState>;
     /// Returns the hosts that request `key` as an additional name, best claim first.
-    fn applicants(&self, key: &HostKey) -> Option<&Set<Applicant>>;
+    fn alias_claims(&self, key: &HostKey) -> Option<&SmallSet<AliasClaim>>;
     /// Returns whether the certificate in `secret` is valid for `name`.
     fn covers(&self, secret: &NamespacedName, name: &Domain) -> bool;
 }
@@ -53,11 +53,11 @@ impl HostState {
     }
 
     /// Returns what the host resources refer to, except the passthrough pool, which its Ingress keeps.
-    pub(crate) fn held(&self) -> Held {
-        let mut held = Held::default();
-        self.certificates().iter().for_each(|name| held.certificate(name.clone()));
-        self.modes().client_auth.iter().for_each(|(.., authorities)| held.file(authorities));
-        held
+    pub(crate) fn shared(&self) -> SharedResources {
+        let mut shared = SharedResources::default();
+        self.certificates().iter().for_each(|name| shared.certificate(name.clone()));
+        self.modes().client_auth.iter().for_each(|(.., ca_bundle)| shared.file(ca_bundle));
+        shared
     }
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<HostState> {
         && claims.is_shared()
         && let Some(requests) = requests
     {
-        modes.guard(requests, ownership.namespace());
+        modes.reserve_protected_paths(requests, ownership.namespace());
     }
     Some(HostState { ownership, modes: modes.boxed() })
 }

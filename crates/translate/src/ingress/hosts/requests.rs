@@ -4,66 +4,66 @@ use std::sync::Arc;
 
 use config::{ClientAuth, Domain, UrlTemplate};
 
-use crate::collections::{Map, Table};
+use crate::collections::{SmallMap, Table};
 use crate::model::{Claimant, HostKey, SecretFile};
 
 /// The host-wide modes that one Ingress requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Wishes {
+pub(crate) struct ModeRequest {
     /// Sorted.
-    pub(crate) topics: Vec<Topic>,
+    pub(crate) modes: Vec<Mode>,
     pub(crate) client_auth: Option<(ClientAuth, SecretFile)>,
     pub(crate) app_root: Option<UrlTemplate>,
-    pub(crate) names: Vec<(Domain, Purpose)>,
+    pub(crate) names: Vec<(Domain, AliasKind)>,
     /// The literal prefix and source length of each valid expression that is not plain text.
     pub(crate) expressions: Vec<(String, usize)>,
     /// The literal prefixes of invalid expressions, and of protected paths that only look like expressions.
-    pub(crate) unbuilt: Vec<String>,
+    pub(crate) invalid_regexes: Vec<String>,
     /// The lowercase prefixes of paths with access control.
-    pub(crate) guarded: Vec<String>,
+    pub(crate) protected: Vec<String>,
 }
 
 /// The key by which requests are indexed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Topic {
+pub(crate) enum Mode {
     Regex,
     /// See [`ModeRequest::invalid_regexes`].
-    Unbuilt,
+    InvalidRegex,
     AppRoot,
-    Names,
+    RouteVariables,
     ClientAuth,
     /// The client certificate settings are invalid.
-    BrokenClientAuth,
+    InvalidClientAuth,
     Passthrough,
     /// The Ingress has access control, or is rejected and might have.
-    Guarded,
+    Protected,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Purpose {
+pub(crate) enum AliasKind {
     /// Redirects to the host (`from-to-www-redirect`).
-    Twin,
+    WwwRedirect,
     /// Serves the routes of the host (`server-alias`).
     Alias,
 }
 
 /// The requests of one namespace for one host.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct NamespaceRequests(Map<Topic, Map<Claimant, Arc<Wishes>>>);
+pub(crate) struct NamespaceRequests(SmallMap<Mode, SmallMap<Claimant, Arc<ModeRequest>>>);
 
 impl NamespaceRequests {
     /// Returns the requests for a mode, oldest first.
-    pub(crate) fn wishing(&self, topic: Topic) -> impl Iterator<Item = (&Claimant, &Arc<Wishes>)> {
-        self.0.get(&topic).into_iter().flat_map(Map::iter)
+    pub(crate) fn requests(&self, mode: Mode) -> impl Iterator<Item = (&Claimant, &Arc<ModeRequest>)> {
+        self.0.get(&mode).into_iter().flat_map(SmallMap::iter)
     }
 
-    pub(crate) fn oldest(&self, topic: Topic) -> Option<&Claimant> {
-        self.wishing(topic).next().map(|(claimant, _)| claimant)
+    pub(crate) fn oldest(&self, mode: Mode) -> Option<&Claimant> {
+        self.requests(mode).next().map(|(claimant, _)| claimant)
     }
 }
 
 /// The requests for one host, by namespace.
-pub(crate) type HostRequests = Map<Box<str>, NamespaceRequests>;
+pub(crate) type HostRequests = SmallMap<Box<str>, NamespaceRequests>;
 
 /// The requests for all hosts. Most hosts have no entry.
 #[derive(Clone, Debug, Default)]
@@ -74,20 +74,20 @@ impl RequestIndex {
         self.0.get(key)
     }
 
-    pub(crate) fn add(&mut self, key: &HostKey, claimant: &Claimant, wishes: &Arc<Wishes>) {
-        let topics = &mut self.0.or_default(key).or_default(claimant.ingress.namespace.clone()).0;
-        for topic in &wishes.topics {
-            topics.or_default(*topic).insert(claimant.clone(), Arc::clone(wishes));
+    pub(crate) fn add(&mut self, key: &HostKey, claimant: &Claimant, request: &Arc<ModeRequest>) {
+        let modes = &mut self.0.or_default(key).or_default(claimant.source.namespace.clone()).0;
+        for mode in &request.modes {
+            modes.or_default(*mode).insert(claimant.clone(), Arc::clone(request));
         }
     }
 
     pub(crate) fn remove(&mut self, key: &HostKey, claimant: &Claimant) {
-        let namespace = &claimant.ingress.namespace;
-        let Some(NamespaceRequests(topics)) = self.0.get_mut(key).and_then(|host| host.get_mut(namespace)) else {
+        let namespace = &claimant.source.namespace;
+        let Some(NamespaceRequests(modes)) = self.0.get_mut(key).and_then(|host| host.get_mut(namespace)) else {
             return;
         };
-        topics.iter_mut().for_each(|(_, claimants)| drop(claimants.remove(claimant)));
-        if topics.values().all(Map::is_empty) {
+        modes.iter_mut().for_each(|(_, claimants)| drop(claimants.remove(claimant)));
+        if modes.values().all(SmallMap::is_empty) {
             self.0.remove_nested(key, namespace);
         }
     }

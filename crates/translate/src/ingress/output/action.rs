@@ -2,8 +2,8 @@
 
 use config::{Action, HeaderChanges, RouteAction, ToHttps};
 
-use super::Work;
-use super::site::Site;
+use super::Builder;
+use super::host::ServedHost;
 use crate::ingress::annotations::Rewrite;
 use crate::ingress::hosts::HostState;
 use crate::ingress::parse::Route;
@@ -20,30 +20,30 @@ const UNMEASURED: usize = 64;
 
 /// The routes and action bytes of an Ingress so far.
 #[derive(Default)]
-pub(super) struct Room {
+pub(super) struct Budget {
     routes: usize,
     bytes: usize,
 }
 
-impl Work<'_> {
+impl Builder<'_> {
     /// Builds the action of a route. Only a route that `wins` its path can have a canary.
-    pub(super) fn route(&mut self, site: Site<'_>, route: &Route, wins: bool) -> RouteAction {
-        if self.room.bytes > ACTION_BYTES_MAX {
-            self.lost = true;
+    pub(super) fn route(&mut self, site: ServedHost<'_>, route: &Route, wins: bool) -> RouteAction {
+        if self.budget.bytes > ACTION_BYTES_MAX {
+            self.partial = true;
             let message = "the generated route configuration exceeds 8 MiB, so the last paths return 503; split the \
                            Ingress";
-            self.say(Finding::warning(reasons::TOO_LARGE, "spec.rules", message));
+            self.report(Finding::warning(reasons::TOO_LARGE, "spec.rules", message));
             return RouteAction::of(Action::Respond(503));
         }
-        let action = RouteAction { action: self.action(site, route, wins), ..self.guard(route, site.host) };
-        self.room.routes += 1;
-        if self.room.routes > UNMEASURED {
-            self.room.bytes += serde_json::to_vec(&action).map_or(0, |bytes| bytes.len());
+        let action = RouteAction { action: self.action(site, route, wins), ..self.base_action(route, site.host) };
+        self.budget.routes += 1;
+        if self.budget.routes > UNMEASURED {
+            self.budget.bytes += serde_json::to_vec(&action).map_or(0, |bytes| bytes.len());
         }
         action
     }
 
-    fn action(&mut self, site: Site<'_>, route: &Route, wins: bool) -> Action {
+    fn action(&mut self, site: ServedHost<'_>, route: &Route, wins: bool) -> Action {
         let routing = &self.parsed.annotations.routing;
         // A default backend is never rewritten, and does not redirect on the catch-all host.
         let is_path = route.kind != PathKind::Default;
@@ -59,26 +59,26 @@ impl Work<'_> {
     }
 
     /// Returns a 503 action with the HTTPS redirect, policies and response headers of a route.
-    pub(super) fn guard(&mut self, route: &Route, host: &HostState) -> RouteAction {
-        let mut guard = RouteAction::of(Action::Respond(503));
-        let Some(rules) = self.rules else { return guard };
+    pub(super) fn base_action(&mut self, route: &Route, host: &HostState) -> RouteAction {
+        let mut base = RouteAction::of(Action::Respond(503));
+        let Some(rules) = self.rules else { return base };
         let routing = &self.parsed.annotations.routing;
         let below = |paths: &[String]| paths.iter().any(|path| lies_below(route, host, path));
         let redirect = routing.force_ssl_redirect || (routing.ssl_redirect && host.tls.is_some());
-        guard.to_https = (redirect && !below(&rules.settings.no_redirect_paths)).then_some(ToHttps {
+        base.to_https = (redirect && !below(&rules.settings.no_redirect_paths)).then_some(ToHttps {
             status: rules.settings.redirect_code,
             port: rules.https_port,
             trim_slash: !routing.preserve_trailing_slash,
         });
         let exempt = below(&rules.settings.no_auth_paths);
-        let own = if exempt { &self.referents.policy_without_auth } else { &self.referents.policy };
+        let own = if exempt { &self.resolved.policy_without_auth } else { &self.resolved.policy };
         for policy in policies::of_route(&rules.policies, &self.parsed.annotations.access, own.as_ref(), exempt) {
-            self.held.extend(&policy.held);
-            guard.policies.push(policy.name.clone());
+            self.shared.extend(&policy.shared);
+            base.policies.push(policy.name.clone());
         }
-        guard.response_headers = changes(&self.referents.response_headers);
-        guard.recording = routing.recording.clone();
-        guard
+        base.response_headers = changes(&self.resolved.response_headers);
+        base.recording = routing.recording.clone();
+        base
     }
 }
 

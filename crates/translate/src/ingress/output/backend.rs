@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use super::Work;
+use super::Builder;
 use crate::ingress::parse::Route;
 use crate::model::{BackendRef, Finding, reasons};
 use crate::objects::NamespacedName;
 use crate::references::address;
-use crate::references::backend::{Shape, Target, default_port};
+use crate::references::backend::{ServiceInfo, Target, default_port};
 
-impl Work<'_> {
+impl Builder<'_> {
     /// Resolves the backend of a route and reports a failure.
     pub(super) fn backend(&mut self, route: &Route) -> Option<Target> {
         let found = self.find(route).map_err(|finding| {
-            self.say(Finding { message: format!("{}; {}", finding.message, self.consequence()), ..finding });
+            self.report(Finding { message: format!("{}; {}", finding.message, self.consequence()), ..finding });
         });
-        self.lost |= found.is_err();
+        self.partial |= found.is_err();
         found.ok()
     }
 
@@ -24,7 +24,7 @@ impl Work<'_> {
         let upstream = &self.parsed.annotations.upstream;
         if !upstream.error_statuses.is_empty() && upstream.error_services().next().is_none() {
             let what = "ignored: no backend serves error pages; set default-backend";
-            self.about("custom-http-errors", Finding::warning, reasons::ANNOTATION_IGNORED, what);
+            self.report_annotation("custom-http-errors", Finding::warning, reasons::ANNOTATION_IGNORED, what);
         }
         let own = upstream.default_backend.as_ref().and_then(|name| self.pages("default-backend", name, None));
         own.map(|target| (target, true)).or_else(|| {
@@ -36,16 +36,16 @@ impl Work<'_> {
     /// Resolves an error page Service, by default to its first port.
     fn pages(&mut self, annotation: &str, name: &NamespacedName, number: Option<u16>) -> Option<Target> {
         let found = default_port(self.view.backend(name), number).map_err(|(reason, why)| {
-            self.about(
+            self.report_annotation(
                 annotation,
                 Finding::warning,
                 reason,
                 &format!("Service {name} {why}, so it cannot serve error pages"),
             );
         });
-        let (shape, port) = found.ok()?;
+        let (info, port) = found.ok()?;
         self.refers_to(name, port);
-        Some(Target { service: name.clone(), shape: Arc::clone(shape), port })
+        Some(Target { service: name.clone(), info: Arc::clone(info), port })
     }
 
     fn refers_to(&mut self, name: &NamespacedName, port: u16) {
@@ -66,45 +66,45 @@ impl Work<'_> {
             ));
         };
         let field = || format!("{}.service.name", route.backend_field());
-        let Some(shape) = self.view.backend(name) else {
+        let Some(info) = self.view.backend(name) else {
             let message = format!("Service {name} does not exist");
             return Err(Finding::warning(reasons::SERVICE_NOT_FOUND, field(), message));
         };
         let port_field = || format!("{}.service.port", route.backend_field());
-        let Some(found) = shape.find(wanted) else {
-            let ports: Vec<String> = shape.ports.iter().map(describe).collect();
+        let Some(found) = info.find(wanted) else {
+            let ports: Vec<String> = info.ports.iter().map(describe).collect();
             let message = format!("Service {name} has no TCP port {wanted} (available: {})", ports.join(", "));
             return Err(Finding::warning(reasons::PORT_NOT_FOUND, port_field(), message));
         };
         if found.by_target {
             let message =
                 format!("Service {name} has no port {wanted}; using port {}, whose targetPort matches", found.port);
-            self.say(Finding::note(reasons::PORT_BY_TARGET, port_field(), message));
+            self.report(Finding::note(reasons::PORT_BY_TARGET, port_field(), message));
         }
         self.refers_to(name, found.port);
-        if let Some(external) = &shape.external
+        if let Some(external) = &info.external
             && let Some(why) = address::refused_name(external)
         {
             let message = format!("Service {name} points to {external:?}, which is not allowed: {why}");
             return Err(Finding::warning(reasons::EXTERNAL_NAME_REFUSED, field(), message));
         }
-        self.endpoints(name, shape, found.port, port_field);
-        Ok(Target { service: name.clone(), shape: Arc::clone(shape), port: found.port })
+        self.endpoints(name, info, found.port, port_field);
+        Ok(Target { service: name.clone(), info: Arc::clone(info), port: found.port })
     }
 
-    fn endpoints(&mut self, name: &NamespacedName, shape: &Shape, port: u16, field: impl Fn() -> String) {
-        if let Some(left_out) = shape.left_out.get(&port) {
+    fn endpoints(&mut self, name: &NamespacedName, info: &ServiceInfo, port: u16, field: impl Fn() -> String) {
+        if let Some(excluded) = info.excluded.get(&port) {
             let listed: Vec<String> =
-                left_out.iter().take(3).map(|(address, why)| format!("{address} ({why})")).collect();
-            let more = if left_out.len() > 3 { format!(" and {} more", left_out.len() - 3) } else { String::new() };
+                excluded.iter().take(3).map(|(address, why)| format!("{address} ({why})")).collect();
+            let more = if excluded.len() > 3 { format!(" and {} more", excluded.len() - 3) } else { String::new() };
             let message = format!("endpoints of Service {name} are excluded: {}{more}", listed.join(", "));
-            self.say(Finding::warning(reasons::ENDPOINT_REFUSED, field(), message));
+            self.report(Finding::warning(reasons::ENDPOINT_REFUSED, field(), message));
         }
-        if shape.mismatched.contains(&port) {
+        if info.mismatched.contains(&port) {
             let message = format!(
                 "port {port} of Service {name} has no endpoints: no EndpointSlice has a TCP port with the same name"
             );
-            self.say(Finding::warning(reasons::ENDPOINT_PORT_MISMATCH, field(), message));
+            self.report(Finding::warning(reasons::ENDPOINT_PORT_MISMATCH, field(), message));
         }
     }
 }

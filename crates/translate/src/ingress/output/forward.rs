@@ -4,22 +4,22 @@ use config::{
     BackendTls, Balancing, ErrorPages, ForwardAction, Mirror, PathRewrite, Piece, PoolName, Share, Template, text,
 };
 
-use super::Work;
-use super::site::Site;
-use crate::ingress::annotations::{Names, Rewrite};
+use super::Builder;
+use super::host::ServedHost;
+use crate::ingress::annotations::{Rewrite, RouteVariables};
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
 use crate::model::{Finding, reasons, shorten};
 use crate::references::backend::Target;
-use crate::references::pool::{self, Way};
+use crate::references::pool::{self, PoolOptions};
 
-impl<'a> Work<'a> {
+impl<'a> Builder<'a> {
     /// Returns `None` if there is nothing to forward to. `won` is set if the route wins its path.
     pub(super) fn forward(
         &mut self,
         route: &Route,
         rewrite: Option<&Rewrite>,
-        won: Option<Site<'_>>,
+        won: Option<ServedHost<'_>>,
     ) -> Option<ForwardAction> {
         let upstream = &self.parsed.annotations.upstream;
         let target = self.backend(route);
@@ -49,33 +49,42 @@ impl<'a> Work<'a> {
         Some(forward)
     }
 
-    fn names<'r>(&self, route: &'r Route, target: Option<&Target>) -> Names<'r>
+    fn names<'r>(&self, route: &'r Route, target: Option<&Target>) -> RouteVariables<'r>
     where
         'a: 'r,
     {
         let (service, written) = route.service.as_ref().map_or(("", 0), |(name, port)| (&name.name, port.number));
         let key = &self.parsed.key;
-        Names { namespace: &key.namespace, ingress: &key.name, service, port: target.map_or(written, |to| to.port) }
+        RouteVariables {
+            namespace: &key.namespace,
+            ingress: &key.name,
+            service,
+            port: target.map_or(written, |to| to.port),
+        }
     }
 
     /// Returns the pool for `target`. `host` is the upstream Host header.
     pub(super) fn pool(&mut self, target: &Target, host: Option<&Template>) -> PoolName {
         let upstream = &self.parsed.annotations.upstream;
-        let mut way = Way { protocol: upstream.protocol, cluster_ip: upstream.service_upstream, ..Way::default() };
+        let mut options = PoolOptions {
+            protocol: upstream.protocol,
+            cluster_ip: upstream.service_upstream,
+            ..PoolOptions::default()
+        };
         if let Some(tls) = &upstream.tls {
-            way.tls = Some(BackendTls {
+            options.tls = Some(BackendTls {
                 server_name: tls.name.clone().unwrap_or_else(|| server_name(target, host)),
                 ca_bundle: None,
                 depth: tls.depth,
                 insecure_skip_verify: upstream.unverified,
                 without_sni: tls.without_sni,
-                client_certificate: self.referents.backend_certificate.clone(),
+                client_certificate: self.resolved.backend_certificate.clone(),
                 versions: tls.versions,
             });
             let secret = tls.secret.as_ref().map(|secret| &*secret.name);
-            way.authorities = secret.zip(self.referents.backend_authorities.as_ref());
+            options.ca_bundle = secret.zip(self.resolved.backend_ca_bundle.as_ref());
         }
-        pool::of_service(&mut self.held, &target.service, &target.shape, target.port, &way)
+        pool::of_service(&mut self.shared, &target.service, &target.info, target.port, &options)
     }
 
     fn rewrite(&mut self, route: &Route, rewrite: Option<&Rewrite>, forward: &mut ForwardAction) {
@@ -83,7 +92,7 @@ impl<'a> Work<'a> {
         let Some(Rewrite::Forward { path, query }) = rewrite else {
             if prefix.is_some() && route.kind != PathKind::Default {
                 let what = format!("ignored for {:?}, which equals its rewrite-target", shorten(route.written()));
-                self.about("x-forwarded-prefix", Finding::warning, reasons::ANNOTATION_IGNORED, &what);
+                self.report_annotation("x-forwarded-prefix", Finding::warning, reasons::ANNOTATION_IGNORED, &what);
             }
             return;
         };
@@ -98,23 +107,23 @@ impl<'a> Work<'a> {
                  path {:?} and end the target with /$2",
                 format!("{}(/|$)(.*)", written.trim_end_matches('/'))
             );
-            self.about("rewrite-target", Finding::note, reasons::PATH_REPLACED, &what);
+            self.report_annotation("rewrite-target", Finding::note, reasons::PATH_REPLACED, &what);
         }
     }
 
-    fn mirror(&mut self, names: Names<'_>) -> Option<Box<Mirror>> {
+    fn mirror(&mut self, names: RouteVariables<'_>) -> Option<Box<Mirror>> {
         let upstream = &self.parsed.annotations.upstream;
         let mirror = upstream.mirror.as_ref()?;
         let own_host = || Template::text(mirror.server.authority());
         Some(Box::new(Mirror {
-            pool: pool::of_server(&mut self.held, names.namespace, &mirror.server, upstream.unverified),
+            pool: pool::of_server(&mut self.shared, names.namespace, &mirror.server, upstream.unverified),
             host: mirror.host.as_ref().map_or_else(own_host, |host| host.template(names)),
             target: mirror.target.clone(),
             without_body: mirror.without_body,
         }))
     }
 
-    fn error_pages(&mut self, route: &Route, names: Names<'_>) -> Option<Box<ErrorPages>> {
+    fn error_pages(&mut self, route: &Route, names: RouteVariables<'_>) -> Option<Box<ErrorPages>> {
         let upstream = &self.parsed.annotations.upstream;
         let (target, is_its_own) = self.error_backend()?;
         let port = route.service.as_ref().map(|(_, port)| port.to_string()).unwrap_or_default();
@@ -126,7 +135,13 @@ impl<'a> Work<'a> {
         ];
         let headers = headers.into_iter().filter(|(_, value)| text::header_value(value).is_ok());
         Some(Box::new(ErrorPages {
-            pool: pool::of_service(&mut self.held, &target.service, &target.shape, target.port, &Way::default()),
+            pool: pool::of_service(
+                &mut self.shared,
+                &target.service,
+                &target.info,
+                target.port,
+                &PoolOptions::default(),
+            ),
             statuses: upstream.error_statuses.clone(),
             only_own: upstream.only_own_errors,
             when_empty: is_its_own,
@@ -147,8 +162,8 @@ pub(super) fn cookie_path(route: &Route, balancing: &mut Balancing) {
 }
 
 /// Returns the default for `proxy-ssl-name`. It never depends on the request.
-fn server_name(Target { service, shape, .. }: &Target, host: Option<&Template>) -> String {
+fn server_name(Target { service, info, .. }: &Target, host: Option<&Template>) -> String {
     let host = host.and_then(Template::literal).and_then(|host| host.split(':').next()).map(str::to_ascii_lowercase);
-    let named = host.filter(|host| text::server_name(host).is_ok()).or_else(|| shape.external.clone());
+    let named = host.filter(|host| text::server_name(host).is_ok()).or_else(|| info.external.clone());
     named.unwrap_or_else(|| format!("{}.{}.svc", service.name, service.namespace))
 }

@@ -5,10 +5,10 @@ use config::{
     PathMatch, Piece, Resource, ResourceId, RouteAction, State, Template, UrlTemplate,
 };
 
-use super::Work;
-use super::conflicts::Seat;
-use super::order::{self, Placing};
-use super::site::Site;
+use super::Builder;
+use super::conflicts::PlacedRoute;
+use super::host::ServedHost;
+use super::order::{self, RankContext};
 use crate::ingress::parse::Route;
 use crate::ingress::{object_ref, regex};
 use crate::model::{Finding, reasons, shorten};
@@ -23,32 +23,33 @@ const CANARIES_NAMED: usize = 16;
 /// The maximum length of the prefix that replaces an oversized path.
 const CLAIMABLE_BYTES: usize = 4 << 10;
 
-impl Work<'_> {
-    pub(super) fn fragment(&mut self, site: Site<'_>, seats: &[Seat<'_>], disabled: Option<&Disabled>) {
+impl Builder<'_> {
+    pub(super) fn fragment(&mut self, site: ServedHost<'_>, placed: &[PlacedRoute<'_>], disabled: Option<&Disabled>) {
         let (claimant, modes) = (self.parsed.claimant(site.claim), site.host.modes());
         let mut whole = true;
         if modes.passthrough.as_ref() == Some(&self.parsed.key) {
-            let passed = self.passthrough(site);
+            let tls = self.passthrough(site);
             // Otherwise the proxy terminates TLS, which the backends do not expect.
-            whole = passed.is_some();
-            self.passed.extend(passed.map(|passed| (site.name.clone(), passed)));
+            whole = tls.is_some();
+            self.passthrough_hosts.extend(tls.map(|tls| (site.name.clone(), tls)));
         }
         let (mut matches, mut actions) = (Vec::new(), Vec::new());
-        for &Seat { route, lost } in seats {
-            let at = Placing { claimant: &claimant, mode: modes.regex.as_ref(), guest: site.guest, lost };
-            let (own, sound) = self.matches(site, route, at);
-            let fence = self.mistaken(route, at);
+        for &PlacedRoute { route, shadowed } in placed {
+            let at =
+                RankContext { claimant: &claimant, mode: modes.regex.as_ref(), non_owner: site.non_owner, shadowed };
+            let (own, valid) = self.matches(site, route, at);
+            let placeholder = self.report_regex_lookalike(route, at);
             if disabled.is_none() {
-                let mut action = self.route(site, route, sound && whole && !lost);
+                let mut action = self.route(site, route, valid && whole && !shadowed);
                 action.tls_only = needs_certificate(site) && !route.solves_acme();
-                if !sound || !whole {
-                    self.lost = true;
+                if !valid || !whole {
+                    self.partial = true;
                     action.action = Action::Respond(503);
                 }
                 actions.extend(std::iter::repeat_n(action, own.len()));
-                actions.extend(fence.iter().map(|_| RouteAction::of(Action::Respond(503))));
+                actions.extend(placeholder.iter().map(|_| RouteAction::of(Action::Respond(503))));
             }
-            matches.extend(own.into_iter().chain(fence));
+            matches.extend(own.into_iter().chain(placeholder));
         }
         if let Some((_, url)) =
             modes.app_root.as_ref().filter(|(source, _)| *source == self.parsed.key && disabled.is_none())
@@ -57,7 +58,7 @@ impl Work<'_> {
             actions.push(RouteAction {
                 action,
                 tls_only: needs_certificate(site),
-                ..self.guard(&Route::root(), site.host)
+                ..self.base_action(&Route::root(), site.host)
             });
             matches.push(order::exact_root(&claimant));
         }
@@ -67,7 +68,7 @@ impl Work<'_> {
     }
 
     /// Builds the `from-to-www-redirect` fragment. It reveals only the host name, so it has no access control.
-    pub(super) fn twin(&mut self, site: Site<'_>, disabled: Option<&Disabled>) {
+    pub(super) fn www_redirect(&mut self, site: ServedHost<'_>, disabled: Option<&Disabled>) {
         let Some(rules) = self.rules else { return };
         let origin = Template(vec![Piece::Scheme, Piece::Text(format!("://{}", site.key.domain)), Piece::Port]);
         let url = UrlTemplate { origin, target: Template(vec![Piece::Target]) };
@@ -76,7 +77,7 @@ impl Work<'_> {
     }
 
     /// Returns the matches of a route, and `false` if they are placeholders for a path that cannot be served.
-    fn matches(&mut self, site: Site<'_>, route: &Route, at: Placing<'_>) -> (Vec<Match>, bool) {
+    fn matches(&mut self, site: ServedHost<'_>, route: &Route, at: RankContext<'_>) -> (Vec<Match>, bool) {
         let mut matches = order::matches(route, at);
         let mut fault = route.fault.as_ref().map(|why| {
             format!(
@@ -94,7 +95,7 @@ impl Work<'_> {
         }
         let (reason, message) = match fault {
             // A placeholder is wider than the path, which a non-owner Ingress is not allowed to claim.
-            Some(_) if site.guest => {
+            Some(_) if site.non_owner => {
                 matches.clear();
                 (
                     reasons::PATH_INVALID,
@@ -111,28 +112,34 @@ impl Work<'_> {
             }
             None => return (matches, true),
         };
-        self.say(Finding::warning(reason, format!("{}.path", route.field), message));
+        self.report(Finding::warning(reason, format!("{}.path", route.field), message));
         (matches, false)
     }
 
     /// Reports a literal path that looks like a regex. In regex mode ingress-nginx treats it as one, so if it is
     /// protected, this returns a match for a 503 that keeps its requests from reaching a wider path.
-    fn mistaken(&mut self, route: &Route, at: Placing<'_>) -> Option<Match> {
-        if route.expression.is_some() || !regex::looks_like_one(route.written()) {
+    fn report_regex_lookalike(&mut self, route: &Route, at: RankContext<'_>) -> Option<Match> {
+        if route.expression.is_some() || !regex::looks_like_regex(route.written()) {
             return None;
         }
-        let guarded = self.parsed.annotations.access.keeps_out() || self.refusals().next().is_some();
-        let fenced = guarded && at.mode.is_some() && !at.guest;
+        let protected = self.parsed.annotations.access.restricts_clients() || self.rejections().next().is_some();
+        let blocked = protected && at.mode.is_some() && !at.non_owner;
         let message = format!(
             "{:?} is matched literally{}; set the annotation use-regex to \"true\" if it is a regular expression, or use a plain prefix",
             shorten(route.written()),
-            if fenced { ", and other paths with the same literal prefix return 503" } else { "" }
+            if blocked { ", and other paths with the same literal prefix return 503" } else { "" }
         );
-        self.say(Finding::warning(reasons::PATH_LITERAL, format!("{}.path", route.field), message));
-        fenced.then(|| order::fence(route, at))
+        self.report(Finding::warning(reasons::PATH_LITERAL, format!("{}.path", route.field), message));
+        blocked.then(|| order::lookalike_placeholder(route, at))
     }
 
-    fn put(&mut self, site: Site<'_>, matches: Vec<Match>, actions: Vec<RouteAction>, disabled: Option<&Disabled>) {
+    fn put(
+        &mut self,
+        site: ServedHost<'_>,
+        matches: Vec<Match>,
+        actions: Vec<RouteAction>,
+        disabled: Option<&Disabled>,
+    ) {
         let source = object_ref(&self.parsed.key);
         let name = FragmentName { source: source.clone(), domain: site.name.clone() };
         let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
@@ -153,7 +160,7 @@ impl Work<'_> {
     }
 
     /// Disables a fragment that is too large to load, so that the rest of the configuration still loads.
-    fn within_bounds(&mut self, resource: Resource, site: Site<'_>) -> Resource {
+    fn within_bounds(&mut self, resource: Resource, site: ServedHost<'_>) -> Resource {
         let (why, loadable) = match config::load(resource.id.clone(), &resource.bytes) {
             Ok(loaded) => match loaded.state {
                 State::NotLive { message, .. } => (message, loaded.claims),
@@ -161,21 +168,21 @@ impl Work<'_> {
             },
             Err(error) => (error.to_string(), None),
         };
-        self.lost = true;
-        self.answers.iter_mut().for_each(|(_, answers)| answers.retain(|(_, name), _| name != site.name));
+        self.partial = true;
+        self.decisions.iter_mut().for_each(|(_, decisions)| decisions.retain(|(_, name), _| name != site.name));
         let message = format!(
             "the paths of this host exceed the size limit ({}), so all of them return 503; split the Ingress",
             shorten(&why)
         );
-        self.say(Finding::warning(reasons::TOO_LARGE, site.claim.field.to_string(), message.clone()));
-        let everything = (!site.guest).then(|| order::whole_host(&self.parsed.claimant(site.claim)));
+        self.report(Finding::warning(reasons::TOO_LARGE, site.claim.field.to_string(), message.clone()));
+        let everything = (!site.non_owner).then(|| order::whole_host(&self.parsed.claimant(site.claim)));
         let claims = loadable.unwrap_or_else(|| claims(site, everything.into_iter().collect()));
         let reason = Disabled { code: "TooLarge".to_owned(), message };
         Envelope::without_body(resource.id, vec![object_ref(&self.parsed.key)], Some(claims), reason)
     }
 }
 
-fn claims(site: Site<'_>, matches: Vec<Match>) -> Claims {
+fn claims(site: ServedHost<'_>, matches: Vec<Match>) -> Claims {
     let mut listeners = [site.host.listeners.http_port, site.host.listeners.https_port].map(ListenerName::tcp).to_vec();
     listeners.sort();
     listeners.dedup();
@@ -183,7 +190,7 @@ fn claims(site: Site<'_>, matches: Vec<Match>) -> Claims {
 }
 
 /// Returns whether the host requires a client certificate.
-fn needs_certificate(site: Site<'_>) -> bool {
+fn needs_certificate(site: ServedHost<'_>) -> bool {
     site.host
         .modes()
         .client_auth

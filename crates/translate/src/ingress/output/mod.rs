@@ -6,27 +6,27 @@ mod canary;
 mod conflicts;
 mod forward;
 mod fragment;
+mod host;
 mod issuance;
 mod modes;
 mod order;
-mod site;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use config::{Domain, HostTls, ObjectRef, Resource, ResourceId};
 
-use super::annotations::Refusal;
-use super::canary::{Answers, Bid};
+use super::annotations::Rejection;
+use super::canary::{Candidate, Decisions};
 use super::hosts::{AliasState, HostView};
 use super::parse::{Parsed, Route};
 use super::path_claims::{Contender, PathSlot};
-use super::resolve::{self, Referents};
+use super::resolve::{self, ResolvedAnnotations};
 use super::rules::Rules;
 use super::tls::TlsChoices;
 use crate::cluster::FleetName;
-use crate::collections::Map;
-use crate::model::{BackendRef, Draft, Finding, Held, HostKey, Served, Severity, reasons};
+use crate::collections::SmallMap;
+use crate::model::{BackendRef, Draft, Finding, HostKey, Served, Severity, SharedResources, reasons};
 use crate::objects::{FINDINGS_MAX, NamespacedName};
 
 /// Read access to the results of all earlier stages.
@@ -37,8 +37,8 @@ pub(crate) trait OutputView: HostView {
     /// Returns the winner of a path on a host that `namespace` owns.
     fn path_winner(&self, slot: &PathSlot, namespace: &str) -> Option<&Contender>;
     /// Returns the canary routes in `namespace` that match `route`, oldest first.
-    fn bids(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&Bid>;
-    fn answers(&self, canary: &NamespacedName) -> Option<&Map<NamespacedName, Answers>>;
+    fn candidates(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&Candidate>;
+    fn decisions(&self, canary: &NamespacedName) -> Option<&SmallMap<NamespacedName, Decisions>>;
 }
 
 /// The translation of one Ingress.
@@ -48,13 +48,13 @@ pub(crate) struct Output {
     /// Sorted by ID.
     pub(crate) fragments: Box<[Resource]>,
     /// The hosts with TLS passthrough.
-    pub(crate) passed: BTreeMap<Domain, HostTls>,
+    pub(crate) passthrough_hosts: BTreeMap<Domain, HostTls>,
     /// The resources that the fragments and passthrough hosts refer to.
-    pub(crate) held: Held,
+    pub(crate) shared: SharedResources,
     /// All resolved Service ports, served or not, sorted.
     pub(crate) backends: Box<[BackendRef]>,
     /// By canary.
-    pub(crate) answers: Map<NamespacedName, Answers>,
+    pub(crate) decisions: SmallMap<NamespacedName, Decisions>,
     pub(crate) draft: Arc<Draft>,
 }
 
@@ -68,77 +68,77 @@ impl Output {
 /// Builds the output of an Ingress. Returns `None` if this controller does not serve it.
 pub(crate) fn output(view: &dyn OutputView, key: &NamespacedName) -> Option<Output> {
     let parsed = view.parsed(key)?;
-    let mut work = Work {
+    let mut builder = Builder {
         view,
         parsed,
         findings: parsed.findings.clone(),
         fragments: BTreeMap::new(),
-        held: Held::default(),
+        shared: SharedResources::default(),
         rules: parsed.fleet.as_ref().and_then(|fleet| view.rules(fleet)),
-        referents: view.tls(key).map_or(&resolve::NONE, |tls| tls.referents()),
+        resolved: view.tls(key).map_or(&resolve::NONE, |tls| tls.resolved()),
         backends: BTreeSet::new(),
         resources: BTreeSet::new(),
-        passed: BTreeMap::new(),
-        answers: Map::default(),
-        room: action::Room::default(),
+        passthrough_hosts: BTreeMap::new(),
+        decisions: SmallMap::default(),
+        budget: action::Budget::default(),
         canaries: BTreeSet::new(),
-        lost: false,
-        barred: false,
+        partial: false,
+        blocked: false,
         serves: false,
-        more: 0,
+        omitted: 0,
     };
     if let Some(fleet) = &parsed.fleet
-        && work.rules.is_some()
+        && builder.rules.is_some()
     {
-        for Refusal { annotation, why } in work.refusals() {
+        for Rejection { annotation, why } in builder.rejections() {
             let field =
                 if annotation.is_empty() { "spec".to_owned() } else { format!("metadata.annotations[{annotation}]") };
-            let message = format!("{why}; {}", work.consequence());
-            work.findings.push(Finding::warning(reasons::REJECTED, field, message));
+            let message = format!("{why}; {}", builder.consequence());
+            builder.findings.push(Finding::warning(reasons::REJECTED, field, message));
         }
         for (domain, claim) in parsed.domains.iter() {
-            work.domain(&HostKey { fleet: fleet.clone(), domain: domain.clone() }, claim);
+            builder.domain(&HostKey { fleet: fleet.clone(), domain: domain.clone() }, claim);
         }
-        if parsed.annotations.routing.canary.is_some() && work.refusals().next().is_none() {
-            work.shadows();
+        if parsed.annotations.routing.canary.is_some() && builder.rejections().next().is_none() {
+            builder.report_canary_routes();
         }
-        work.findings.extend(parsed.annotations.findings.iter().chain(&work.referents.findings).cloned());
-        if work.refusals().next().is_none()
+        builder.findings.extend(parsed.annotations.findings.iter().chain(&builder.resolved.findings).cloned());
+        if builder.rejections().next().is_none()
             && let Some(tls) = view.tls(key)
         {
-            work.findings.extend(tls.findings.iter().cloned());
+            builder.findings.extend(tls.findings.iter().cloned());
         }
     }
-    Some(work.finish())
+    Some(builder.finish())
 }
 
-struct Work<'a> {
+struct Builder<'a> {
     view: &'a dyn OutputView,
     parsed: &'a Parsed,
     findings: Vec<Finding>,
     fragments: BTreeMap<ResourceId, Resource>,
-    held: Held,
+    shared: SharedResources,
     rules: Option<&'a Rules>,
-    referents: &'a Referents,
+    resolved: &'a ResolvedAnnotations,
     backends: BTreeSet<BackendRef>,
     resources: BTreeSet<ResourceId>,
-    passed: BTreeMap<Domain, HostTls>,
-    answers: Map<NamespacedName, Answers>,
-    room: action::Room,
+    passthrough_hosts: BTreeMap<Domain, HostTls>,
+    decisions: SmallMap<NamespacedName, Decisions>,
+    budget: action::Budget,
     /// The canaries accepted into the current fragment, for its origin.
     canaries: BTreeSet<ObjectRef>,
-    lost: bool,
+    partial: bool,
     /// Whether the TLS mode of a host, or the main Ingress of a canary, blocks this Ingress.
-    barred: bool,
+    blocked: bool,
     /// Whether the Ingress has routes on a host that does not block it.
     serves: bool,
     /// The number of findings above the limit.
-    more: usize,
+    omitted: usize,
 }
 
-impl<'a> Work<'a> {
-    fn refusals(&self) -> impl Iterator<Item = &'a Refusal> + use<'a> {
-        self.parsed.annotations.refusals.iter().chain(&self.referents.refusals)
+impl<'a> Builder<'a> {
+    fn rejections(&self) -> impl Iterator<Item = &'a Rejection> + use<'a> {
+        self.parsed.annotations.rejections.iter().chain(&self.resolved.rejections)
     }
 
     /// Describes what happens to requests when the Ingress or a route is not served.
@@ -150,7 +150,7 @@ impl<'a> Work<'a> {
         }
     }
 
-    fn about(
+    fn report_annotation(
         &mut self,
         name: &str,
         make: fn(&'static str, String, String) -> Finding,
@@ -158,12 +158,12 @@ impl<'a> Work<'a> {
         what: &str,
     ) {
         let prefix = self.rules.map_or("", |rules| &rules.settings.annotations_prefix);
-        self.say(make(reason, format!("metadata.annotations[{prefix}/{name}]"), what.to_owned()));
+        self.report(make(reason, format!("metadata.annotations[{prefix}/{name}]"), what.to_owned()));
     }
 
-    fn say(&mut self, finding: Finding) {
+    fn report(&mut self, finding: Finding) {
         if self.findings.len() >= FINDINGS_MAX {
-            self.more += 1;
+            self.omitted += 1;
         } else if !self.findings.contains(&finding) {
             self.findings.push(finding);
         }
@@ -171,26 +171,26 @@ impl<'a> Work<'a> {
 
     fn finish(mut self) -> Output {
         let fleet = self.parsed.fleet.clone();
-        let barred = self.barred && !self.serves;
-        if barred {
+        let blocked = self.blocked && !self.serves;
+        if blocked {
             let conflicts = self.findings.iter_mut().filter(|finding| finding.reason == reasons::TLS_MODE_CONFLICT);
             conflicts.for_each(|finding| finding.reason = reasons::REJECTED);
         }
-        let refused = barred || self.refusals().next().is_some() || fleet.is_none();
+        let refused = blocked || self.rejections().next().is_some() || fleet.is_none();
         let faulty = self.parsed.findings.iter().any(|finding| finding.severity == Severity::Warning);
-        let served = match (refused, self.lost || faulty) {
+        let served = match (refused, self.partial || faulty) {
             (true, _) => Served::Refused,
             (false, true) => Served::Partly,
             (false, false) => Served::Full,
         };
-        if self.more > 0 {
-            let message = format!("{} more findings are not listed; fix the listed ones first", self.more);
+        if self.omitted > 0 {
+            let message = format!("{} more findings are not listed; fix the listed ones first", self.omitted);
             self.findings.push(Finding::warning(reasons::MORE, "", message));
         }
         // Warnings come first. The sort is stable, which preserves field order.
         self.findings.sort_by_key(|finding| finding.severity);
         debug_assert!(Severity::Warning < Severity::Note);
-        self.resources.extend(self.held.ids());
+        self.resources.extend(self.shared.ids());
         let resources = fleet.iter().flat_map(|fleet| self.resources.iter().map(|id| (fleet.clone(), id.clone())));
         let draft = Draft {
             uncertified: if refused { Box::default() } else { issuance::candidates(self.view, self.parsed) },
@@ -203,9 +203,9 @@ impl<'a> Work<'a> {
         Output {
             fleet,
             fragments: self.fragments.into_values().collect(),
-            passed: self.passed,
-            held: self.held,
-            answers: self.answers,
+            passthrough_hosts: self.passthrough_hosts,
+            shared: self.shared,
+            decisions: self.decisions,
             backends: self.backends.into_iter().collect(),
             draft: Arc::new(draft),
         }

@@ -2,18 +2,18 @@
 
 use config::{Disabled, HostTls, UpstreamProtocol};
 
-use super::Work;
-use super::site::Site;
-use crate::ingress::annotations::Refusal;
+use super::Builder;
+use super::host::ServedHost;
+use crate::ingress::annotations::Rejection;
 use crate::ingress::path_claims::PathKind;
 use crate::ingress::policies;
 use crate::model::{Finding, reasons, shorten};
 use crate::objects::NamespacedName;
 use crate::references::pool;
 
-impl Work<'_> {
+impl Builder<'_> {
     /// Returns whether the Ingress relies on the TLS mode of its hosts. If so, it must not serve the catch-all.
-    pub(super) fn needs_its_hosts(&self) -> bool {
+    pub(super) fn relies_on_host_tls(&self) -> bool {
         let annotations = &self.parsed.annotations;
         let mut hosts = self.parsed.hosts().filter_map(|key| self.view.host(&key));
         annotations.routing.passthrough
@@ -22,36 +22,36 @@ impl Work<'_> {
     }
 
     /// Returns why the Ingress is not served on a host.
-    pub(super) fn disabled(&mut self, site: Site<'_>) -> Option<Disabled> {
-        if let Some(Refusal { annotation, why }) = self.refusals().next() {
+    pub(super) fn disabled(&mut self, site: ServedHost<'_>) -> Option<Disabled> {
+        if let Some(Rejection { annotation, why }) = self.rejections().next() {
             let message = if annotation.is_empty() { why.clone() } else { format!("{annotation}: {why}") };
             return Some(Disabled { code: "AnnotationRefused".to_owned(), message });
         }
-        let why = self.against_passthrough(site).or_else(|| self.against_client_auth(site));
+        let why = self.passthrough_conflict(site).or_else(|| self.client_auth_conflict(site));
         let why = why.filter(|_| self.parsed.has_rule(site.claim))?;
         let message = format!("the Ingress returns 503 on host {}: {why}", site.name);
-        (self.lost, self.barred) = (true, true);
-        self.say(Finding::warning(reasons::TLS_MODE_CONFLICT, site.claim.field.to_string(), message.clone()));
+        (self.partial, self.blocked) = (true, true);
+        self.report(Finding::warning(reasons::TLS_MODE_CONFLICT, site.claim.field.to_string(), message.clone()));
         Some(Disabled { code: reasons::TLS_MODE_CONFLICT.to_owned(), message })
     }
 
-    fn against_passthrough(&self, site: Site<'_>) -> Option<String> {
+    fn passthrough_conflict(&self, site: ServedHost<'_>) -> Option<String> {
         let (modes, annotations) = (site.host.modes(), &self.parsed.annotations);
-        let why = match (&modes.passthrough, &modes.passthrough_barred_by) {
+        let why = match (&modes.passthrough, &modes.passthrough_blocked_by) {
             (Some(passing), _) if *passing == self.parsed.key => return None,
-            (Some(passing), _) if annotations.routing.passthrough || annotations.access.keeps_out() => {
+            (Some(passing), _) if annotations.routing.passthrough || annotations.access.restricts_clients() => {
                 format!(
                     "ssl-passthrough of Ingress {passing} takes all TLS connections, bypassing this Ingress and its access control; use another host"
                 )
             }
             _ if !annotations.routing.passthrough => return None,
-            _ if site.guest => format!(
+            _ if site.non_owner => format!(
                 "ssl-passthrough is reserved for the owner of the host, Ingress {}; use another host",
-                site.host.owner.ingress
+                site.host.owner.source
             ),
-            (_, Some(guarded)) if site.claim.root().is_some() => {
+            (_, Some(protected)) if site.claim.root().is_some() => {
                 format!(
-                    "ssl-passthrough would bypass the older Ingress {guarded}, which has access control or is rejected; use another host"
+                    "ssl-passthrough would bypass the older Ingress {protected}, which has access control or is rejected; use another host"
                 )
             }
             _ => {
@@ -61,22 +61,22 @@ impl Work<'_> {
         Some(why)
     }
 
-    fn against_client_auth(&self, site: Site<'_>) -> Option<String> {
+    fn client_auth_conflict(&self, site: ServedHost<'_>) -> Option<String> {
         // A newer Ingress may rely on the client certificates, so it fails closed. An older one keeps working.
         if let Some(older) =
-            site.host.modes().broken_client_auth.as_ref().filter(|broken| broken.created < self.parsed.created)
+            site.host.modes().invalid_client_auth.as_ref().filter(|broken| broken.created < self.parsed.created)
         {
             return Some(format!(
                 "the older Ingress {} requires client certificates for the whole host, but its configuration is \
                  invalid; fix its auth-tls-secret",
-                older.ingress
+                older.source
             ));
         }
-        let (own, _) = self.referents.client_auth.as_ref()?;
+        let (own, _) = self.resolved.client_auth.as_ref()?;
         let decides = match &site.host.modes().client_auth {
             Some((_, auth, _)) if auth == own => return None,
             Some((source, ..)) => source,
-            None => &site.host.owner.ingress,
+            None => &site.host.owner.source,
         };
         Some(format!(
             "client certificate settings apply to the whole host and conflict with those of Ingress {decides}; use \
@@ -85,27 +85,27 @@ impl Work<'_> {
     }
 
     /// Returns the passthrough configuration of a host, or `None` if the backend is missing.
-    pub(super) fn passthrough(&mut self, site: Site<'_>) -> Option<HostTls> {
+    pub(super) fn passthrough(&mut self, site: ServedHost<'_>) -> Option<HostTls> {
         let annotations = &self.parsed.annotations;
         let target = self.backend(site.claim.root()?)?;
-        let way = pool::Way {
+        let options = pool::PoolOptions {
             protocol: UpstreamProtocol::Raw,
             cluster_ip: annotations.upstream.service_upstream,
-            ..pool::Way::default()
+            ..pool::PoolOptions::default()
         };
-        let pool = pool::of_service(&mut self.held, &target.service, &target.shape, target.port, &way);
+        let pool = pool::of_service(&mut self.shared, &target.service, &target.info, target.port, &options);
         let mut policies = Vec::new();
         for policy in
-            policies::of_route(&self.rules?.policies, &annotations.access, self.referents.policy.as_ref(), false)
+            policies::of_route(&self.rules?.policies, &annotations.access, self.resolved.policy.as_ref(), false)
         {
-            self.held.extend(&policy.held);
+            self.shared.extend(&policy.shared);
             policies.push(policy.name.clone());
         }
         Some(HostTls::Passthrough { pool, policies })
     }
 
     /// Reports the modes that other Ingresses have set for the host.
-    pub(super) fn tell_modes(&mut self, site: Site<'_>) {
+    pub(super) fn report_modes(&mut self, site: ServedHost<'_>) {
         if site.claim.weak || !self.parsed.has_rule(site.claim) {
             return;
         }
@@ -118,32 +118,32 @@ impl Work<'_> {
                  matches regardless of pathType, longest first",
                 mode.cause
             );
-            self.say(Finding::note(reasons::REGEX_MODE, field(), message));
+            self.report(Finding::note(reasons::REGEX_MODE, field(), message));
         }
-        if let Some((source, ..)) = modes.client_auth.as_ref().filter(|_| self.referents.client_auth.is_none()) {
+        if let Some((source, ..)) = modes.client_auth.as_ref().filter(|_| self.resolved.client_auth.is_none()) {
             let message = format!(
                 "all paths of host {name} request client certificates because Ingress {source} sets auth-tls-secret"
             );
-            self.say(Finding::note(reasons::CLIENT_CERTIFICATES, field(), message));
+            self.report(Finding::note(reasons::CLIENT_CERTIFICATES, field(), message));
         }
-        if let Some(source) = modes.broken_client_auth.as_ref().map(|claimant| &claimant.ingress) {
+        if let Some(source) = modes.invalid_client_auth.as_ref().map(|claimant| &claimant.source) {
             let message = format!(
                 "host {name} is served without client certificates because auth-tls-secret of Ingress {source} \
                  cannot be applied; fix it, and also set it here if these paths need it"
             );
-            self.say(Finding::warning(reasons::CLIENT_CERTIFICATES, field(), message));
+            self.report(Finding::warning(reasons::CLIENT_CERTIFICATES, field(), message));
         }
         if let Some(passing) = &modes.passthrough {
-            self.tell_passthrough(site, passing);
+            self.report_passthrough(site, passing);
         }
-        self.tell_app_root(site);
+        self.report_app_root(site);
     }
 
-    fn tell_passthrough(&mut self, site: Site<'_>, passing: &NamespacedName) {
+    fn report_passthrough(&mut self, site: ServedHost<'_>, passing: &NamespacedName) {
         let root = site.claim.root().filter(|_| *passing == self.parsed.key);
         if root.is_some() && self.parsed.annotations.access.limits.is_some() {
             let what = "the limit-* annotations apply only to plain HTTP, because the proxy cannot see encrypted requests; enforce limits in the backend";
-            self.about("ssl-passthrough", Finding::warning, reasons::PASSTHROUGH, what);
+            self.report_annotation("ssl-passthrough", Finding::warning, reasons::PASSTHROUGH, what);
         }
         for route in site.claim.routes.iter().filter(|route| root.is_none_or(|root| root.service != route.service)) {
             let message = format!(
@@ -151,20 +151,20 @@ impl Work<'_> {
                 shorten(route.written()),
                 site.name
             );
-            self.lost = true;
-            self.say(Finding::warning(reasons::PASSTHROUGH, route.field.to_string(), message));
+            self.partial = true;
+            self.report(Finding::warning(reasons::PASSTHROUGH, route.field.to_string(), message));
         }
     }
 
-    fn tell_app_root(&mut self, site: Site<'_>) {
+    fn report_app_root(&mut self, site: ServedHost<'_>) {
         let Some(own) = &self.parsed.annotations.routing.app_root else { return };
         let decides = match &site.host.modes().app_root {
             Some((_, url)) if url == own => return,
             Some((source, _)) => source,
-            None => &site.host.owner.ingress,
+            None => &site.host.owner.source,
         };
         let what =
             format!("ignored: Ingress {decides} controls the path / of host {}; remove this annotation", site.name);
-        self.about("app-root", Finding::warning, reasons::PATH_CONFLICT, &what);
+        self.report_annotation("app-root", Finding::warning, reasons::PATH_CONFLICT, &what);
     }
 }

@@ -6,7 +6,7 @@ use config::{Match, OrderKey, PathMatch};
 use crate::ingress::hosts::RegexMode;
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
-use crate::ingress::regex::{Expression, beginning, pcre};
+use crate::ingress::regex::{Expression, literal_prefix, pcre};
 use crate::model::Claimant;
 
 /// The first number of a rank; the greatest is tried first.
@@ -18,32 +18,32 @@ enum Tier {
 }
 
 /// In regex mode, the order among matches with the same path; the greatest is tried first.
-enum Among {
+enum TieBreak {
     /// The additional requests that an exact path matches in regex mode.
     Widened,
     /// The paths below a prefix with a trailing slash.
     Below,
     Prefix,
     /// Replaces an expression that is not served.
-    StandIn,
+    Placeholder,
     Exact,
 }
 
 /// The context that determines the rank of a route.
 #[derive(Clone, Copy)]
-pub(crate) struct Placing<'a> {
+pub(crate) struct RankContext<'a> {
     pub(crate) claimant: &'a Claimant,
     pub(crate) mode: Option<&'a RegexMode>,
     /// Whether another namespace owns the host.
-    pub(crate) guest: bool,
+    pub(crate) non_owner: bool,
     /// Whether another route wins the same path.
-    pub(crate) lost: bool,
+    pub(crate) shadowed: bool,
 }
 
 type Ranked = (PathMatch, Vec<u32>);
 
 /// Returns one match for a route, or up to two in regex mode.
-pub(crate) fn matches(route: &Route, at: Placing<'_>) -> Vec<Match> {
+pub(crate) fn matches(route: &Route, at: RankContext<'_>) -> Vec<Match> {
     let place = |ranked| keyed(ranked, at.claimant, route.number);
     // By the text that the router compares: no spelling makes a path longer (Ingress API "multiple matches").
     let by_length = |tier: Tier| vec![tier as u32, number(config::compared(&route.path).len())];
@@ -71,8 +71,8 @@ pub(crate) fn exact_root(claimant: &Claimant) -> Match {
 }
 
 /// Returns the placeholder that a literal path would get as an invalid expression.
-pub(crate) fn fence(route: &Route, at: Placing<'_>) -> Match {
-    keyed(stand_in(route, &beginning(route.written()), at), at.claimant, route.number)
+pub(crate) fn lookalike_placeholder(route: &Route, at: RankContext<'_>) -> Match {
+    keyed(placeholder(route, &literal_prefix(route.written()), at), at.claimant, route.number)
 }
 
 /// Returns a match for the prefix `/`.
@@ -81,76 +81,76 @@ pub(crate) fn whole_host(claimant: &Claimant) -> Match {
 }
 
 fn keyed((path, rank): Ranked, claimant: &Claimant, number: u32) -> Match {
-    let tie = (claimant.ingress.namespace.to_string(), claimant.ingress.name.to_string(), number);
+    let tie = (claimant.source.namespace.to_string(), claimant.source.name.to_string(), number);
     let key = OrderKey { rank, created: claimant.created, tie };
     Match { path, method: None, headers: Vec::new(), query: Vec::new(), key }
 }
 
 /// Converts a literal path for regex mode. It still matches every request that it matches outside that mode.
-fn of_text(route: &Route, at: Placing<'_>) -> Vec<Ranked> {
+fn of_text(route: &Route, at: RankContext<'_>) -> Vec<Ranked> {
     let text = format!("(?i){}", pcre::literal(&route.path));
     let path = config::decoded(&route.path);
     if route.kind == PathKind::Exact {
         return exact(text, &path, at);
     }
     // A trailing slash must not rank a path above the older one that it lost to.
-    if route.written().ends_with('/') && path != b"/" && route.fault.is_none() && !at.lost {
+    if route.written().ends_with('/') && path != b"/" && route.fault.is_none() && !at.shadowed {
         return vec![
-            (PathMatch::Regex(format!("{text}/")), rank(&[&path[..], b"/"].concat(), Among::Below, at)),
-            (PathMatch::Regex(format!("{text}$")), rank(&path, Among::Prefix, at)),
+            (PathMatch::Regex(format!("{text}/")), rank(&[&path[..], b"/"].concat(), TieBreak::Below, at)),
+            (PathMatch::Regex(format!("{text}$")), rank(&path, TieBreak::Prefix, at)),
         ];
     }
-    vec![(PathMatch::Regex(text), rank(&path, Among::Prefix, at))]
+    vec![(PathMatch::Regex(text), rank(&path, TieBreak::Prefix, at))]
 }
 
 /// In regex mode an exact path also matches longer paths, but there it ranks below an equal prefix.
-fn exact(text: String, path: &[u8], at: Placing<'_>) -> Vec<Ranked> {
+fn exact(text: String, path: &[u8], at: RankContext<'_>) -> Vec<Ranked> {
     vec![
-        (PathMatch::Regex(format!("{text}$")), rank(path, Among::Exact, at)),
-        (PathMatch::Regex(text), rank(path, Among::Widened, at)),
+        (PathMatch::Regex(format!("{text}$")), rank(path, TieBreak::Exact, at)),
+        (PathMatch::Regex(text), rank(path, TieBreak::Widened, at)),
     ]
 }
 
-fn of_expression(route: &Route, expression: &Expression, at: Placing<'_>) -> Vec<Ranked> {
+fn of_expression(route: &Route, expression: &Expression, at: RankContext<'_>) -> Vec<Ranked> {
     // A non-owner Ingress must not outrank the owner by padding its expression.
-    let path = if at.guest { expression.beginning.as_bytes() } else { route.path.as_bytes() };
+    let path = if at.non_owner { expression.literal_prefix.as_bytes() } else { route.path.as_bytes() };
     match (&expression.text, at.mode) {
         (Ok(text), Some(_)) if route.kind == PathKind::Exact => exact(text.clone(), path, at),
         (Ok(text), Some(_)) => {
-            let mut rank = rank(path, Among::Prefix, at);
+            let mut rank = rank(path, TieBreak::Prefix, at);
             // Among non-owner expressions with the same literal prefix, the longer one still wins.
-            rank.extend(at.guest.then(|| number(route.path.len())));
+            rank.extend(at.non_owner.then(|| number(route.path.len())));
             vec![(PathMatch::Regex(text.clone()), rank)]
         }
-        _ => vec![stand_in(route, &expression.beginning, at)],
+        _ => vec![placeholder(route, &expression.literal_prefix, at)],
     }
 }
 
 /// Matches the literal prefix of an unserved expression. It ranks like that prefix, so longer paths keep their
 /// requests, but is raised above the wider expressions that the full expression would have outranked.
-fn stand_in(route: &Route, beginning: &str, at: Placing<'_>) -> Ranked {
+fn placeholder(route: &Route, literal_prefix: &str, at: RankContext<'_>) -> Ranked {
     // The prefix may end inside a percent-escape.
-    let text = beginning.split('%').next().unwrap_or(beginning);
-    let rank = match at.mode.map(|mode| mode.longest_above(beginning).min(route.path.len())) {
+    let text = literal_prefix.split('%').next().unwrap_or(literal_prefix);
+    let rank = match at.mode.map(|mode| mode.longest_above(literal_prefix).min(route.path.len())) {
         // Only for a non-owner Ingress: rank just below an equal prefix, which may be the owner's.
         None => vec![Tier::Path as u32, number(text.trim_end_matches('/').len().saturating_sub(1)), 1],
-        Some(length) if length >= text.len() && !at.guest => vec![Tier::Path as u32, number(length), u32::MAX],
-        Some(_) => rank(text.as_bytes(), Among::StandIn, at),
+        Some(length) if length >= text.len() && !at.non_owner => vec![Tier::Path as u32, number(length), u32::MAX],
+        Some(_) => rank(text.as_bytes(), TieBreak::Placeholder, at),
     };
     (PathMatch::Regex(format!("(?i){}", pcre::literal(text))), rank)
 }
 
 /// Ranks like ingress-nginx: by length, then by as many bytes as fit. The owner wins among paths of equal length.
-fn rank(text: &[u8], among: Among, at: Placing<'_>) -> Vec<u32> {
-    if at.guest {
+fn rank(text: &[u8], tie_break: TieBreak, at: RankContext<'_>) -> Vec<u32> {
+    if at.non_owner {
         let length = text.iter().rposition(|byte| *byte != b'/').map_or(1, |last| last + 1);
-        return vec![Tier::Path as u32, number(length), 0, among as u32];
+        return vec![Tier::Path as u32, number(length), 0, tie_break as u32];
     }
     let words = text.chunks(4).map(|four| four.iter().fold(0, |word, byte| (word << 8) | u32::from(*byte)));
     [Tier::Path as u32, number(text.len())]
         .into_iter()
         .chain(words.take(RANK_NUMBERS_MAX - 3))
-        .chain([among as u32])
+        .chain([tie_break as u32])
         .collect()
 }
 

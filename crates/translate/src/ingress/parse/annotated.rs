@@ -5,14 +5,14 @@ use std::sync::Arc;
 use config::Domain;
 
 use super::{Field, Parsed};
-use crate::ingress::annotations::Refusal;
-use crate::ingress::hosts::{NAMES_MAX, Purpose};
+use crate::ingress::annotations::Rejection;
+use crate::ingress::hosts::{AliasKind, NAMES_MAX};
 use crate::model::{Finding, reasons, shorten};
-use crate::objects::Texts;
+use crate::objects::StringMap;
 
 impl Parsed {
     /// Rejects the Ingress if an expression is invalid, because it is unknown which requests it should match.
-    pub(super) fn refuse_unbuilt(&mut self, texts: &Texts, prefix: &str) {
+    pub(super) fn reject_invalid_regex(&mut self, texts: &StringMap, prefix: &str) {
         let mut routes = self.domains.values().flat_map(|claim| &claim.routes);
         let Some((route, why)) =
             routes.find_map(|route| Some((route, route.expression.as_ref()?.text.as_ref().err()?)))
@@ -27,11 +27,11 @@ impl Parsed {
         let rewrite = format!("{prefix}/rewrite-target");
         let annotation =
             if texts.iter().any(|(name, _)| *name == *rewrite) { rewrite } else { format!("{prefix}/use-regex") };
-        Arc::make_mut(&mut self.annotations).refusals.push(Refusal { annotation, why });
+        Arc::make_mut(&mut self.annotations).rejections.push(Rejection { annotation, why });
     }
 
     /// As in ingress-nginx, every host gets its `www` redirect, and the first host by name gets the aliases.
-    pub(super) fn name_hosts(&mut self, prefix: &str) {
+    pub(super) fn add_aliases(&mut self, prefix: &str) {
         let annotations = Arc::clone(&self.annotations);
         let routing = &annotations.routing;
         if routing.canary.is_some() || (!routing.from_to_www && routing.aliases.is_empty()) {
@@ -40,7 +40,7 @@ impl Parsed {
         let ruled =
             self.domains.iter().filter(|(domain, claim)| matches!(claim.field, Field::Host(_)) && !domain.is_any());
         let hosts: Vec<Domain> = ruled.map(|(domain, _)| domain.clone()).collect();
-        if routing.from_to_www && (hosts.is_empty() || hosts.iter().any(|host| twin(host).is_none())) {
+        if routing.from_to_www && (hosts.is_empty() || hosts.iter().any(|host| www_name(host).is_none())) {
             self.ignore(prefix, "from-to-www-redirect", "ignored: requires a rule with an exact host");
         }
         if !routing.aliases.is_empty() && hosts.is_empty() {
@@ -53,8 +53,10 @@ impl Parsed {
             .filter(|alias| hosts.binary_search(alias).is_err() && !alias.is_any())
             .take(NAMES_MAX + 1);
         for host in &hosts {
-            let twin = twin(host).filter(|_| routing.from_to_www).map(|twin| (twin, Purpose::Twin));
-            let mut names: Vec<_> = aliases.by_ref().map(|alias| (alias.clone(), Purpose::Alias)).chain(twin).collect();
+            let www_name =
+                www_name(host).filter(|_| routing.from_to_www).map(|www_name| (www_name, AliasKind::WwwRedirect));
+            let mut names: Vec<_> =
+                aliases.by_ref().map(|alias| (alias.clone(), AliasKind::Alias)).chain(www_name).collect();
             names.sort();
             names.dedup_by(|(later, _), (first, _)| later == first);
             for (name, _) in &names {
@@ -75,6 +77,6 @@ impl Parsed {
     }
 }
 
-fn twin(host: &Domain) -> Option<Domain> {
+fn www_name(host: &Domain) -> Option<Domain> {
     host.as_str().strip_prefix("www.").map_or_else(|| format!("www.{host}").parse(), str::parse).ok()
 }

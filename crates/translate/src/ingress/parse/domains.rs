@@ -5,7 +5,7 @@ use std::sync::Arc;
 use config::Domain;
 
 use super::{DomainClaim, Field, Route};
-use crate::collections::Map;
+use crate::collections::SmallMap;
 use crate::ingress::annotations::Routing;
 use crate::ingress::path_claims::PathKind;
 use crate::ingress::regex::Expressions;
@@ -15,10 +15,14 @@ use crate::objects::{Backend, Ingress, NamespacedName};
 /// The maximum number of paths copied from hostless rules to hosts that appear only in `spec.tls`.
 const COPIES_MAX: usize = 20_000;
 
-pub(super) fn domains(ingress: &Ingress, routing: &Routing, findings: &mut Vec<Finding>) -> Map<Domain, DomainClaim> {
+pub(super) fn domains(
+    ingress: &Ingress,
+    routing: &Routing,
+    findings: &mut Vec<Finding>,
+) -> SmallMap<Domain, DomainClaim> {
     let spec = &ingress.spec;
     let namespace = ingress.metadata.namespace();
-    let mut domains: Map<Domain, DomainClaim> = Map::default();
+    let mut domains: SmallMap<Domain, DomainClaim> = SmallMap::default();
     // Consecutive paths usually share a Service, so reuse its name.
     let mut named: Option<NamespacedName> = None;
     let mut service = |backend: &Backend| {
@@ -145,7 +149,7 @@ pub(super) fn domains(ingress: &Ingress, routing: &Routing, findings: &mut Vec<F
 
 /// Returns whether a `spec.tls` host is not claimed. Many namespaces list the same wildcard for their own hosts, and
 /// the oldest must not take them all. Claiming a name below a wildcard rule would hide that rule's paths.
-fn only_names_the_certificate(name: &Domain, domains: &Map<Domain, DomainClaim>, routing: &Routing) -> bool {
+fn only_names_the_certificate(name: &Domain, domains: &SmallMap<Domain, DomainClaim>, routing: &Routing) -> bool {
     let has_rule = |claim: &DomainClaim| matches!(claim.field, Field::Host(_));
     if name.is_wildcard() {
         return !domains.contains(&Domain::any()) && !routing.aliases.contains(name) && domains.values().any(has_rule);

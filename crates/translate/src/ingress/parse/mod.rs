@@ -10,11 +10,11 @@ use config::Domain;
 
 use super::annotations::{self, Annotations};
 use super::class::{self, Class, ClassView};
-use super::hosts::Purpose;
+use super::hosts::AliasKind;
 use super::path_claims::{Contender, PathKind, PathSlot};
 use super::regex::Expression;
 use crate::cluster::FleetName;
-use crate::collections::Map;
+use crate::collections::SmallMap;
 use crate::model::{Claimant, Finding, HostKey, reasons};
 use crate::objects::{IngressSettings, NamespacedName, PortRef};
 
@@ -30,9 +30,9 @@ pub(crate) struct Parsed {
     is_solver: bool,
     /// `None` if the fleet of the class is missing or invalid.
     pub(crate) fleet: Option<FleetName>,
-    pub(crate) domains: Map<Domain, DomainClaim>,
+    pub(crate) domains: SmallMap<Domain, DomainClaim>,
     /// The routes of a canary, which claims nothing.
-    pub(crate) shadows: Box<[(Domain, Route)]>,
+    pub(crate) canary_routes: Box<[(Domain, Route)]>,
     pub(crate) tls: Vec<TlsEntry>,
     pub(crate) annotations: Arc<Annotations>,
     pub(crate) findings: Vec<Finding>,
@@ -48,7 +48,7 @@ pub(crate) struct DomainClaim {
     pub(crate) field: Field,
     pub(crate) routes: Vec<Route>,
     /// The requested aliases, sorted.
-    pub(crate) names: Box<[(Domain, Purpose)]>,
+    pub(crate) names: Box<[(Domain, AliasKind)]>,
 }
 
 /// The path of an Ingress field, which is formatted only when a finding needs it.
@@ -102,7 +102,7 @@ pub(crate) struct TlsEntry {
 
 impl Parsed {
     pub(crate) fn claimant(&self, claim: &DomainClaim) -> Claimant {
-        Claimant { weak: claim.weak, created: self.created, ingress: self.key.clone() }
+        Claimant { weak: claim.weak, created: self.created, source: self.key.clone() }
     }
 
     /// Returns a key that sorts oldest first.
@@ -135,12 +135,12 @@ impl Parsed {
 
     /// Returns the routes on all hosts, including canary routes.
     pub(crate) fn routes(&self) -> impl Iterator<Item = &Route> {
-        self.domains.values().flat_map(|claim| &claim.routes).chain(self.shadows.iter().map(|(_, route)| route))
+        self.domains.values().flat_map(|claim| &claim.routes).chain(self.canary_routes.iter().map(|(_, route)| route))
     }
 
     /// Returns the Services that may receive requests.
     pub(crate) fn services(&self) -> impl Iterator<Item = NamespacedName> {
-        let served = self.fleet.is_some() && self.annotations.refusals.is_empty();
+        let served = self.fleet.is_some() && self.annotations.rejections.is_empty();
         let routes = self.routes().filter(move |_| served);
         let backends = routes.filter_map(|route| Some(route.service.as_ref()?.0.clone()));
         backends.chain(self.annotations.upstream.error_services())
@@ -176,10 +176,10 @@ impl Route {
     }
 
     /// Returns the lowercase prefix of every path that the route matches.
-    pub(crate) fn beginning(&self) -> String {
+    pub(crate) fn literal_prefix(&self) -> String {
         self.expression
             .as_ref()
-            .map_or_else(|| config::compared(&self.path).to_ascii_lowercase(), |one| one.beginning.clone())
+            .map_or_else(|| config::compared(&self.path).to_ascii_lowercase(), |one| one.literal_prefix.clone())
     }
 
     /// Returns whether the route matches only ACME challenges.
@@ -215,10 +215,10 @@ pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed
         None => Arc::new(annotations::read(texts, &key.namespace, &IngressSettings::default())),
     };
     let mut domains = domains::domains(ingress, &annotations.routing, &mut findings);
-    let mut shadows = Vec::new();
+    let mut canary_routes = Vec::new();
     if annotations.routing.canary.is_some() {
         for (domain, claim) in std::mem::take(&mut domains).iter().filter(|(_, claim)| !claim.weak) {
-            shadows.extend(claim.routes.iter().map(|route| (domain.clone(), route.clone())));
+            canary_routes.extend(claim.routes.iter().map(|route| (domain.clone(), route.clone())));
         }
     }
     let tls = ingress.spec.tls.iter().map(|entry| TlsEntry {
@@ -237,14 +237,14 @@ pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed
         created: ingress.metadata.creation_timestamp,
         fleet,
         domains,
-        shadows: shadows.into(),
+        canary_routes: canary_routes.into(),
         tls: tls.collect(),
         annotations,
         findings,
     };
     if let Some(rules) = rules {
-        parsed.refuse_unbuilt(texts, &rules.settings.annotations_prefix);
-        parsed.name_hosts(&rules.settings.annotations_prefix);
+        parsed.reject_invalid_regex(texts, &rules.settings.annotations_prefix);
+        parsed.add_aliases(&rules.settings.annotations_prefix);
     }
     Some(parsed)
 }

@@ -6,7 +6,7 @@ use config::limits::{FRAGMENT_PATTERN_BYTES_MAX, MATCH_TEXT_BYTES_MAX};
 use config::{LiteralPrefix, Pattern, Rest};
 
 /// The maximum length of a literal prefix. Truncating it only widens the claim.
-const BEGINNING_BYTES_MAX: usize = 256;
+const PREFIX_BYTES_MAX: usize = 256;
 
 /// The cost charged for an invalid expression, which may take as long to reject as the largest takes to compile.
 const FAILURE_BYTES: usize = 1 << 20;
@@ -17,7 +17,7 @@ pub(crate) struct Expression {
     /// The expression in the router's syntax, or why it is invalid.
     pub(crate) text: Result<String, String>,
     /// The lowercase prefix of every matching path.
-    pub(crate) beginning: String,
+    pub(crate) literal_prefix: String,
     /// Whether the expression is only literal text.
     pub(crate) is_plain: bool,
 }
@@ -31,10 +31,10 @@ pub(crate) struct Expressions {
 impl Expressions {
     pub(crate) fn read(&mut self, written: &str) -> Expression {
         let too_long = written.len() > MATCH_TEXT_BYTES_MAX;
-        let text = format!("(?i){}", if too_long { written.to_owned() } else { pcre::respell(written) });
-        let beginning = beginning(&text);
-        let is_plain = beginning.len() < BEGINNING_BYTES_MAX && LiteralPrefix::of(&text).rest == Rest::Anything;
-        Expression { text: if is_plain { Ok(text) } else { self.check(text) }, beginning, is_plain }
+        let text = format!("(?i){}", if too_long { written.to_owned() } else { pcre::convert(written) });
+        let literal_prefix = literal_prefix(&text);
+        let is_plain = literal_prefix.len() < PREFIX_BYTES_MAX && LiteralPrefix::of(&text).rest == Rest::Anything;
+        Expression { text: if is_plain { Ok(text) } else { self.check(text) }, literal_prefix, is_plain }
     }
 
     fn check(&mut self, text: String) -> Result<String, String> {
@@ -52,12 +52,12 @@ impl Expressions {
 }
 
 /// See [`Expression::literal_prefix`].
-pub(crate) fn beginning(expression: &str) -> String {
-    LiteralPrefix::of(expression).text.chars().take(BEGINNING_BYTES_MAX).map(|c| c.to_ascii_lowercase()).collect()
+pub(crate) fn literal_prefix(expression: &str) -> String {
+    LiteralPrefix::of(expression).text.chars().take(PREFIX_BYTES_MAX).map(|c| c.to_ascii_lowercase()).collect()
 }
 
 /// Returns whether a path was probably meant as a regex. `.`, `+`, `$` and parentheses also occur in literal paths.
-pub(crate) fn looks_like_one(path: &str) -> bool {
+pub(crate) fn looks_like_regex(path: &str) -> bool {
     path.contains(['*', '|', '[', '^'])
         || path.ends_with('$')
         || [".+", "\\d", "\\w", "\\."].iter().any(|part| path.contains(part))

@@ -1,12 +1,12 @@
 //! PCRE expressions, which nginx matches on the decoded path, are converted for the router's normalized path.
 
 /// Converts an expression. Unsupported syntax, such as lookaround, is left for the router's parser to reject.
-pub(super) fn respell(written: &str) -> String {
-    let mut speller = Speller { rest: written, out: String::new(), groups: 0 };
-    while let Some(c) = speller.next() {
-        speller.item(c);
+pub(super) fn convert(written: &str) -> String {
+    let mut converter = Converter { rest: written, out: String::new(), groups: 0 };
+    while let Some(c) = converter.next() {
+        converter.item(c);
     }
-    speller.out
+    converter.out
 }
 
 /// Escapes a literal path as an expression.
@@ -28,14 +28,14 @@ fn escapes(c: char) -> Option<String> {
     Some(config::compared(c.encode_utf8(&mut [0; 4])).into_owned()).filter(|text| c != '%' && text.len() > 1)
 }
 
-struct Speller<'a> {
+struct Converter<'a> {
     rest: &'a str,
     out: String,
     /// The number of open groups.
     groups: usize,
 }
 
-impl Speller<'_> {
+impl Converter<'_> {
     fn next(&mut self) -> Option<char> {
         let mut chars = self.rest.chars();
         let c = chars.next()?;
@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_pcre_reads_matches_the_same_paths() {
+    fn converted_expressions_match_the_same_paths() {
         for (written, matched, missed) in [
             (r"/a\/b\-c\_", "/a/b-c_", "/a/b"),
             (r"/[\w-.]+$", "/a-b.c", "/a,b"),
@@ -189,18 +189,18 @@ mod tests {
             ("/caf\u{e9}? [a\u{fc}\\s]+$", "/caf%C3%A9%20a%C3%BC%20", "/cafe%20a"),
             (r"/a|/b", "/x/b", "/x/a"),
         ] {
-            let pattern = Pattern::of_path(&respell(written)).unwrap_or_else(|why| panic!("{written}: {why}"));
+            let pattern = Pattern::of_path(&convert(written)).unwrap_or_else(|why| panic!("{written}: {why}"));
             assert!(pattern.is_match(matched.as_bytes()), "{written} misses {matched}");
             assert!(!pattern.is_match(missed.as_bytes()), "{written} matches {missed}");
         }
     }
 
     #[test]
-    fn what_needs_backtracking_or_is_broken_never_becomes_something_else() {
+    fn unsupported_and_invalid_expressions_stay_invalid() {
         for written in
             ["/(?!a)", "/(?=a)", "/(?<!a)b", "/(?<=a)b", r"/(a)\1", "/(?>a)", "/a(", "/a)", "/[a", "/[", "/a\\"]
         {
-            assert!(Pattern::of_path(&respell(written)).is_err(), "{written}");
+            assert!(Pattern::of_path(&convert(written)).is_err(), "{written}");
         }
     }
 }

@@ -1,19 +1,19 @@
 //! Each annotation behaves as its row in the table specifies.
 
 use serde_json::json;
-use translate::annotations::{Entry, OnBad, Treatment, entries};
+use translate::annotations::{Entry, OnInvalid, Treatment, entries};
 use translate::{Served, reasons};
 
-use crate::scene::{Annotations, Outcome, Scene, loaded};
-use crate::values::{BAD_FOR_ALL, almost, context, good, set};
+use super::fixture::{Annotations, Fixture, Outcome, loaded};
+use super::values::{BAD_FOR_ALL, almost, context, good, set};
 
 /// Annotations that affect the whole host or the route of another Ingress.
 const SHARED: [&str; 6] =
     ["rewrite-target", "use-regex", "server-alias", "ssl-passthrough", "auth-tls-secret", "canary"];
 
-fn honoured() -> impl Iterator<Item = (&'static Entry, OnBad)> {
+fn supported() -> impl Iterator<Item = (&'static Entry, OnInvalid)> {
     entries().filter_map(|entry| match entry.treatment {
-        Treatment::Honoured(on_bad) => Some((entry, on_bad)),
+        Treatment::Supported(on_invalid) => Some((entry, on_invalid)),
         _ => None,
     })
 }
@@ -25,7 +25,7 @@ fn one(name: &str, value: &str) -> Annotations {
 fn assert_others_untouched(annotations: &Annotations, outcome: &Outcome, plain: &Outcome) {
     assert_eq!(outcome.named("victim"), plain.named("victim"), "{annotations:?} reaches another namespace");
     if !SHARED.iter().any(|name| annotations.contains_key(*name)) {
-        assert_eq!(outcome.named("neighbour"), plain.named("neighbour"), "{annotations:?} reaches its neighbour");
+        assert_eq!(outcome.named("neighbor"), plain.named("neighbor"), "{annotations:?} reaches its neighbor");
     }
 }
 
@@ -33,16 +33,16 @@ fn assert_others_untouched(annotations: &Annotations, outcome: &Outcome, plain: 
 fn a_good_value_changes_the_configuration_of_its_ingress_alone() {
     let tenancy =
         json!({"unverifiedBackends": ["tenant"], "allowedResponseHeaders": ["X-Team"], "globalAuthOptOut": ["tenant"]});
-    for (entry, _) in honoured() {
-        let mut scene = match entry.name {
+    for (entry, _) in supported() {
+        let mut fixture = match entry.name {
             "enable-global-auth" => {
-                Scene::new(&json!({"tenancy": tenancy, "globalAuth": {"url": "http://sso.example.com/"}}))
+                Fixture::new(&json!({"tenancy": tenancy, "globalAuth": {"url": "http://sso.example.com/"}}))
             }
-            _ => Scene::generous(),
+            _ => Fixture::permissive(),
         };
         let annotations = set(entry, good(entry));
         let (plain, without, with) =
-            (scene.with(&Annotations::new()), scene.with(&context(entry)), scene.with(&annotations));
+            (fixture.with(&Annotations::new()), fixture.with(&context(entry)), fixture.with(&annotations));
         assert_eq!(with.draft.served, Served::Full, "{annotations:?}: {:?}", with.draft.findings);
         with.config.resources.values().for_each(|resource| drop(loaded(resource)));
         assert_eq!(with.config == without.config, good(entry) == entry.default, "{annotations:?} has no effect");
@@ -51,72 +51,73 @@ fn a_good_value_changes_the_configuration_of_its_ingress_alone() {
 }
 
 #[test]
-fn the_default_of_the_table_is_what_holds_without_the_annotation() {
-    let mut scene = Scene::generous();
-    for (entry, _) in honoured().filter(|(entry, _)| !entry.default.is_empty()) {
-        let (without, with) = (scene.with(&context(entry)), scene.with(&set(entry, entry.default)));
+fn documented_defaults_are_correct() {
+    let mut fixture = Fixture::permissive();
+    for (entry, _) in supported().filter(|(entry, _)| !entry.default.is_empty()) {
+        let (without, with) = (fixture.with(&context(entry)), fixture.with(&set(entry, entry.default)));
         assert_eq!(with.config, without.config, "{}: {:?} is not its default", entry.name, entry.default);
     }
 }
 
 #[test]
-fn a_bad_value_is_named_once_with_the_way_out_and_leads_to_what_the_table_says() {
-    let mut scene = Scene::generous();
-    let plain = scene.with(&Annotations::new());
+fn an_invalid_value_is_reported_once_and_handled_as_documented() {
+    let mut fixture = Fixture::permissive();
+    let plain = fixture.with(&Annotations::new());
     let mut tried = 0;
-    for (entry, on_bad) in honoured() {
-        let without = scene.with(&context(entry));
-        let empty = ["", " \n"].iter().filter(|_| on_bad == OnBad::Guard);
+    for (entry, on_invalid) in supported() {
+        let without = fixture.with(&context(entry));
+        let empty = ["", " \n"].iter().filter(|_| on_invalid == OnInvalid::Guard);
         for value in almost(entry).iter().chain(&BAD_FOR_ALL).chain(empty) {
             let annotations = set(entry, value);
-            let outcome = scene.with(&annotations);
+            let outcome = fixture.with(&annotations);
             let mut warnings = outcome.warnings();
             warnings.retain(|finding| finding.field.ends_with(&format!("/{}]", entry.name)));
             let [finding] = warnings[..] else { panic!("{annotations:?}: not one warning but {warnings:?}") };
             assert_names_annotation_and_value_once(&finding.to_string(), entry, value);
-            let refuses = matches!(on_bad, OnBad::Refuse | OnBad::Guard);
+            let refuses = matches!(on_invalid, OnInvalid::Refuse | OnInvalid::Guard);
             assert_eq!(
                 (outcome.is_disabled(), finding.reason == reasons::REJECTED),
                 (refuses, refuses),
                 "{annotations:?}"
             );
-            if on_bad == OnBad::Default {
+            if on_invalid == OnInvalid::Default {
                 assert_eq!(outcome.config, without.config, "{annotations:?} is not as the default");
             }
             assert_others_untouched(&annotations, &outcome, &plain);
             tried += 1;
         }
     }
-    eprintln!("{tried} bad values of {} annotations", honoured().count());
+    eprintln!("{tried} bad values of {} annotations", supported().count());
 }
 
 #[test]
 fn a_bad_origin_switches_cors_off_and_does_not_open_it() {
-    let mut scene = Scene::generous();
+    let mut fixture = Fixture::permissive();
     let entry = translate::annotations::entry("cors-allow-origin").unwrap();
-    let plain = scene.with(&Annotations::new());
+    let plain = fixture.with(&Annotations::new());
     for value in almost(entry) {
-        assert_eq!(scene.with(&set(entry, value)).config, plain.config, "{value}");
+        assert_eq!(fixture.with(&set(entry, value)).config, plain.config, "{value}");
     }
 }
 
 #[test]
-fn without_what_it_needs_an_annotation_is_named_and_access_control_refuses() {
-    let mut scene = Scene::generous();
-    for (entry, _) in honoured().filter(|(entry, _)| !entry.needs.is_empty()) {
-        let outcome = scene.with(&one(entry.name, entry.class.unwrap().example));
+fn a_missing_prerequisite_is_reported_and_auth_fails_closed() {
+    let mut fixture = Fixture::permissive();
+    for (entry, _) in supported().filter(|(entry, _)| !entry.needs.is_empty()) {
+        let outcome = fixture.with(&one(entry.name, entry.class.unwrap().example));
         assert!(outcome.warnings().iter().any(|finding| finding.message.contains(entry.needs)), "{}", entry.name);
         assert_eq!(outcome.is_disabled(), entry.name.starts_with("auth-"), "{}", entry.name);
     }
 }
 
 #[test]
-fn what_is_not_honoured_is_said_and_its_value_is_never_repeated() {
+fn unsupported_annotations_are_reported_without_their_values() {
     for lenient in [false, true] {
-        let mut scene = Scene::new(&json!({"tenancy": {"ignoreSnippets": [if lenient { "tenant" } else { "other" }]}}));
-        let plain = scene.with(&Annotations::new());
+        let mut fixture =
+            Fixture::new(&json!({"tenancy": {"ignoreSnippets": [if lenient { "tenant" } else { "other" }]}}));
+        let plain = fixture.with(&Annotations::new());
         for entry in entries().filter(|entry| entry.class.is_none()) {
-            let outcome = scene.with(&one(entry.name, "hunter2"));
+            let outcome = fixture.with(&one(entry.name, "hunter2"));
             let refuses = entry.treatment == Treatment::Refused || (entry.treatment == Treatment::Snippet && !lenient);
             assert_eq!((outcome.is_disabled(), outcome.config != plain.config), (refuses, refuses), "{}", entry.name);
             assert_eq!(outcome.warnings().is_empty(), entry.treatment == Treatment::Harmless, "{}", entry.name);
@@ -130,36 +131,36 @@ fn what_is_not_honoured_is_said_and_its_value_is_never_repeated() {
                 "{} is repeated",
                 entry.name
             );
-            assert_eq!(scene.with(&one(entry.name, "false")).config, plain.config, "{} is switched off", entry.name);
+            assert_eq!(fixture.with(&one(entry.name, "false")).config, plain.config, "{} is switched off", entry.name);
         }
     }
 }
 
 #[test]
-fn a_slip_in_a_name_of_access_control_refuses_and_any_other_is_named() {
-    let mut scene = Scene::generous();
-    for (entry, _) in honoured().filter(|(_, on_bad)| *on_bad == OnBad::Guard) {
+fn misspelled_access_control_fails_closed_and_other_typos_warn() {
+    let mut fixture = Fixture::permissive();
+    for (entry, _) in supported().filter(|(_, on_invalid)| *on_invalid == OnInvalid::Guard) {
         let name = entry.name;
         let dropped = (0..name.len()).map(|at| format!("{}{}", &name[..at], &name[at + 1..]));
-        for slip in dropped.chain([format!("{name}s"), name.to_uppercase(), name.replace('-', "_")]) {
-            assert!(scene.with(&one(&slip, good(entry))).is_disabled(), "{slip} is served without protection");
+        for typo in dropped.chain([format!("{name}s"), name.to_uppercase(), name.replace('-', "_")]) {
+            assert!(fixture.with(&one(&typo, good(entry))).is_disabled(), "{typo} is served without protection");
         }
     }
     for (name, hint) in
         [("proxy-buffers-size", "proxy-buffer-size?"), ("enable-websockets", "WebSocket"), ("hsts", "annotations.md")]
     {
-        let outcome = scene.with(&one(name, "true"));
+        let outcome = fixture.with(&one(name, "true"));
         assert!(!outcome.is_disabled() && outcome.warnings()[0].message.contains(hint), "{name}: {:?}", outcome.draft);
     }
 }
 
 #[test]
 fn credentials_in_a_bad_url_are_not_repeated() {
-    let mut scene = Scene::generous();
+    let mut fixture = Fixture::permissive();
     for url in
         ["https://ops:hunter2@a.test/", "https://a.test/?token=hunter2;", "https://a.test/?mail=a@b&token=hunter2;"]
     {
-        let outcome = scene.with(&one("auth-url", url));
+        let outcome = fixture.with(&one("auth-url", url));
         assert!(
             outcome.is_disabled() && !format!("{:?}{:?}", outcome.draft, outcome.config).contains("hunter2"),
             "{url}"
@@ -185,9 +186,9 @@ fn assert_names_annotation_and_value_once(message: &str, entry: &Entry, value: &
 
 #[test]
 fn every_finding_names_its_annotation_once() {
-    let mut scene = Scene::generous();
+    let mut fixture = Fixture::permissive();
     for entry in entries() {
-        for finding in scene.with(&one(entry.name, "missing")).draft.findings {
+        for finding in fixture.with(&one(entry.name, "missing")).draft.findings {
             if finding.field.ends_with(&format!("/{}]", entry.name)) {
                 assert_eq!(finding.to_string().matches(entry.name).count(), 1, "{finding}");
             }
@@ -197,7 +198,7 @@ fn every_finding_names_its_annotation_once() {
 
 #[test]
 fn an_invalid_allow_list_reports_the_entry_and_the_consequence() {
-    let outcome = Scene::generous().with(&one("whitelist-source-range", "192.0.2.0/24, 10.0.0.0/33"));
+    let outcome = Fixture::permissive().with(&one("whitelist-source-range", "192.0.2.0/24, 10.0.0.0/33"));
     assert_eq!(
         outcome.warnings().iter().map(ToString::to_string).collect::<Vec<_>>(),
         [

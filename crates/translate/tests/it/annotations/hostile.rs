@@ -8,53 +8,40 @@ use std::sync::Arc;
 
 use config::{Envelope, State};
 use serde_json::{Value, json};
+use testkit::{Rng, scaled};
 use translate::annotations::{Entry, entries, entry};
 use translate::{Change, Object, Served};
 
-use crate::scene::{Annotations, HOST, OTHER_HOST, Outcome, Scene, headers, ingress, loaded};
-use crate::values::{HOSTILE, almost, context, good};
+use super::fixture::{Annotations, Fixture, HOST, OTHER_HOST, Outcome, headers, ingress, loaded};
+use super::values::{HOSTILE, almost, context, good};
 
-struct Rng(blake3::OutputReader);
-
-impl Rng {
-    fn below(&mut self, bound: usize) -> usize {
-        let mut bytes = [0; 4];
-        self.0.fill(&mut bytes);
-        u32::from_le_bytes(bytes) as usize % bound
-    }
-
-    fn pick<T: Copy>(&mut self, from: &[T]) -> T {
-        from[self.below(from.len())]
-    }
-
-    /// Inserts hostile fragments into `text` one time in `odds`.
-    fn spoil(&mut self, text: &str, odds: usize) -> String {
-        let mut text = text.to_owned();
-        if self.below(odds) == 0 {
-            for _ in 0..=self.below(2) {
-                let at = text.floor_char_boundary(self.below(text.len() + 1));
-                text.insert_str(at, self.pick(&HOSTILE));
-            }
-            match self.below(400) {
-                0 => text = text.repeat((1 << 20) / text.len() + 1),
-                1 | 2 => text = text.repeat(4_000 / text.len()),
-                _ => {}
-            }
+/// Inserts hostile fragments into `text` one time in `odds`.
+fn corrupt(rng: &mut Rng, text: &str, odds: usize) -> String {
+    let mut text = text.to_owned();
+    if rng.index(odds) == 0 {
+        for _ in 0..=rng.index(2) {
+            let at = text.floor_char_boundary(rng.index(text.len() + 1));
+            text.insert_str(at, rng.pick::<&str>(&HOSTILE));
         }
-        text
-    }
-
-    fn value(&mut self, entry: &Entry, odds: usize) -> String {
-        match self.below(3 * odds) {
-            0 if !almost(entry).is_empty() => self.pick(almost(entry)).to_owned(),
-            1 => self.pick(&["", OTHER_HOST, "*.example.net", "victim/example", "victim"]).to_owned(),
-            _ => self.spoil(good(entry), odds),
+        match rng.index(400) {
+            0 => text = text.repeat((1 << 20) / text.len() + 1),
+            1 | 2 => text = text.repeat(4_000 / text.len()),
+            _ => {}
         }
+    }
+    text
+}
+
+fn value(rng: &mut Rng, entry: &Entry, odds: usize) -> String {
+    match rng.index(3 * odds) {
+        0 if !almost(entry).is_empty() => (*rng.pick(almost(entry))).to_owned(),
+        1 => (*rng.pick(&["", OTHER_HOST, "*.example.net", "victim/example", "victim"])).to_owned(),
+        _ => corrupt(rng, good(entry), odds),
     }
 }
 
 /// The input that the tenant controls.
-struct World {
+struct Case {
     annotations: Annotations,
     host: String,
     path: String,
@@ -63,37 +50,46 @@ struct World {
     default_backend: bool,
 }
 
-impl World {
-    fn new(number: usize, table: &[&Entry]) -> World {
-        let mut rng = Rng(blake3::Hasher::new().update(&number.to_le_bytes()).finalize_xof());
-        let chosen: Vec<&Entry> = match rng.below(100) {
+impl Case {
+    fn new(number: usize, table: &[&Entry]) -> Case {
+        let mut rng = Rng::new(number as u64);
+        let chosen: Vec<&Entry> = match rng.index(100) {
             0 => table.to_vec(),
-            1 | 2 => table.iter().copied().filter(|entry| entry.class.is_some() && rng.below(2) == 0).collect(),
-            _ => (0..=rng.below(6)).map(|_| rng.pick(table)).collect(),
+            1 | 2 => table.iter().copied().filter(|entry| entry.class.is_some() && rng.index(2) == 0).collect(),
+            _ => (0..=rng.index(6)).map(|_| *rng.pick(table)).collect(),
         };
         let mut annotations: Annotations = chosen.iter().flat_map(|entry| context(entry)).collect();
         // Often only one or two values are invalid; otherwise nearly every Ingress would be rejected.
-        let odds = rng.pick(&[1, chosen.len()]);
-        annotations.extend(chosen.iter().map(|entry| (rng.spoil(entry.name, 100), rng.value(entry, odds))));
+        let odds = *rng.pick(&[1, chosen.len()]);
+        annotations
+            .extend(chosen.iter().map(|entry| (corrupt(&mut rng, entry.name, 100), value(&mut rng, entry, odds))));
         let host = rng.pick(&[HOST, HOST, HOST, OTHER_HOST, "www.victim.example.net", "*.example.net", ""]);
-        let path = rng.pick(&["/", "/neighbour", "/app(/|$)(.*)", "/.well-known/acme-challenge/x"]);
-        let (host, path, secret) = (rng.spoil(host, 50), rng.spoil(path, 8), rng.spoil("example", 50));
-        World { annotations, host, path, secret, header: rng.spoil("blue", 3), default_backend: rng.below(8) == 0 }
+        let path = rng.pick(&["/", "/neighbor", "/app(/|$)(.*)", "/.well-known/acme-challenge/x"]);
+        let (host, path, secret) =
+            (corrupt(&mut rng, host, 50), corrupt(&mut rng, path, 8), corrupt(&mut rng, "example", 50));
+        Case {
+            annotations,
+            host,
+            path,
+            secret,
+            header: corrupt(&mut rng, "blue", 3),
+            default_backend: rng.index(8) == 0,
+        }
     }
 
     /// Returns `None` if the API server would reject the objects.
-    fn outcome(&self, scene: &mut Scene) -> Option<Outcome> {
+    fn outcome(&self, fixture: &mut Fixture) -> Option<Outcome> {
         let mut subject = ingress("tenant", "subject", &self.host, &self.path, &self.annotations);
         subject["spec"]["tls"][0]["secretName"] = json!(self.secret);
         if self.default_backend {
             subject["spec"]["defaultBackend"] = json!({"service": {"name": "errors", "port": {"number": 80}}});
         }
         let put = |value| Some(Change::Put(Arc::new(Object::from_value(value).ok()?)));
-        Some(scene.after(vec![put(subject)?, put(headers(&self.header))?]))
+        Some(fixture.after(vec![put(subject)?, put(headers(&self.header))?]))
     }
 
     /// Replaces invalid values and free text with constants. Returns whether there were any.
-    fn tame(&mut self, outcome: &Outcome) -> bool {
+    fn neutralize(&mut self, outcome: &Outcome) -> bool {
         let complaints: Vec<_> = outcome
             .draft
             .findings
@@ -125,10 +121,10 @@ fn structure(value: Value) -> Value {
 }
 
 /// Checks one case and returns how much of the Ingress is served.
-fn check(mut world: World, scene: &mut Scene, plain: &Outcome) -> Option<Served> {
-    let outcome = world.outcome(scene)?;
+fn check(mut case: Case, fixture: &mut Fixture, plain: &Outcome) -> Option<Served> {
+    let outcome = case.outcome(fixture)?;
     let resources = &outcome.config.resources;
-    assert_eq!(outcome.of_victim, plain.of_victim, "something else is said about the other namespace");
+    assert_eq!(outcome.of_victim, plain.of_victim, "the status of the other namespace changed");
     let theirs: BTreeSet<_> = plain.named("victim").into_iter().map(|resource| &resource.id).collect();
     assert!(
         theirs.iter().all(|id| resources.get(*id) == plain.config.resources.get(*id)),
@@ -162,10 +158,10 @@ fn check(mut world: World, scene: &mut Scene, plain: &Outcome) -> Option<Served>
             text.len()
         );
     }
-    if world.tame(&outcome) {
-        let twin = world.outcome(scene).unwrap().config.resources;
-        assert!(twin.keys().eq(resources.keys()), "text decides which resources there are");
-        for (tame, wild) in twin.values().zip(resources.values()).filter(|(tame, wild)| tame != wild) {
+    if case.neutralize(&outcome) {
+        let neutral = case.outcome(fixture).unwrap().config.resources;
+        assert!(neutral.keys().eq(resources.keys()), "text decides which resources there are");
+        for (tame, wild) in neutral.values().zip(resources.values()).filter(|(tame, wild)| tame != wild) {
             let [tame, wild] = [tame, wild].map(|resource| structure(serde_json::from_slice(&resource.bytes).unwrap()));
             assert_eq!(tame, wild, "text changes the structure");
         }
@@ -174,27 +170,28 @@ fn check(mut world: World, scene: &mut Scene, plain: &Outcome) -> Option<Served>
 }
 
 #[test]
-fn no_text_of_a_tenant_panics_reaches_another_namespace_or_changes_structure() {
+fn tenant_input_cannot_panic_inject_or_cross_namespaces() {
     let number = |name, usual| std::env::var(name).map_or(usual, |text| text.parse::<usize>().unwrap());
-    let (first, worlds) = (number("SCALWS_FIRST_WORLD", 0), number("SCALWS_WORLDS", 20_000));
+    let (first, cases) =
+        (number("SCALWS_HOSTILE_FIRST_SEED", 0), number("SCALWS_HOSTILE_CASES", scaled(1_000, 20_000)));
     let table: Vec<&Entry> = entries().collect();
-    let mut scene = Scene::generous();
-    let plain = scene.with(&Annotations::new());
+    let mut fixture = Fixture::permissive();
+    let plain = fixture.with(&Annotations::new());
     let (mut served, mut refused) = (0, 0);
-    for number in first..first + worlds {
-        match catch_unwind(AssertUnwindSafe(|| check(World::new(number, &table), &mut scene, &plain))) {
+    for number in first..first + cases {
+        match catch_unwind(AssertUnwindSafe(|| check(Case::new(number, &table), &mut fixture, &plain))) {
             Ok(Some(Served::Refused)) => refused += 1,
             Ok(Some(_)) => served += 1,
             Ok(None) => {}
             Err(_) => {
-                let World { annotations, host, path, .. } = World::new(number, &table);
-                panic!("SCALWS_FIRST_WORLD={number}: {:.2000}", format!("{host:?} {path:?} {annotations:?}"));
+                let Case { annotations, host, path, .. } = Case::new(number, &table);
+                panic!("SCALWS_HOSTILE_FIRST_SEED={number}: {:.2000}", format!("{host:?} {path:?} {annotations:?}"));
             }
         }
         if (number + 1) % 100_000 == 0 {
-            eprintln!("{} worlds", number + 1 - first);
+            eprintln!("{} cases", number + 1 - first);
         }
     }
-    eprintln!("{worlds} worlds: {served} served, {refused} refused, the others are no objects of Kubernetes");
-    assert!(served >= worlds / 5 && refused >= worlds / 5, "the worlds are too much alike to show anything");
+    eprintln!("{cases} cases: {served} served, {refused} refused, the others failed to decode");
+    assert!(served >= cases / 5 && refused >= cases / 5, "too few cases are served or rejected");
 }

@@ -1,14 +1,14 @@
-//! Laws over the whole table of annotations: each by itself, and all together with hostile values.
+//! These tests cover every row of the annotation table.
 
 mod each;
+mod fixture;
 mod hostile;
-mod scene;
 mod values;
 
 use translate::annotations::{TABLE, reference_markdown};
 
 #[test]
-fn every_annotation_of_ingress_nginx_is_decided_once() {
+fn the_table_lists_every_ingress_nginx_annotation_once() {
     let theirs: Vec<&str> = include_str!("names.txt").lines().filter(|line| !line.starts_with('#')).collect();
     let current = TABLE.iter().filter(|group| !group.title.starts_with("Removed"));
     let mut ours: Vec<&str> = current.flat_map(|group| group.entries).map(|entry| entry.name).collect();

@@ -2,7 +2,7 @@
 
 use translate::annotations::{Entry, entry};
 
-use crate::scene::Annotations;
+use super::fixture::Annotations;
 
 /// Values that are invalid in every class.
 pub(crate) const BAD_FOR_ALL: [&str; 4] = ["a\rb", "/a\nb", "1\0", "true\u{1b}[2J"];
@@ -127,17 +127,17 @@ pub(crate) fn context(of: &Entry) -> Annotations {
         _ => &[],
     };
     let mut annotations = Annotations::new();
-    let mut open: Vec<&Entry> = needed.iter().filter_map(|name| entry(name)).chain(lead(of)).collect();
+    let mut open: Vec<&Entry> = needed.iter().filter_map(|name| entry(name)).chain(prerequisite(of)).collect();
     while let Some(next) = open.pop() {
         annotations.insert(next.name.to_owned(), good(next).to_owned());
-        open.extend(lead(next));
+        open.extend(prerequisite(next));
         open.extend(entry("default-backend").filter(|_| next.name == "custom-http-errors"));
     }
     annotations.remove(of.name);
     annotations
 }
 
-fn lead(of: &Entry) -> Option<&'static Entry> {
+fn prerequisite(of: &Entry) -> Option<&'static Entry> {
     entry(of.needs.split(' ').next()?)
 }
 

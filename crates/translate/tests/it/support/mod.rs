@@ -48,7 +48,7 @@ pub(crate) fn object(value: Value) -> Arc<Object> {
 }
 
 /// Asserts that every resource loads and every reference resolves within its fleet.
-pub(crate) fn is_sound(translation: &Translation) {
+pub(crate) fn assert_consistent(translation: &Translation) {
     for (name, fleet) in &translation.fleets {
         let mut named = BTreeSet::new();
         for (id, resource) in &fleet.resources {

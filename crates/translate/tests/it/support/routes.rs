@@ -48,7 +48,7 @@ fn core(kind: &str, namespace: &str, name: &str, field: &str, value: Value) -> V
     json!({"apiVersion": "v1", "kind": kind, "metadata": {"namespace": namespace, "name": name}, field: value})
 }
 
-fn referent() -> impl Strategy<Value = Value> {
+fn referenced_object() -> impl Strategy<Value = Value> {
     let names = select(vec![("a", "s0"), ("a", "s0"), ("a", "s1"), ("a", "s1"), ("scalws", "s0")]);
     let service = (names, select(vec!["None", "10.96.0.1", "10.96.0.2"])).prop_map(|((namespace, name), ip)| {
         core("Service", namespace, name, "spec", json!({"clusterIP": ip, "ports": [{"port": 80}]}))
@@ -87,7 +87,7 @@ fn fleet() -> impl Strategy<Value = Value> {
 }
 
 pub(super) fn change() -> impl Strategy<Value = Change> {
-    let value = prop_oneof![6 => ingress(), 5 => referent(), 1 => fleet()];
+    let value = prop_oneof![6 => ingress(), 5 => referenced_object(), 1 => fleet()];
     (value.prop_map(object), prop::bool::weighted(0.1))
         .prop_map(|(object, gone)| if gone { Change::Delete(object.reference()) } else { Change::Put(object) })
 }

@@ -65,11 +65,11 @@ fn ingress() -> impl Strategy<Value = Value> {
     let meta = (select(NAMESPACES.to_vec()), 0..4u8, 0..4u8, prop::collection::vec(select(ANNOTATIONS.to_vec()), 0..3));
     let spec =
         (prop::collection::vec(rule, 1..3), prop::collection::vec(tls(), 0..2), prop::option::weighted(0.2, 0..2u8));
-    (meta, spec).prop_map(move |((namespace, name, created, said), (rules, tls, default))| {
-        let said: Map<_, _> = said.iter().map(|(name, value)| (format!("nginx.ingress.kubernetes.io/{name}"), json!(value))).collect();
+    (meta, spec).prop_map(move |((namespace, name, created, annotations), (rules, tls, default))| {
+        let annotations: Map<_, _> = annotations.iter().map(|(name, value)| (format!("nginx.ingress.kubernetes.io/{name}"), json!(value))).collect();
         json!({
             "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
-            "metadata": {"namespace": namespace, "name": format!("i{name}"), "creationTimestamp": time(created), "annotations": said},
+            "metadata": {"namespace": namespace, "name": format!("i{name}"), "creationTimestamp": time(created), "annotations": annotations},
             "spec": {"ingressClassName": "nginx", "rules": rules, "tls": tls, "defaultBackend": default.map(backend)},
         })
     })

@@ -8,7 +8,7 @@ use scalwsctl::client::{Controller, Target};
 use scalwsctl::explain::{self, Explanation, Need, Outcome, Resources, Stage};
 use status::Excerpts;
 use testkit::Rng;
-use translate::{Change, FleetConfig, Settings, World};
+use translate::{Change, ClusterState, FleetConfig, Settings};
 
 use super::random::{self, CREDENTIALS, TOKEN};
 use crate::ingress::fixture::IngressFixture;
@@ -75,7 +75,7 @@ fn explain_agrees_with_the_proxy() -> Result<()> {
 }
 
 fn translated(fixture: &IngressFixture) -> Result<FleetConfig> {
-    let mut world = World::new(Settings::local(80, 443));
+    let mut world = ClusterState::new(Settings::local(80, 443));
     let mut dir = manifests::read(&fixture.path("manifests"))?;
     for object in dir.objects() {
         world.apply(&Change::Put(Arc::clone(object)));

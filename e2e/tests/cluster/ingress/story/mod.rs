@@ -109,7 +109,7 @@ fn every_supported_annotation_has_a_story_that_fails_without_it() -> Result<()> 
     let mut stories = stories()?;
     stories.sort_by_key(|story| story.steps.iter().map(Step::size).sum::<usize>());
     let Some(fixture) = IngressFixture::start("the stories without their annotations")? else { return Ok(()) };
-    let honoured: Vec<_> = entries().filter(|entry| matches!(entry.treatment, Treatment::Honoured(_))).collect();
+    let honoured: Vec<_> = entries().filter(|entry| matches!(entry.treatment, Treatment::Supported(_))).collect();
     let mut idle = Vec::new();
     'annotations: for name in honoured.iter().map(|entry| entry.name) {
         for story in stories.iter().filter(|story| story.steps.iter().any(|step| step.shows(name))) {

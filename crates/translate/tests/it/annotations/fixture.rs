@@ -18,7 +18,7 @@ const HASH: &str = "{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
 /// Names without prefix, and values.
 pub(crate) type Annotations = BTreeMap<String, String>;
 
-pub(crate) struct Scene(Engine);
+pub(crate) struct Fixture(Engine);
 
 /// The translation for one version of the Ingress `tenant/subject`.
 pub(crate) struct Outcome {
@@ -66,9 +66,9 @@ pub(crate) fn headers(value: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"namespace": "tenant", "name": "example"}, "data": {"X-Team": value}})
 }
 
-impl Scene {
+impl Fixture {
     /// Creates a fixture whose fleet has `settings` as `spec.ingress`.
-    pub(crate) fn new(settings: &Value) -> Scene {
+    pub(crate) fn new(settings: &Value) -> Fixture {
         let guarded = [("auth-type", "basic"), ("auth-secret", "example"), ("limit-rps", "5")];
         let guarded = guarded.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
         let objects = [
@@ -77,28 +77,28 @@ impl Scene {
                 "spec": {"workload": {"kind": "Deployment", "name": "proxy"}, "ingress": settings},
             }),
             service("tenant", "subject"),
-            service("tenant", "neighbour"),
+            service("tenant", "neighbor"),
             service("tenant", "errors"),
             service("victim", "victim"),
             secret("tenant", &[HOST, "www.app.example.com", "shop.example.org"]),
             secret("victim", &[OTHER_HOST]),
             headers("blue"),
-            ingress("tenant", "neighbour", HOST, "/neighbour", &Annotations::new()),
+            ingress("tenant", "neighbor", HOST, "/neighbor", &Annotations::new()),
             ingress("victim", "victim", OTHER_HOST, "/", &guarded),
         ];
         let mut engine = Engine::new(Settings::local(80, 443));
         engine.apply(objects.map(|value| Change::Put(object(value))).into());
-        Scene(engine)
+        Fixture(engine)
     }
 
     /// Creates a fixture whose fleet allows unverified backends and a custom header.
-    pub(crate) fn generous() -> Scene {
-        Scene::new(&json!({"tenancy": {"unverifiedBackends": ["tenant"], "allowedResponseHeaders": ["X-Team"]}}))
+    pub(crate) fn permissive() -> Fixture {
+        Fixture::new(&json!({"tenancy": {"unverifiedBackends": ["tenant"], "allowedResponseHeaders": ["X-Team"]}}))
     }
 
     /// Translates the subject with `annotations`. A canary uses the neighbor's path.
     pub(crate) fn with(&mut self, annotations: &Annotations) -> Outcome {
-        let path = if annotations.get("canary").is_some_and(|text| text == "true") { "/neighbour" } else { "/" };
+        let path = if annotations.get("canary").is_some_and(|text| text == "true") { "/neighbor" } else { "/" };
         self.after(vec![Change::Put(object(ingress("tenant", "subject", HOST, path, annotations)))])
     }
 
