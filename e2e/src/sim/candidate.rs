@@ -11,7 +11,7 @@ use super::api::Api;
 use super::faults::Faults;
 use super::lease::{Lease, Request};
 use super::ledger::Ledger;
-use super::pipeline::{Memory, Pipeline};
+use super::pipeline::{Pipeline, SavedCounts};
 use super::watches::Watches;
 
 /// The lease duration, renew deadline and retry period in milliseconds.
@@ -64,7 +64,7 @@ pub(crate) struct Candidate {
 }
 
 impl Candidate {
-    pub(crate) fn new(number: u64, own_ms: u64, memory: &Memory, late: bool, rng: &mut Rng) -> Candidate {
+    pub(crate) fn new(number: u64, own_ms: u64, saved: &SavedCounts, late: bool, rng: &mut Rng) -> Candidate {
         let (lease_ms, renew_deadline_ms, retry_ms) = TIMES;
         let (identity, address) = (format!("controller-{number}"), number.to_string());
         let settings = Settings { identity, address, lease_ms, renew_deadline_ms, retry_ms };
@@ -75,7 +75,7 @@ impl Candidate {
             barrier: PromotionBarrier::default(),
             call: None,
             role: Role::Standby,
-            pipeline: Pipeline::new(memory),
+            pipeline: Pipeline::new(saved),
             watches: Watches::new(own_ms, late, rng),
             proving: None,
             reported: (0, true),
@@ -92,7 +92,7 @@ impl Candidate {
     }
 
     /// Returns the epoch if the elector considers itself the leader.
-    pub(crate) fn on_state_change(&self) -> Option<u64> {
+    pub(crate) fn leading_epoch(&self) -> Option<u64> {
         match self.elector.state() {
             ElectionState::Leading { epoch } => Some(*epoch),
             _ => None,
@@ -113,13 +113,13 @@ impl Candidate {
     }
 
     /// Runs one turn and returns whether anything happened.
-    pub(crate) fn turn(&mut self, context: &mut Context, memory: &mut Memory) -> bool {
+    pub(crate) fn turn(&mut self, context: &mut Context, saved: &mut SavedCounts) -> bool {
         let mut busy = self.elect(context);
         let own_ms = context.moment.ms;
         let (heard, outs) = self.watches.turn(context.now, own_ms, context.api, context.rng);
         busy |= heard;
         if let Some(new) = self.pipeline.take(own_ms, outs) {
-            *memory = new;
+            *saved = new;
         }
         for part in self.pipeline.due(own_ms) {
             self.watches.ask(own_ms, Some(part), context.rng);

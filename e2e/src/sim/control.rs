@@ -12,7 +12,7 @@ use super::faults::Faults;
 use super::lease::Lease;
 use super::ledger::Ledger;
 use super::manifests::Objects;
-use super::pipeline::Memory;
+use super::pipeline::SavedCounts;
 
 /// Clock rates in percent whose ratio stays within that of the lease duration to the renew deadline.
 const ALIKE: (u64, u64) = (80, 125);
@@ -21,7 +21,7 @@ const ANY: (u64, u64) = (50, 200);
 /// A pod: its clocks and its state directory outlive the process.
 struct Pod {
     clock: Clock,
-    memory: Memory,
+    saved: SavedCounts,
     process: Option<Candidate>,
     starts_at: u64,
     /// The Lease cannot be reached before this time.
@@ -39,11 +39,10 @@ pub(crate) struct Control {
 
 impl Control {
     pub(crate) fn new(now: u64, rng: &mut Rng, objects: &Objects) -> Control {
-        let mut memory = Memory::new();
-        objects.keys().for_each(|reference| *memory.entry(reference.kind.clone()).or_default() += 1);
+        let mut saved = SavedCounts::new();
+        objects.keys().for_each(|reference| *saved.entry(reference.kind.clone()).or_default() += 1);
         let count = if rng.one_in(3) { 3 } else { 2 };
-        let pod =
-            |_| Pod { clock: Clock::new(now), memory: memory.clone(), process: None, starts_at: now, cut_until: 0 };
+        let pod = |_| Pod { clock: Clock::new(now), saved: saved.clone(), process: None, starts_at: now, cut_until: 0 };
         Control {
             pods: (0..count).map(pod).collect(),
             lease: if rng.one_in(4) { Lease::default() } else { Lease::made() },
@@ -97,7 +96,7 @@ impl Control {
                 pod.starts_at = now + rng.below(1_500);
             }
         }
-        if rng.one_in(faults.stranger) {
+        if rng.one_in(faults.foreign_holder) {
             self.lease.hold(rng);
         }
         if rng.one_in(faults.annotate) {
@@ -121,7 +120,7 @@ impl Control {
             if pod.process.is_none() && now >= pod.starts_at {
                 self.born += 1;
                 let late = rng.one_in(4);
-                pod.process = Some(Candidate::new(self.born, moment.ms, &pod.memory, late, rng));
+                pod.process = Some(Candidate::new(self.born, moment.ms, &pod.saved, late, rng));
                 busy = true;
             }
             let Some(process) = pod.process.as_mut().filter(|process| !process.is_paused(now)) else { continue };
@@ -135,13 +134,13 @@ impl Control {
                 faults,
                 reachable: now >= pod.cut_until,
             };
-            busy |= process.turn(&mut context, &mut pod.memory);
+            busy |= process.turn(&mut context, &mut pod.saved);
             if process.ended {
                 pod.process = None;
                 pod.starts_at = now + 500;
             }
         }
-        let leaders = self.running().filter(|process| !process.is_paused(now) && process.stands().is_some());
+        let leaders = self.running().filter(|process| !process.is_paused(now) && process.leading_epoch().is_some());
         let leaders: Vec<u64> = leaders.map(|process| process.number).collect();
         let forgot = self.lease.forgot;
         self.ledger.in_office(&leaders, self.rates == ALIKE, forgot);

@@ -43,7 +43,7 @@ pub(crate) struct Faults {
     /// A Lease request or response is delayed.
     pub(crate) slow_api: u64,
     /// A foreign holder takes the Lease.
-    pub(crate) stranger: u64,
+    pub(crate) foreign_holder: u64,
     /// An unrelated write bumps the Lease's resource version.
     pub(crate) annotate: u64,
     /// The Lease is deleted, or restored from a copy.
@@ -77,7 +77,7 @@ impl Faults {
             unreachable: rate(100),
             lose_api: rate(8),
             slow_api: rate(8),
-            stranger: rate(300),
+            foreign_holder: rate(300),
             annotate: rate(60),
             forget: rate(200),
             full: rate(150),

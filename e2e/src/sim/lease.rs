@@ -157,7 +157,7 @@ impl Lease {
         let Some(Observed { uid, record, .. }) = self.held.clone() else { return };
         let lease_ms = 1_000 * (1 + rng.below(3));
         let transitions = record.transitions.saturating_add(1);
-        let record = Record { holder: "stranger".to_owned(), address: String::new(), lease_ms, transitions, ..record };
+        let record = Record { holder: "foreign".to_owned(), address: String::new(), lease_ms, transitions, ..record };
         self.store(Some(uid), record);
     }
 

@@ -242,7 +242,7 @@ impl Simulation {
             busy = true;
             *messages += 1;
             one_at_a_time(&message, &mut stream.unanswered);
-            acts = candidate.stands().filter(|_| is_act(&message));
+            acts = candidate.leading_epoch().filter(|_| is_act(&message));
             if !stream.dead_link {
                 faults.carry(rng, &mut stream.down, message);
             }

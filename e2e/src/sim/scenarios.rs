@@ -149,7 +149,7 @@ impl Simulation {
         let number = silent(self, true)?;
         // Only a list that starts after the promotion proves the cache current.
         let end = self.now + Control::WAIT_MS;
-        while self.now < end && self.control.running().all(|process| process.stands().is_none()) {
+        while self.now < end && self.control.running().all(|process| process.leading_epoch().is_none()) {
             self.pass(5);
         }
         let pod = self.control.pod_of(number).ok_or("it is gone")?;
@@ -201,7 +201,7 @@ impl Simulation {
         let pod = self.control.pod_of(deposed).ok_or("it is gone")?;
         self.control.strand(self.now, pod);
         self.pass(Control::WAIT_MS);
-        let leaders = self.control.running().filter(|process| process.stands().is_some()).count();
+        let leaders = self.control.running().filter(|process| process.leading_epoch().is_some()).count();
         assert!(leaders == 2, "the deposed leader does not believe that it leads: {leaders} do");
         for _ in 0..6 {
             self.edit(false);

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use push::grpc::client::{self, Credentials, Link};
 use scalwsctl::up::enrollment::Enrollment;
 use tempfile::TempDir;

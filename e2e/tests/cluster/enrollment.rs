@@ -418,10 +418,10 @@ fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_g
     let gone = fixture.enroll(&other)?.with_context(|| fixture.pod.log())?;
     // The same identity, signed by another CA.
     let minted = Ca::generate("another", SystemTime::now(), Duration::from_secs(3_600))?;
-    let stranger = Ca::from_pem(&minted.certificate_pem, &minted.key_pem)?;
+    let other_ca = Ca::from_pem(&minted.certificate_pem, &minted.key_pem)?;
     let (key, request) = push::grpc::client::key_and_request()?;
     let agent = AgentIdentity::from_certificate(good.chain.first().context("an empty chain")?)?;
-    let signed = stranger.sign(&request, &agent, SystemTime::now())?;
+    let signed = other_ca.sign(&request, &agent, SystemTime::now())?;
     let foreign = Credentials { chain: signed.chain, key: key.into(), ..good.clone() };
     plane.kubectl(&["delete", "pod", "edge-1-b", "--namespace", "proxies", "--force", "--grace-period=0"])?;
     let sync = "/scalws.push.v1.Push/Sync";

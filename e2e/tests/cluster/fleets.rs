@@ -217,7 +217,7 @@ fn a_migration_is_examined(plane: &ControlPlane) -> Result<()> {
     config["users"][0]["user"]["as"] = json!("reader");
     let reader = tempfile::NamedTempFile::new()?;
     std::fs::write(&reader, config.to_string())?;
-    for (kubeconfig, code, verdict) in [(&*plane.kubeconfig(), 1, "refused"), (reader.path(), 0, "not_checked")] {
+    for (kubeconfig, code, expected) in [(&*plane.kubeconfig(), 1, "refused"), (reader.path(), 0, "not_checked")] {
         let ran = scalwsctl(["migrate", "--cluster", "--kubeconfig", &kubeconfig.display().to_string(), "-o", "json"])?;
         let report: Value = serde_json::from_slice(&ran.stdout).with_context(|| format!("{ran:?}"))?;
         let (objects, settings) =
@@ -228,7 +228,7 @@ fn a_migration_is_examined(plane: &ControlPlane) -> Result<()> {
             objects.len()
         );
         ensure!(
-            ran.status.code() == Some(code) && objects[0]["remarks"][0]["result"] == verdict,
+            ran.status.code() == Some(code) && objects[0]["remarks"][0]["result"] == expected,
             "{}: {}",
             ran.status,
             objects[0]

@@ -87,9 +87,9 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
     stale?;
     browser.shows("#banner", "Live on")?;
     browser.tab_to("#pause")?;
-    for verdict in ["Updates are paused", "Live on"] {
+    for expected in ["Updates are paused", "Live on"] {
         browser.press("Enter")?;
-        browser.shows("#banner", verdict)?;
+        browser.shows("#banner", expected)?;
     }
 
     ensure!(browser.value("window.neverReloaded")? == true, "the page was loaded again");
@@ -114,11 +114,11 @@ fn while_one_is_stopped(browser: &mut Browser, shop: &Shop, link: &str) -> Resul
     ensure!(browser.is_at("h1")?, "the focus did not follow the link");
     is_usable(browser, "reason", &["heading: Ingress/shop/cart", "region: Reasons"])?;
 
-    for (object, verdict) in [("Ingress/shop/none", "Not found"), ("Ingress/shop/news", "live on 19 of 20 proxies")] {
+    for (object, expected) in [("Ingress/shop/none", "Not found"), ("Ingress/shop/news", "live on 19 of 20 proxies")] {
         browser.tab_to("input")?;
         browser.call("Input.insertText", json!({ "text": object }))?;
         browser.press("Enter")?;
-        browser.shows("#banner", verdict)?;
+        browser.shows("#banner", expected)?;
     }
     browser.shows("tbody tr", "replica-4").map(drop)
 }

@@ -61,29 +61,14 @@ fn breaks(mutation: Mutation, bounds: Bounds, never: &'static str) {
 }
 
 #[test]
-fn leaders_with_any_two_faults() {
-    let met = ["a failover", "one is overtaken and does not know", "one is unsure", "a write lost the race"];
-    holds("leaders", Bounds { ticks: 7 + 2 * deeper(), faults: 2, ..BOUNDS }, false, &met);
+fn leaders_with_one_fault() {
+    holds("leaders", BOUNDS, true, &["a failover", "one is unsure", "a write lost the race"]);
 }
 
 #[test]
-fn leaders_and_two_agents_with_any_fault() {
-    let met =
-        ["a failover", "a barrier waits", "an outdated push is in flight", "all have the newest of a second leader"];
-    holds("two agents", Bounds { ticks: 3 + 2 * deeper(), edits: 1, agents: 2, in_flight: 1, ..BOUNDS }, false, &met);
-}
-
-#[test]
-fn leaders_and_an_agent_with_two_edits_and_any_fault() {
-    let met =
-        ["a failover", "a barrier waits", "an outdated push is in flight", "all have the newest of a second leader"];
-    holds("two edits", Bounds { ticks: 3 + deeper(), edits: 2, agents: 1, in_flight: 1, ..BOUNDS }, false, &met);
-}
-
-#[test]
-fn every_state_converges_once_faults_stop() {
-    let bounds = Bounds { edits: 1, agents: 1, in_flight: 1, ..BOUNDS };
-    holds("settles", bounds, true, &["a failover", "a late write is in flight"]);
+fn leaders_and_an_agent_with_one_edit() {
+    let met = ["a failover", "a barrier waits", "an outdated push is in flight"];
+    holds("one edit", Bounds { ticks: 1, edits: 1, agents: 1, in_flight: 1, ..BOUNDS }, false, &met);
 }
 
 #[test]
@@ -112,19 +97,63 @@ fn a_leader_that_does_not_look_at_its_clock_takes_an_object_back() {
     breaks(Mutation::NoClock, Bounds { edits: 1, agents: 1, ..BOUNDS }, NEVER[2]);
 }
 
-/// A known limitation: an epoch can repeat if the Lease is deleted and no running controller has seen it. An agent that
-/// knows the epoch then makes the leader skip past it.
-#[test]
-fn deleting_the_lease_can_repeat_an_epoch_but_no_agent_rolls_back() {
-    let bounds = Bounds { agents: 1, deletion: true, ..BOUNDS };
-    breaks(Mutation::Nothing, bounds, NEVER[0]);
-    let forgiven = Mutation::EpochMayRepeat;
-    let model = Leaders { bounds, mutation: forgiven, settles: false };
-    let checker = model.checker().threads(2).spawn_bfs().join();
-    println!("deletion: {} states, {} of them unique", checker.state_count(), checker.unique_state_count());
-    let found = checker.discoveries();
-    for never in &NEVER[1..] {
-        assert!(!found.contains_key(never), "after a deletion: not true: {never}\n{:?}", found.get(never));
+/// These searches visit about five million states.
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn leaders_with_any_two_faults() {
+        let met = ["a failover", "one is overtaken and does not know", "one is unsure", "a write lost the race"];
+        holds("leaders", Bounds { ticks: 7 + 2 * deeper(), faults: 2, ..BOUNDS }, false, &met);
     }
-    assert!(found.contains_key("an agent is beyond its leader"), "no leader had to skip an epoch");
+
+    #[test]
+    fn leaders_and_two_agents_with_any_fault() {
+        let met = [
+            "a failover",
+            "a barrier waits",
+            "an outdated push is in flight",
+            "all have the newest of a second leader",
+        ];
+        holds(
+            "two agents",
+            Bounds { ticks: 3 + 2 * deeper(), edits: 1, agents: 2, in_flight: 1, ..BOUNDS },
+            false,
+            &met,
+        );
+    }
+
+    #[test]
+    fn leaders_and_an_agent_with_two_edits_and_any_fault() {
+        let met = [
+            "a failover",
+            "a barrier waits",
+            "an outdated push is in flight",
+            "all have the newest of a second leader",
+        ];
+        holds("two edits", Bounds { ticks: 3 + deeper(), edits: 2, agents: 1, in_flight: 1, ..BOUNDS }, false, &met);
+    }
+
+    #[test]
+    fn every_state_converges_once_faults_stop() {
+        let bounds = Bounds { edits: 1, agents: 1, in_flight: 1, ..BOUNDS };
+        holds("settles", bounds, true, &["a failover", "a late write is in flight"]);
+    }
+
+    /// A known limitation: an epoch can repeat if the Lease is deleted and no running controller has seen it. An agent that
+    /// knows the epoch then makes the leader skip past it.
+    #[test]
+    fn deleting_the_lease_can_repeat_an_epoch_but_no_agent_rolls_back() {
+        let bounds = Bounds { agents: 1, deletion: true, ..BOUNDS };
+        breaks(Mutation::Nothing, bounds, NEVER[0]);
+        let forgiven = Mutation::EpochMayRepeat;
+        let model = Leaders { bounds, mutation: forgiven, settles: false };
+        let checker = model.checker().threads(2).spawn_bfs().join();
+        println!("deletion: {} states, {} of them unique", checker.state_count(), checker.unique_state_count());
+        let found = checker.discoveries();
+        for never in &NEVER[1..] {
+            assert!(!found.contains_key(never), "after a deletion: not true: {never}\n{:?}", found.get(never));
+        }
+        assert!(found.contains_key("an agent is beyond its leader"), "no leader had to skip an epoch");
+    }
 }

@@ -193,7 +193,7 @@ pub(super) fn request(rng: &mut Rng) -> Request {
     let mut request =
         Request::get(&[*rng.pick(&["http://", "https://"]), *rng.pick(&NAMES), *rng.pick(&TARGETS)].concat());
     request.from = [192, 0, 2, *rng.pick(&[1, 2, 99])].into();
-    request.certificate = rng.pick(&[None, Some("admin"), Some("bob"), Some("stranger")]).map(str::to_owned);
+    request.certificate = rng.pick(&[None, Some("admin"), Some("bob"), Some("untrusted")]).map(str::to_owned);
     HEADERS.iter().filter(|_| rng.one_in(3)).for_each(|(name, value)| request.header(name, value));
     if rng.one_in(4) {
         request.method = "OPTIONS".to_owned();

@@ -12,7 +12,7 @@
     secrets: {clients: {ca.crt: <certificate ca>}}
     requests: |
       https://h.test/ => 400
-      https://h.test/ | as stranger => 400
+      https://h.test/ | as untrusted => 400
       https://h.test/ | as bob => a
   - {secrets: {clients: [h.test]}, requests: *closed, findings: [a Rejected*ca.crt]}
   - {secrets: {clients: {ca.crt: nonsense}}, requests: *closed, findings: [a Rejected*clients]}
@@ -32,7 +32,7 @@
     https://b.test/ | Ssl-Client-Subject-Dn: CN=admin => b | b got no ssl-client-subject-dn | b got ssl-client-verify: NONE
     https://b.test/ | as bob | Ssl-Client-Subject-Dn: CN=admin | Ssl-Client-Cert: x => b | b got no ssl-client-cert
       | b got ssl-client-subject-dn: CN=bob | b got ssl-client-issuer-dn: CN=ca | b got ssl-client-verify: SUCCESS
-    https://b.test/ | as stranger => 400
+    https://b.test/ | as untrusted => 400
 
 - story: One Ingress asks for certificates on the whole host, and its neighbour is told.
   of: [bug 46 https://github.com/kubernetes/ingress-nginx/issues/3964]
@@ -49,7 +49,7 @@
   requests: |
     https://h.test/ | as bob => a
     https://h.test/b | as bob => 503
-    https://h.test/ https://h.test/b | as stranger => 400
+    https://h.test/ https://h.test/b | as untrusted => 400
   findings: [b Rejected*shop/a]
 
 - story: Many paths share one authority, and the backend can have the certificate.
@@ -123,7 +123,7 @@
     https://h.test/ | h2 | sni open.test => 421
     https://h.test/ | sni unknown.test => 421
     https://h.test/ | no sni | as bob => 421
-    https://h.test/ | sni c.test | as stranger => 421
+    https://h.test/ | sni c.test | as untrusted => 421
     https://h.test:x/ | as bob => 400
     https://open.test/ | target https://h.test/ => 400 or 421
     https://h.test/ | target https://h.test/x | as bob => a | a got /x

@@ -20,7 +20,7 @@
     www.h.test:/ => 308 or 400
     / => 401
 
-- story: A stranger is sent to https, but does not learn where a protected redirect leads.
+- story: A denied client is sent to https, but does not learn where a protected redirect leads.
   of: [bug 45 https://github.com/kubernetes/ingress-nginx/issues/4662, hazard 6]
   ingresses: {a: {tls: true, whitelist-source-range: 10.9.0.0/16, permanent-redirect: "https://inner.test/"}}
   requests: |
