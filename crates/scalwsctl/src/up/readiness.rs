@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use status::{Held, WaitRequest, WaitResponse};
+use status::{Paused, WaitRequest, WaitResponse};
 use tokio::time::Instant;
 
 use super::banner;
