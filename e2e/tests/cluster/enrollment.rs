@@ -22,7 +22,6 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use testkit::until;
 use tokio::runtime::Runtime;
 use zeroize::Zeroizing;
 
@@ -419,7 +418,7 @@ fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_g
     // The same identity, signed by another CA.
     let minted = Ca::generate("another", SystemTime::now(), Duration::from_secs(3_600))?;
     let other_ca = Ca::from_pem(&minted.certificate_pem, &minted.key_pem)?;
-    let (key, request) = push::grpc::client::key_and_request()?;
+    let (key, request) = client::key_and_request()?;
     let agent = AgentIdentity::from_certificate(good.chain.first().context("an empty chain")?)?;
     let signed = other_ca.sign(&request, &agent, SystemTime::now())?;
     let foreign = Credentials { chain: signed.chain, key: key.into(), ..good.clone() };

@@ -7,7 +7,6 @@ use anyhow::{Context, Result, ensure};
 use e2e::cluster::{API_RELAY, API_SERVER, CONTROLLER_RBAC, Component, ControlPlane, DISCOVERY_TIMEOUT, Pod, Settings};
 use e2e::replicas::relay::{Relay, RelayMode};
 use fake_apiserver::changes::{NAMESPACE, SAMPLES};
-use testkit::until;
 use tokio::runtime::Runtime;
 
 /// The timeout for operations that should be immediate, with a margin for slow machines.
@@ -121,8 +120,8 @@ fn recovers_from_revoked_rbac(fixture: &Fixture) -> Result<()> {
     let hidden = fixture.put("Secret", "hidden")?;
     let other = fixture.put("Ingress", "other")?;
     fixture.until_known(TIMEOUT, &other, true)?;
-    let world = fixture.pod.objects()?;
-    ensure!(world.contains("Secret/shop/first") && !world.contains(&hidden), "what was known stays: {world:?}");
+    let objects = fixture.pod.objects()?;
+    ensure!(objects.contains("Secret/shop/first") && !objects.contains(&hidden), "what was known stays: {objects:?}");
     fixture.plane.apply(CONTROLLER_RBAC)?;
     let time = fixture.until_known(TRIED_AGAIN, &hidden, true)?;
     fixture.pod.until(TIMEOUT, "the controller is healthy again", || Ok(fixture.pod.is_healthy()))?;

@@ -137,9 +137,7 @@ async fn a_proxy_recovers_from_file_descriptor_exhaustion() -> Result<()> {
     let port = fixture.up.file().http;
     let connections = (0..40).map(|_| Ok(TcpStream::connect(("127.0.0.1", port))?)).collect::<Result<Vec<_>>>()?;
     // The admin API cannot accept connections either, so check the log.
-    until(TIMEOUT, "the accept failure is logged", || {
-        Ok(fixture.up.logs().contains("connections cannot be accepted now"))
-    })?;
+    until(TIMEOUT, "the accept failure is logged", || Ok(fixture.up.logs().contains("failed to accept connections")))?;
     fixture.traffic.set_phase("the extra connections are closed");
     drop(connections);
     // Closing the connections frees descriptors under the same limit.

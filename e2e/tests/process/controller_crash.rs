@@ -1,6 +1,6 @@
 //! A controller crash, hang or restart must not affect traffic or resend state to current agents.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use e2e::http_client::get;
 use e2e::process::{Options, send};
 use e2e::shop::{Shop, ingress};

@@ -124,11 +124,11 @@ async fn no_key_and_no_password_of_a_secret_shows_anywhere() -> Result<()> {
     let mut told = up.status()?;
     let objects = told["objects"].take();
     up.signal(Signal::TERM)?;
-    let (status, message) = up.ended(e2e::process::STOP)?;
+    let (status, log) = up.ended(e2e::process::STOP)?;
     ensure!(status.success(), "{status}");
-    ensure!(message.contains("TRACE"), "trace logging is off");
-    ensure!(!message.contains("panicked"), "a process panicked");
-    seen.push(("log".to_owned(), message.into_bytes()));
+    ensure!(log.contains("TRACE"), "trace logging is off");
+    ensure!(!log.contains("panicked"), "a process panicked");
+    seen.push(("log".to_owned(), log.into_bytes()));
     seen.extend(files(&shop.state())?);
 
     let mut secrets = Secrets::default();

@@ -28,6 +28,7 @@ use rcgen::{CertificateParams, KeyPair, SanType};
 use rustls::pki_types::CertificateDer;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
+use tonic::client::GrpcService;
 use tonic::transport::Channel;
 use zeroize::Zeroizing;
 

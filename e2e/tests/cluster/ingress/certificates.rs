@@ -89,14 +89,14 @@ fn each_host_gets_the_most_specific_certificate() -> Result<()> {
 #[test]
 fn every_handshake_during_a_rotation_gets_the_old_certificate_or_the_new() -> Result<()> {
     let Some(fixture) = IngressFixture::start("the rotation of a certificate")? else { return Ok(()) };
-    let world = |round: usize| -> Result<Vec<Value>> {
+    let generated = |round: usize| -> Result<Vec<Value>> {
         let secret = tls_secret("web", &*fixture.certificates.issue(&round.to_string(), &["a.test"], Some("ca"))?);
         Ok([service(&fixture.pods, "web", &["web"]), [secured("web", 0, "a.test"), secret]].concat())
     };
-    fixture.serve(&world(0)?)?;
+    fixture.serve(&generated(0)?)?;
     let (mut times, mut handshakes) = (Vec::new(), 0);
     for round in 1..=20 {
-        fixture.write(&world(round)?)?;
+        fixture.write(&generated(round)?)?;
         let written = Instant::now();
         loop {
             let seen = shown(&fixture, "a.test").with_context(|| format!("a request failed in rotation {round}"))?;

@@ -4,6 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use e2e::cluster::CONTROLLER_RBAC;
 use e2e::cluster::audit::{Audit, Entry};
 use e2e::replicas::agents::AgentGroup;
 use e2e::replicas::controller::Replica;
@@ -80,7 +81,7 @@ impl AuditFixture {
         let definitions: Vec<_> = definitions.map(|sample| sample.definition().to_string()).collect();
         plane.kubectl_stdin(&definitions.join("\n"), &["create", "--filename", "-"])?;
         plane.define_fleets()?;
-        plane.apply(&format!("{RIGHTS}---{OBJECTS}"))?;
+        plane.apply(&format!("{CONTROLLER_RBAC}---{OBJECTS}"))?;
         let workload = runtime.block_on(Workload::create(environment.client.clone(), 3, 2, "198.51.100.20"))?;
         runtime.block_on(workload.send(Method::PATCH, BALANCER, MERGE, &reached_at(ADDRESS)))?;
 

@@ -185,7 +185,9 @@ fn bad_connections(fixture: &TelemetryFixture) -> Result<()> {
     let proxy = children_of(fixture.proxy.process("scalwsd")?.pid).pop().context("scalwsd has no worker")?;
     allow_more(&proxy, Some(0))?;
     let _waiting = (0..16).map(|_| send(HTTP, "")).collect::<Result<Vec<_>>>()?;
-    until(LIMIT, "the proxy is out of descriptors", || Ok(fixture.proxy.logs().contains("cannot be accepted")))?;
+    until(LIMIT, "the proxy is out of descriptors", || {
+        Ok(fixture.proxy.logs().contains("failed to accept connections"))
+    })?;
     allow_more(&proxy, None)?;
     fixture.rises("scalwsd_accept_pauses_total")
 }

@@ -18,7 +18,7 @@ const CONVERGED: Duration = Duration::from_secs(1);
 const MANY: u32 = 200;
 
 /// Returns one file, so that the certificate, route and members change atomically.
-fn world(secret: &str, turn: u32, address: &str) -> String {
+fn objects(secret: &str, turn: u32, address: &str) -> String {
     let (service, port) = if turn.is_multiple_of(2) { ("web", 80) } else { ("moving", 80) };
     let route = ingress_tls("shop", "moving", HOST, service, port, "moving");
     // The Service always exists, but is pushed only while the route refers to it.
@@ -40,7 +40,7 @@ fn an_update_survives_an_agent_crash_at_any_step() -> Result<()> {
     let order = orders.path().join("order");
     let (certificate, text) = tls_secret("shop", "moving", HOST)?;
     let trusted = AllowedCertificates::only(&certificate)?;
-    shop.write("shop/moving.yaml", &world(&text, 0, &address))?;
+    shop.write("shop/moving.yaml", &objects(&text, 0, &address))?;
     let options = Options {
         replicas: 1,
         variables: vec![("SCALWS_FAULT".to_owned(), format!("kill-by@{}", order.display()))],
@@ -61,7 +61,7 @@ fn an_update_survives_an_agent_crash_at_any_step() -> Result<()> {
         fs::write(&order, effect.to_string())?;
         let (certificate, text) = tls_secret("shop", "moving", HOST)?;
         trusted.also(&certificate)?;
-        fixture.shop.write("shop/moving.yaml", &world(&text, turn, &address))?;
+        fixture.shop.write("shop/moving.yaml", &objects(&text, turn, &address))?;
         // Either it dies, or the update is done without reaching that effect.
         let mut died = false;
         until(TIMEOUT, "the agent dies or is done", || {

@@ -55,8 +55,8 @@ fn explain_agrees_with_the_proxy() -> Result<()> {
     let (base_objects, mut seen) = (random::base_objects(&fixture)?, BTreeMap::<String, usize>::new());
     for seed in 0..seeds {
         let mut rng = Rng::new(seed);
-        let world = random::objects(&fixture, &mut rng);
-        fixture.serve(&[base_objects.as_slice(), &world].concat())?;
+        let generated = random::objects(&fixture, &mut rng);
+        fixture.serve(&[base_objects.as_slice(), &generated].concat())?;
         let fleet = translated(&fixture)?;
         let resources = Resources::of_fleet(&fleet)?;
         for _ in 0..REQUESTS {
@@ -64,7 +64,9 @@ fn explain_agrees_with_the_proxy() -> Result<()> {
             let explanation = explain::explain(&resources, &to_explain(&request)?);
             let kinds = controller_agrees(&fixture, &fleet, &request, &explanation)
                 .and_then(|()| proxy_agrees(&fixture, &request, &explanation))
-                .with_context(|| format!("seed {seed}: {}\n{request:?}\n{explanation:?}", serde_json::json!(world)))?;
+                .with_context(|| {
+                    format!("seed {seed}: {}\n{request:?}\n{explanation:?}", serde_json::json!(generated))
+                })?;
             kinds.into_iter().for_each(|kind| *seen.entry(kind).or_default() += 1);
         }
     }
@@ -75,14 +77,14 @@ fn explain_agrees_with_the_proxy() -> Result<()> {
 }
 
 fn translated(fixture: &IngressFixture) -> Result<FleetConfig> {
-    let mut world = ClusterState::new(Settings::local(80, 443));
+    let mut generated = ClusterState::new(Settings::local(80, 443));
     let mut dir = manifests::read(&fixture.path("manifests"))?;
     for object in dir.objects() {
-        world.apply(&Change::Put(Arc::clone(object)));
+        generated.apply(&Change::Put(Arc::clone(object)));
     }
     let findings = dir.take_findings();
     ensure!(findings.iter().all(|(_, findings)| findings.is_empty()), "an API server would refuse: {findings:?}");
-    translate::translate(&world).fleets.into_values().next().context("no fleet")
+    translate::translate(&generated).fleets.into_values().next().context("no fleet")
 }
 
 fn to_explain(request: &Request) -> Result<explain::Request> {
