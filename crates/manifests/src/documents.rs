@@ -215,6 +215,6 @@ mod tests {
             })
             .collect();
         let wanted = [(1, "ConfigMap/default/a"), (4, PANIC_MESSAGE), (8, "ConfigMap/default/c")];
-        assert_eq!(read, wanted.map(|(line, said)| (line, said.to_owned())));
+        assert_eq!(read, wanted.map(|(line, text)| (line, text.to_owned())));
     }
 }

@@ -7,6 +7,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
 use scalwsctl::up::orphans;
 
 /// Returns the state and parent of a process (proc_pid_stat(5)), if it exists.
@@ -16,8 +17,8 @@ fn state_and_parent(pid: u32) -> Option<(String, u32)> {
     Some((fields.next()?.to_owned(), fields.next()?.parse().ok()?))
 }
 
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    testkit::until(Duration::from_secs(20), what, || Ok(holds())).unwrap();
+fn until(what: &str, mut condition: impl FnMut() -> bool) {
+    testkit::until(Duration::from_secs(20), what, || Ok(condition())).unwrap();
 }
 
 /// Starts `command` from a shell that exits immediately, and returns the orphan's PID.
@@ -35,12 +36,14 @@ fn orphans_are_adopted_reaped_and_killed() {
     orphans::adopt().unwrap();
     let me = std::process::id();
     // An exited orphan is reaped unless it is listed as known.
-    let ended = orphan("true");
-    until("the exited orphan is adopted", || state_and_parent(ended) == Some(("Z".to_owned(), me)));
-    orphans::reap(&BTreeSet::from([i32::try_from(ended).unwrap()]));
-    assert!(state_and_parent(ended).is_some(), "a known child was reaped");
+    // It is killed only after the shell has exited, because the shell could otherwise reap it first.
+    let exited = orphan("sleep 600 >/dev/null");
+    kill_process(Pid::from_raw(exited.cast_signed()).unwrap(), Signal::KILL).unwrap();
+    until("the exited orphan is adopted", || state_and_parent(exited) == Some(("Z".to_owned(), me)));
+    orphans::reap(&BTreeSet::from([i32::try_from(exited).unwrap()]));
+    assert!(state_and_parent(exited).is_some(), "a known child was reaped");
     orphans::reap(&BTreeSet::new());
-    assert_eq!(state_and_parent(ended), None);
+    assert_eq!(state_and_parent(exited), None);
     // Running orphans are killed together with their descendants.
     let parent = orphan("sh -c 'sleep 600 >/dev/null & sleep 600 >/dev/null' >/dev/null");
     until("the orphan is adopted", || state_and_parent(parent).is_some_and(|(_, parent)| parent == me));

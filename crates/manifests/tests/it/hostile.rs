@@ -107,8 +107,8 @@ const CASES: &[Hostile] = &[
             symlink("loop.yaml", root.join("loop.yaml"))?;
             symlink("nowhere", root.join("nowhere.yaml"))?;
             symlink(root, root.join("round"))?;
-            symlink(&outside, root.join("folder"))?;
-            symlink(".", root.join("folder.yaml"))?;
+            symlink(&outside, root.join("directory"))?;
+            symlink(".", root.join("directory.yaml"))?;
             put(root, "..1/a.yaml", web("volume"))?;
             symlink("..1", root.join("..data"))?;
             symlink("..data/a.yaml", root.join("volume.yaml"))?;
@@ -118,7 +118,7 @@ const CASES: &[Hostile] = &[
         },
         reported: &[
             "device.yaml 0@0 ManifestUnreadable",
-            "folder.yaml 0@0 ManifestUnreadable",
+            "directory.yaml 0@0 ManifestUnreadable",
             "loop.yaml 0@0 ManifestUnreadable",
             "nowhere.yaml 0@0 ManifestUnreadable",
             "out.yaml 0@0 ManifestUnreadable",
@@ -131,7 +131,7 @@ const CASES: &[Hostile] = &[
         make: |root| {
             mknodat(CWD, root.join("pipe.yaml"), FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)?;
             drop(UnixListener::bind(root.join("socket.yaml"))?);
-            put(root, "folder.yaml/a.yaml", web("a"))?;
+            put(root, "directory.yaml/a.yaml", web("a"))?;
             for name in [".a.yaml", ".git/a.yaml", "sub/.a.yml", "a.YAML", "a.yaml~", "yaml", "a.txt", ".yaml"] {
                 put(root, name, "kind: [")?;
             }

@@ -247,14 +247,15 @@ fn a_duplicate_is_rejected_until_the_first_file_is_removed() {
 
 #[test]
 fn a_large_duplicate_takes_over_quickly_and_findings_name_the_new_owner() {
-    let many: String = (0..10_000).map(|n| format!("---\n{}", config_map(&format!("m{n}"), "1"))).collect();
+    let objects = testkit::scaled(1_500, 10_000);
+    let many: String = (0..objects).map(|n| format!("---\n{}", config_map(&format!("m{n}"), "1"))).collect();
     let mut fixture = Fixture::with(&[("a.yaml", &many), ("b.yaml", &many), ("c.yaml", &config_map("m0", "1"))]);
     assert_eq!(fixture.reasons("b.yaml").len(), 1_001);
     let begin = Instant::now();
     fs::remove_file(fixture.root.join("a.yaml")).unwrap();
     fixture.until("the copy has all objects", |f| f.reasons("b.yaml").is_empty());
     assert!(begin.elapsed() < LIMIT, "it took {:?}", begin.elapsed());
-    assert_eq!(fixture.objects.len(), 10_000);
+    assert_eq!(fixture.objects.len(), objects);
     let message = &fixture.findings[Path::new("c.yaml")][0].message;
     assert!(message.contains("already in the file b.yaml"), "{message}");
 }
@@ -319,8 +320,9 @@ fn many_small_alias_bombs_do_not_stall_the_watch() {
     for level in 1..6 {
         bomb.push_str(&format!("a{level}: &a{level} [{}]\n", format!("*a{},", level - 1).repeat(9)));
     }
-    fixture.place("a.yaml", &bomb.repeat(2_000));
-    fixture.until("the bombs", |f| f.reasons("a.yaml").len() > 1_000);
+    let bombs: usize = testkit::scaled(100, 2_000);
+    fixture.place("a.yaml", &bomb.repeat(bombs));
+    fixture.until("the bombs", |f| f.reasons("a.yaml").len() == bombs.min(1_001));
     assert_eq!(fixture.names(), ["a"]);
 }
 

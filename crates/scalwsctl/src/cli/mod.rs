@@ -164,9 +164,9 @@ Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused (with --str
         after_help = "Example:\n  scalwsctl ca init /etc/scalws/ca\n\nExit codes: 0 success, 1 failure."
     )]
     Ca(CaCommand),
-    /// Print a token with which the agent of one pod enrolls at any controller of this CA.
+    /// Print a token that enrolls one agent with any controller that uses this CA.
     #[command(
-        after_help = "A token can be used until its time is over, as often as an agent starts or renews its certificate (at half of 24 hours). Whoever has it gets a certificate of that pod: hand it over as a secret. The agent reads its file anew each time, so replace it before it ends.\n\nExamples:\n  scalwsctl join-token --ca-dir /etc/scalws/ca --pod replica-0 > replica-0.token\n  scalwsctl join-token --ca-dir DIR --pod edge-1 --uid 7d1f0c52 --fleet scalws/edge --valid 30d\n\nExit codes: 0 printed, 1 the CA cannot be read, or a name cannot be one."
+        after_help = "The token is reusable until it expires; the agent presents it at startup and at each certificate renewal (every 12 hours). Keep it secret: it grants a certificate for the pod. The agent rereads the token file each time, so replace it before it expires.\n\nExamples:\n  scalwsctl join-token --ca-dir /etc/scalws/ca --pod replica-0 > replica-0.token\n  scalwsctl join-token --ca-dir DIR --pod edge-1 --uid 7d1f0c52 --fleet scalws/edge --valid 30d\n\nExit codes: 0 printed, 1 the CA is unreadable, or a name is invalid."
     )]
     JoinToken(JoinTokenArguments),
     /// Print the ProxyFleet CustomResourceDefinition of this release as YAML.
@@ -313,7 +313,7 @@ fn fleet(text: &str) -> Result<(String, String), String> {
         Some((namespace, name)) if !namespace.is_empty() && !name.is_empty() && !name.contains('/') => {
             Ok((namespace.to_owned(), name.to_owned()))
         }
-        _ => Err(format!("expected NAMESPACE/NAME, such as scalws/default")),
+        _ => Err("expected NAMESPACE/NAME, such as scalws/default".to_owned()),
     }
 }
 

@@ -34,22 +34,23 @@ const NOT_SERVED: &[&str] = &[
 /// Warnings for problems that also exist under ingress-nginx.
 const BROKEN_BEFORE: &[&str] = &[reasons::SERVICE_NOT_FOUND, reasons::PORT_NOT_FOUND, reasons::SECRET_MISSING];
 
-/// Builds the report. `chosen` overrides the settings converted from the ConfigMap.
-pub(super) fn run(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -> Result<Report> {
-    let (written, mut of_settings) = fleet_settings(inventory, nginx, chosen);
-    let settings: IngressSettings = serde_json::from_value(written.clone())?;
+/// Builds the report. `overrides` replaces the settings converted from the ConfigMap.
+pub(super) fn run(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>) -> Result<Report> {
+    let (raw, mut setting_remarks) = fleet_settings(inventory, nginx, overrides);
+    let settings: IngressSettings = serde_json::from_value(raw.clone())?;
     let Ingresses { selected, invalid, left_out } = nginx.ingresses(inventory);
     let (mut cluster_state, assumed) = cluster_state(inventory, &selected, &settings)?;
     let fleet = Object::from_value(json!({
         "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": { "namespace": FLEET.0, "name": FLEET.1 },
-        "spec": { "workload": { "kind": "Deployment", "name": "proxies" }, "ingress": written },
+        "spec": { "workload": { "kind": "Deployment", "name": "proxies" }, "ingress": raw },
     }))?;
     let fleet_id = fleet.id();
     cluster_state.apply(&Change::Put(fleet.into()));
     let translation = translate(&cluster_state);
     let of_fleet = translation.drafts.get(&fleet_id).into_iter().flat_map(|draft| &draft.findings);
     let unusable = of_fleet.filter(|finding| finding.reason == reasons::SETTING_INVALID);
-    of_settings.extend(unusable.map(|finding| Remark::new(Compatibility::Refused, &finding.field, &finding.message)));
+    setting_remarks
+        .extend(unusable.map(|finding| Remark::new(Compatibility::Refused, &finding.field, &finding.message)));
 
     let index = IngressIndex::of(&selected, &settings);
     let reports = selected.iter().map(|ingress| {
@@ -75,8 +76,8 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -
     Ok(Report {
         classes: nginx.classes.clone(),
         config_map: nginx.config_map.as_ref().map(ToString::to_string),
-        values: json!({ "fleet": { "ingress": written } }),
-        settings: of_settings.into_iter().collect(),
+        values: json!({ "fleet": { "ingress": raw } }),
+        settings: setting_remarks.into_iter().collect(),
         everywhere: differences::global(&settings),
         objects: reports.chain(invalid).collect(),
         left_out,
@@ -84,25 +85,25 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -
     })
 }
 
-fn fleet_settings(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -> (Value, Vec<Remark>) {
+fn fleet_settings(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>) -> (Value, Vec<Remark>) {
     let (converted, mut remarks) = settings::convert(inventory, nginx);
-    let Some(mut chosen) = chosen else { return (converted, remarks) };
+    let Some(mut overrides) = overrides else { return (converted, remarks) };
     // With explicit values, the user has already decided about unconvertible settings.
     remarks.retain(|remark| remark.result != Compatibility::Same);
     remarks.iter_mut().for_each(|remark| remark.result = remark.result.max(Compatibility::Differs));
-    let bad = remove_bad_settings(&mut chosen);
+    let bad = remove_bad_settings(&mut overrides);
     remarks.extend(bad.iter().map(|bad| Remark::new(Compatibility::Refused, &bad.field, &bad.why)));
-    diff_settings("fleet.ingress", &converted, &chosen, &mut remarks);
-    (chosen, remarks)
+    diff_settings("fleet.ingress", &converted, &overrides, &mut remarks);
+    (overrides, remarks)
 }
 
-/// Adds a remark for each converted setting that differs in `chosen`.
-fn diff_settings(path: &str, converted: &Value, chosen: &Value, remarks: &mut Vec<Remark>) {
+/// Adds a remark for each converted setting that differs in `overrides`.
+fn diff_settings(path: &str, converted: &Value, overrides: &Value, remarks: &mut Vec<Remark>) {
     match converted.as_object() {
         Some(fields) => fields
             .iter()
-            .for_each(|(name, value)| diff_settings(&format!("{path}.{name}"), value, &chosen[name], remarks)),
-        None if converted == chosen => {}
+            .for_each(|(name, value)| diff_settings(&format!("{path}.{name}"), value, &overrides[name], remarks)),
+        None if converted == overrides => {}
         None => remarks.push(Remark::new(
             Compatibility::Differs,
             path,

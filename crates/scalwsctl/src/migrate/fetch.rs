@@ -46,7 +46,7 @@ async fn gather(arguments: &MigrateArguments) -> Result<Inventory> {
     let config_map = |name: NamespacedName| ObjectId::new("ConfigMap", name);
     fetch.get(nginx.config_map.clone().map(config_map).into_iter().collect()).await?;
     let mut wanted: BTreeSet<_> =
-        settings::further_config_maps(&fetch.inventory, &nginx).into_iter().map(config_map).collect();
+        settings::referenced_config_maps(&fetch.inventory, &nginx).into_iter().map(config_map).collect();
     let ingresses = nginx.ingresses(&fetch.inventory).selected;
     wanted.extend(ingresses.iter().flat_map(placeholders::references).map(|(id, _)| id));
     fetch.get(wanted).await?;

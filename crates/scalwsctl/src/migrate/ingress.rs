@@ -22,8 +22,8 @@ pub(super) struct Location<'a> {
 
 impl NginxIngress {
     pub(super) fn new(object: Ingress, prefix: &str) -> NginxIngress {
-        let given = object.metadata.annotations.iter().filter(|(_, value)| !value.trim().is_empty());
-        let own = given.filter_map(|(name, value)| Some((name.strip_prefix(prefix)?.strip_prefix('/')?, value.trim())));
+        let input = object.metadata.annotations.iter().filter(|(_, value)| !value.trim().is_empty());
+        let own = input.filter_map(|(name, value)| Some((name.strip_prefix(prefix)?.strip_prefix('/')?, value.trim())));
         let annotations = own.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         NginxIngress { object, annotations }
     }

@@ -67,8 +67,8 @@ impl Inventory {
     /// Returns a ConfigMap's data, converting unquoted numbers and booleans to strings.
     pub(super) fn data(&self, name: &NamespacedName) -> Option<BTreeMap<String, String>> {
         let data = self.get(&ObjectId::new("ConfigMap", name.clone()))?["data"].as_object().into_iter().flatten();
-        let written = |value: &Value| value.as_str().map_or_else(|| value.to_string(), |text| text.trim().to_owned());
-        Some(data.filter(|(_, value)| !value.is_null()).map(|(key, value)| (key.clone(), written(value))).collect())
+        let raw = |value: &Value| value.as_str().map_or_else(|| value.to_string(), |text| text.trim().to_owned());
+        Some(data.filter(|(_, value)| !value.is_null()).map(|(key, value)| (key.clone(), raw(value))).collect())
     }
 }
 
@@ -79,8 +79,8 @@ fn id(object: &Value) -> Option<ObjectId> {
 }
 
 /// Parses `namespace/name`, or a name in `namespace`. The result needs no URL escaping.
-pub(super) fn named(written: &str, namespace: &str) -> Option<NamespacedName> {
-    let (namespace, name) = written.split_once('/').unwrap_or((namespace, written));
+pub(super) fn named(raw: &str, namespace: &str) -> Option<NamespacedName> {
+    let (namespace, name) = raw.split_once('/').unwrap_or((namespace, raw));
     let checked = |text| crate::cli::reference::name(text).ok();
     Some(NamespacedName::new(checked(namespace)?, checked(name)?))
 }

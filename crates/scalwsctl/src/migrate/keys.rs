@@ -146,12 +146,12 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
 
 /// Rates a key that has no equivalent setting. The message omits the value, because snippets often contain credentials.
 pub(super) fn unsupported(key: &str, value: &str) -> Option<(Compatibility, &'static str)> {
-    let fits = |name: &str| match name.split_once('*') {
+    let matches = |name: &str| match name.split_once('*') {
         Some((beginning, end)) => key.starts_with(beginning) && key.ends_with(end),
         None => key == name,
     };
-    let &(_, idle, result, why) = UNSUPPORTED.iter().find(|(names, ..)| names.split(' ').any(fits))?;
-    Some(if idle.is_some() && parse_bool(value) == idle {
+    let &(_, neutral, result, why) = UNSUPPORTED.iter().find(|(names, ..)| names.split(' ').any(matches))?;
+    Some(if neutral.is_some() && parse_bool(value) == neutral {
         (Same, "matches the built-in behavior")
     } else {
         (result, why)

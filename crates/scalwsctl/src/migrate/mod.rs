@@ -38,26 +38,26 @@ pub(crate) fn run(arguments: &MigrateArguments) -> u8 {
 }
 
 fn examine(arguments: &MigrateArguments) -> Result<u8> {
-    let chosen = arguments.values.as_deref().map(chosen_settings).transpose()?;
+    let overrides = arguments.values.as_deref().map(read_values_file).transpose()?;
     let inventory = match &arguments.manifests {
         Some(directory) => Inventory::from_directory(directory)?,
         None => fetch::inventory(arguments)?,
     };
-    let mut report = dry_run::run(&inventory, &Nginx::find(&inventory, arguments)?, chosen)?;
+    let mut report = dry_run::run(&inventory, &Nginx::find(&inventory, arguments)?, overrides)?;
     if let Some(namespace) = &arguments.namespace {
         report.keep_namespace(namespace);
     }
     let values = render::values(&report)?;
     if arguments.print_values {
         print_out(&format!("{}{}", render::missing_from_values(&report), values.trim_end()));
-        return Ok(report.exit_code_of_settings(arguments.strict));
+        return Ok(report.settings_exit_code(arguments.strict));
     }
     show(arguments.output, &report, |wide, paint| render::text(&report, &values, wide, paint))?;
     Ok(report.exit_code(arguments.strict))
 }
 
 /// Reads `fleet.ingress` from a Helm values file.
-fn chosen_settings(file: &Path) -> Result<Value> {
+fn read_values_file(file: &Path) -> Result<Value> {
     let read = || -> Result<Value> {
         let values = manifests::values(&std::fs::read(file)?).into_iter().next().context("the file is empty")??;
         values.pointer("/fleet/ingress").cloned().context("fleet.ingress is missing; see --print-values for the format")

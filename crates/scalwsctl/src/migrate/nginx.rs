@@ -52,7 +52,7 @@ impl Nginx {
             );
         }
         found.retain(|nginx| nginx.is_selected(arguments));
-        let choices: BTreeSet<String> = found.iter().map(Nginx::how_to_choose).collect();
+        let choices: BTreeSet<String> = found.iter().map(Nginx::selector_flags).collect();
         if choices.len() > 1 {
             let choices = Vec::from_iter(choices).join(", or ");
             return Err(AmbiguousTarget(format!(
@@ -68,7 +68,7 @@ impl Nginx {
     }
 
     fn with(flags: BTreeMap<String, String>, inventory: &Inventory) -> Nginx {
-        let flag = |name: &str, usual: &'static str| flags.get(name).map_or(usual, String::as_str);
+        let flag = |name: &str, default: &'static str| flags.get(name).map_or(default, String::as_str);
         let controller = flag("--controller-class", "k8s.io/ingress-nginx");
         let classes = inventory.all("IngressClass").filter(|(_, class)| class["spec"]["controller"] == controller);
         let mut classes: BTreeSet<String> = classes.map(|(name, _)| name.name.to_string()).collect();
@@ -86,12 +86,12 @@ impl Nginx {
             && (any_class || arguments.class.iter().any(|class| self.classes.contains(class)))
     }
 
-    fn how_to_choose(&self) -> String {
+    fn selector_flags(&self) -> String {
         let config_map = self.config_map.iter().map(|name| format!("--configmap {name}"));
         Vec::from_iter(config_map.chain(self.classes.iter().map(|class| format!("--class {class}")))).join(" ")
     }
 
-    fn takes_those_without_class(&self, inventory: &Inventory) -> bool {
+    fn serves_classless(&self, inventory: &Inventory) -> bool {
         let is_default =
             |class: &Value| class["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true";
         self.flags.get("--watch-ingress-without-class").is_some_and(|value| value == "true")
@@ -102,7 +102,7 @@ impl Nginx {
 
     pub(super) fn ingresses(&self, inventory: &Inventory) -> Ingresses {
         let prefix = self.flags.get("--annotations-prefix").map_or("nginx.ingress.kubernetes.io", String::as_str);
-        let without_class = self.takes_those_without_class(inventory);
+        let without_class = self.serves_classless(inventory);
         let mut sorted = Ingresses::default();
         for (name, object) in inventory.all("Ingress") {
             let annotated = object["metadata"]["annotations"]["kubernetes.io/ingress.class"].as_str();

@@ -92,30 +92,30 @@ fn remarks<'a>(remarks: impl IntoIterator<Item = &'a Remark>, indent: &str, pain
     remarks.into_iter().map(line).collect()
 }
 
-fn names(objects: &[&IngressReport], most: usize) -> String {
-    let mut names: Vec<String> = objects.iter().take(most).map(|object| object.reference.clone()).collect();
-    names.extend((objects.len() > most).then(|| format!("and {} more (-o wide)", objects.len() - most)));
+fn names(objects: &[&IngressReport], limit: usize) -> String {
+    let mut names: Vec<String> = objects.iter().take(limit).map(|object| object.reference.clone()).collect();
+    names.extend((objects.len() > limit).then(|| format!("and {} more (-o wide)", objects.len() - limit)));
     wrapped("  ", "  ", &names.join(", "))
 }
 
 fn groups(report: &Report, result: Compatibility, wide: bool, paint: Paint) -> String {
-    let most = if wide || result == Compatibility::Refused { usize::MAX } else { SHOWN };
+    let limit = if wide || result == Compatibility::Refused { usize::MAX } else { SHOWN };
     // `NotChecked` remarks name a different object for each Ingress and would prevent grouping.
     let is_shown =
         |remark: &&Remark| remark.result != Compatibility::NotChecked || wide || report.objects.len() <= SHOWN;
-    let mut alike: BTreeMap<Vec<&Remark>, Vec<&IngressReport>> = BTreeMap::new();
+    let mut by_remarks: BTreeMap<Vec<&Remark>, Vec<&IngressReport>> = BTreeMap::new();
     for object in report.objects.iter().filter(|object| object.result == result) {
-        alike.entry(object.remarks.iter().filter(is_shown).collect()).or_default().push(object);
+        by_remarks.entry(object.remarks.iter().filter(is_shown).collect()).or_default().push(object);
     }
-    let mut groups = Vec::from_iter(alike);
+    let mut groups = Vec::from_iter(by_remarks);
     groups.sort_by_key(|(_, objects)| {
         (std::cmp::Reverse(objects.len()), objects.first().map(|first| first.reference.clone()))
     });
-    let hidden: usize = groups.iter().skip(most).map(|(_, objects)| objects.len()).sum();
+    let hidden: usize = groups.iter().skip(limit).map(|(_, objects)| objects.len()).sum();
     let shown = groups
         .into_iter()
-        .take(most)
-        .map(|(reported, objects)| names(&objects, most) + &remarks(reported, "    ", paint));
+        .take(limit)
+        .map(|(reported, objects)| names(&objects, limit) + &remarks(reported, "    ", paint));
     shown.chain((hidden > 0).then(|| format!("  and {hidden} more Ingresses (-o wide, or -n NAMESPACE)\n"))).collect()
 }
 

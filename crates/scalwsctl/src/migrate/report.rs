@@ -71,7 +71,7 @@ impl Report {
     }
 
     pub(super) fn exit_code(&self, strict: bool) -> u8 {
-        match self.exit_code_of_settings(strict) {
+        match self.settings_exit_code(strict) {
             _ if self.objects.iter().any(|object| fails(object.result, strict)) => FAILED,
             // A mistyped class must not pass in CI.
             SUCCESS if self.objects.is_empty() => UNKNOWN,
@@ -79,7 +79,7 @@ impl Report {
         }
     }
 
-    pub(super) fn exit_code_of_settings(&self, strict: bool) -> u8 {
+    pub(super) fn settings_exit_code(&self, strict: bool) -> u8 {
         if self.settings.iter().any(|remark| fails(remark.result, strict)) {
             return FAILED;
         }

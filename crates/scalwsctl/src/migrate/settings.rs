@@ -19,7 +19,7 @@ const STREAMS: [&str; 2] = ["--tcp-services-configmap", "--udp-services-configma
 /// Returns valid fleet settings and the remarks.
 pub(super) fn convert(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remark>) {
     let mut converter =
-        Converter { given: given(inventory, nginx), settings: json!({}), converted: Vec::new(), remarks: Vec::new() };
+        Converter { input: input(inventory, nginx), settings: json!({}), converted: Vec::new(), remarks: Vec::new() };
     if nginx.config_map.is_none() {
         converter.remark(NotChecked, "--configmap", "the ingress-nginx ConfigMap was not found; assuming defaults");
     }
@@ -34,24 +34,24 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remar
     converter.limits();
     converter.access_log();
     converter.sampling();
-    converter.own_objects();
+    converter.default_objects();
     converter.headers(inventory);
     converter.streams(inventory);
     converter.finish()
 }
 
 /// Returns the ConfigMaps that keys and flags reference.
-pub(super) fn further_config_maps(inventory: &Inventory, nginx: &Nginx) -> Vec<NamespacedName> {
-    let given = given(inventory, nginx);
-    HEADERS.map(|(key, _)| key).iter().chain(&STREAMS).filter_map(|key| named(given.get(*key)?, "")).collect()
+pub(super) fn referenced_config_maps(inventory: &Inventory, nginx: &Nginx) -> Vec<NamespacedName> {
+    let input = input(inventory, nginx);
+    HEADERS.map(|(key, _)| key).iter().chain(&STREAMS).filter_map(|key| named(input.get(*key)?, "")).collect()
 }
 
-fn given(inventory: &Inventory, nginx: &Nginx) -> BTreeMap<String, String> {
-    let mut given = nginx.config_map.as_ref().and_then(|name| inventory.data(name)).unwrap_or_default();
-    given.extend(nginx.flags.clone());
+fn input(inventory: &Inventory, nginx: &Nginx) -> BTreeMap<String, String> {
+    let mut input = nginx.config_map.as_ref().and_then(|name| inventory.data(name)).unwrap_or_default();
+    input.extend(nginx.flags.clone());
     // An empty value means unset, except where the default is a non-empty list.
-    given.retain(|key, value| !value.is_empty() || key.ends_with("-locations"));
-    given
+    input.retain(|key, value| !value.is_empty() || key.ends_with("-locations"));
+    input
 }
 
 /// Detects likely credentials, because the report may end up in CI logs.
@@ -68,7 +68,7 @@ fn url_has_a_credential(url: &str) -> bool {
 
 struct Converter {
     /// The keys not yet processed.
-    given: BTreeMap<String, String>,
+    input: BTreeMap<String, String>,
     settings: Value,
     /// Each converted key and its target setting.
     converted: Vec<(&'static str, &'static str)>,
@@ -81,7 +81,7 @@ impl Converter {
     }
 
     fn take(&mut self, key: &'static str, path: &'static str) -> Option<String> {
-        self.given.remove(key).inspect(|_| self.converted.push((key, path)))
+        self.input.remove(key).inspect(|_| self.converted.push((key, path)))
     }
 
     fn is_on(&mut self, key: &'static str, path: &'static str) -> bool {
@@ -124,12 +124,12 @@ impl Converter {
         let trusts_all = keys::entries(&peers).any(|peer| peer.parse().is_ok_and(|network: Network| network.is_all()));
         if proxy_protocol {
             self.set("proxyProtocol", Syntax::Texts.read(&peers));
-            let how = if trusts_all {
+            let message = if trusts_all {
                 "any peer can spoof its address; restrict proxyProtocol to your load balancers"
             } else {
                 "only peers listed in proxyProtocol send the PROXY header; all others must connect without it"
             };
-            self.remark(Differs, "use-proxy-protocol", how);
+            self.remark(Differs, "use-proxy-protocol", message);
         }
         let key = if all_headers { "use-forwarded-headers" } else { "enable-real-ip" };
         if proxy_protocol && all_headers {
@@ -177,11 +177,11 @@ impl Converter {
                 seconds.as_u64().map_or(seconds, |seconds| seconds.min(75).into()),
             );
         }
-        if let Some(size) = self.given.remove("proxy-buffer-size") {
-            let fits = Syntax::Size.read(&size).as_u64().is_some_and(|bytes| bytes <= 64 << 10);
-            let how =
+        if let Some(size) = self.input.remove("proxy-buffer-size") {
+            let matches = Syntax::Size.read(&size).as_u64().is_some_and(|bytes| bytes <= 64 << 10);
+            let message =
                 "response headers are limited to 64k; raise the limit per Ingress with the annotation of the same name";
-            self.remark(if fits { Same } else { Differs }, "proxy-buffer-size", how);
+            self.remark(if matches { Same } else { Differs }, "proxy-buffer-size", message);
         }
     }
 
@@ -221,7 +221,7 @@ impl Converter {
         }
     }
 
-    fn own_objects(&mut self) {
+    fn default_objects(&mut self) {
         for (flag, path, option) in [
             ("--default-ssl-certificate", "tls.defaultCertificate", "copy the Secret"),
             (
@@ -237,7 +237,7 @@ impl Converter {
     }
 
     fn config_map(&mut self, key: &str, inventory: &Inventory) -> BTreeMap<String, String> {
-        let Some(name) = self.given.remove(key) else { return BTreeMap::new() };
+        let Some(name) = self.input.remove(key) else { return BTreeMap::new() };
         named(&name, "").and_then(|name| inventory.data(&name)).unwrap_or_else(|| {
             self.remark(NotChecked, key, format!("ConfigMap {name} was not found and is not converted"));
             BTreeMap::new()
@@ -298,7 +298,7 @@ impl Converter {
                 self.remark(Same, key, format!("now {path}"));
             }
         }
-        for (key, value) in std::mem::take(&mut self.given) {
+        for (key, value) in std::mem::take(&mut self.input) {
             match keys::unsupported(&key, &value) {
                 Some((result, why)) => self.remark(result, &key, why),
                 // The remaining flags only affect how the controller runs.

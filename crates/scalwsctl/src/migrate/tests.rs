@@ -54,8 +54,8 @@ fn inventory(objects: &[Value]) -> Inventory {
     inventory
 }
 
-fn assess(inventory: &Inventory, chosen: Option<Value>) -> Report {
-    dry_run::run(inventory, &Nginx::find(inventory, &MigrateArguments::default()).unwrap(), chosen).unwrap()
+fn assess(inventory: &Inventory, overrides: Option<Value>) -> Report {
+    dry_run::run(inventory, &Nginx::find(inventory, &MigrateArguments::default()).unwrap(), overrides).unwrap()
 }
 
 fn report(objects: &[Value]) -> Report {
@@ -79,17 +79,17 @@ fn reported(report: &Report, about: &str) -> Option<Compatibility> {
 #[test]
 fn every_warning_refusal_and_difference_of_the_table_appears() {
     let example = |name| entry(name).and_then(|entry| entry.class).map_or("true", |class| class.example);
-    let chosen = json!({"globalAuth": {"url": "http://auth.test/"}});
+    let overrides = json!({"globalAuth": {"url": "http://auth.test/"}});
     for entry in entries() {
-        let mut given = vec![(entry.name, example(entry.name))];
-        given.extend(match entry.name {
+        let mut input = vec![(entry.name, example(entry.name))];
+        input.extend(match entry.name {
             "enable-global-auth" => Some((entry.name, "false")),
             "auth-url" => Some((entry.name, "https://auth.test/")),
             "denylist-source-range" => Some(("satisfy", "any")),
             "auth-tls-match-cn" => Some(("auth-tls-verify-client", "optional_no_ca")),
             _ => None,
         });
-        let report = assess(&inventory(&[one(&given)]), Some(chosen.clone()));
+        let report = assess(&inventory(&[one(&input)]), Some(overrides.clone()));
         let (result, words) = match entry.treatment {
             Treatment::Supported(_) if entry.difference.is_empty() => continue,
             Treatment::Supported(_) => (None, entry.difference),
@@ -109,14 +109,14 @@ fn every_warning_refusal_and_difference_of_the_table_appears() {
 
 #[test]
 fn an_inapplicable_difference_is_not_reported() {
-    for given in [
+    for input in [
         ("backend-protocol", "HTTP"),
         ("backend-protocol", "grpc"),
         ("enable-cors", "false"),
         ("auth-url", "http://auth.test/"),
     ] {
-        let report = report(&[one(&[given]), ingress("a/two", "h.test/two", &[])]);
-        assert_eq!((reported(&report, given.0), report.exit_code(true)), (None, 0), "{}", text(&report, true));
+        let report = report(&[one(&[input]), ingress("a/two", "h.test/two", &[])]);
+        assert_eq!((reported(&report, input.0), report.exit_code(true)), (None, 0), "{}", text(&report, true));
     }
 }
 
@@ -164,7 +164,7 @@ fn chosen_settings_decide_what_is_refused() {
 #[test]
 fn unavailable_objects_are_not_checked_and_absent_objects_refuse_the_ingress() {
     for form in ["auth-file", "auth-map"] {
-        let given = [
+        let input = [
             ("auth-type", "basic"),
             ("auth-secret", "users"),
             ("auth-secret-type", form),
@@ -174,7 +174,7 @@ fn unavailable_objects_are_not_checked_and_absent_objects_refuse_the_ingress() {
             ("custom-headers", "a/more"),
             ("default-backend", "pages"),
         ];
-        let mut inventory = inventory(&[with(one(&given), "tls", json!([{"secretName": "pair"}]))]);
+        let mut inventory = inventory(&[with(one(&input), "tls", json!([{"secretName": "pair"}]))]);
         let report = assess(&inventory, None);
         let remarks = &report.objects[0].remarks;
         assert_eq!(remarks.iter().filter(|remark| remark.result == NotChecked).count(), 6, "{remarks:#?}");
@@ -208,7 +208,7 @@ fn every_ingress_with_a_verified_server_is_named() {
 
 #[test]
 fn every_documented_key_is_converted_to_its_setting() {
-    let given = "ssl-redirect=false force-ssl-redirect=true preserve-trailing-slash=true proxy-body-size=2M proxy-connect-timeout=600 \
+    let input = "ssl-redirect=false force-ssl-redirect=true preserve-trailing-slash=true proxy-body-size=2M proxy-connect-timeout=600 \
         proxy-send-timeout=7 proxy-read-timeout=8 proxy-next-upstream=http_502 proxy-next-upstream-tries=2 proxy-next-upstream-timeout=9 \
         proxy-request-buffering=off proxy-buffering=on load-balance=round_robin service-upstream=true custom-http-errors=404,503 \
         whitelist-source-range=10.0.0.0/8 denylist-source-range=10.0.0.1 enable-opentelemetry=true opentelemetry-trust-incoming-span=false \
@@ -221,7 +221,7 @@ fn every_documented_key_is_converted_to_its_setting() {
         hide-headers=Server log-format-upstream={} disable-access-log=false otlp-collector-host=otel.test otel-service-name=edge \
         otel-sampler=TraceIdRatioBased otel-sampler-ratio=0.25 use-proxy-protocol=false";
     let flags = "--configmap=$(POD_NAMESPACE)/own --annotations-prefix x.test --default-ssl-certificate=old/all --default-backend-service=old/pages";
-    let data = Value::from_iter(given.split(' ').map(|pair| pair.split_once('=').unwrap()));
+    let data = Value::from_iter(input.split(' ').map(|pair| pair.split_once('=').unwrap()));
     let report =
         report(&[workload("w", flags), config_map("own", data), config_map("more", json!({"X-A": "a"})), one(&[])]);
     let settings = &report.values["fleet"]["ingress"];
@@ -323,11 +323,11 @@ fn only_one_installation_is_selected() {
 
 #[test]
 fn a_large_report_is_short_but_lists_every_refused_ingress() {
-    let given = |n: usize| {
+    let input = |n: usize| {
         if n.is_multiple_of(50) { ("server-snippet", "x") } else { [("affinity", "cookie"), ("limit-rps", "5")][n % 2] }
     };
     let report =
-        report(&Vec::from_iter((0..2000).map(|n| ingress(&format!("n{n}/web"), &format!("h{n}.test/"), &[given(n)]))));
+        report(&Vec::from_iter((0..2000).map(|n| ingress(&format!("n{n}/web"), &format!("h{n}.test/"), &[input(n)]))));
     let shown = text(&report, false);
     assert!(shown.lines().count() < 150 && shown.contains("1000 work the same, 960 differ, 40 refused"), "{shown}");
     assert!((0..2000).step_by(50).all(|n| shown.contains(&format!("Ingress/n{n}/web"))), "{shown}");

@@ -62,9 +62,10 @@ fn from_directory(path: &Path, arguments: &ExplainArguments) -> Result<u8> {
     let translation = translate::translate(&lint::cluster_state(&directory, settings));
     let fleets = translation.fleets.iter().map(|(name, fleet)| Ok((name.to_string(), Resources::of_fleet(fleet)?)));
     let Some(mut report) = Report::new(fleets.collect::<Result<_>>()?, arguments)? else { return Ok(USAGE) };
-    let concerned = report.concerned();
-    for (object, draft) in translation.drafts.iter().filter(|(object, _)| concerned.contains(&object.to_string())) {
-        report.warn_of(lint::status_of(&object.reference(), draft));
+    let related_objects = report.related_objects();
+    for (object, draft) in translation.drafts.iter().filter(|(object, _)| related_objects.contains(&object.to_string()))
+    {
+        report.add_warnings(lint::status_of(&object.reference(), draft));
     }
     let unread = directory.take_findings().into_iter().find(|(_, findings)| !findings.is_empty());
     report.stale_reason =
@@ -81,12 +82,12 @@ async fn from_controller(target: &Target, arguments: &ExplainArguments) -> Resul
     let Some(mut report) = Report::new(loaded.collect::<Result<_>>()?, arguments)? else { return Ok(USAGE) };
     report.agents = fleets.into_iter().find(|excerpt| excerpt.fleet == report.fleet).map(|excerpt| excerpt.agents);
     report.stale_reason = stale_reason;
-    for object in report.concerned() {
+    for object in report.related_objects() {
         let path = format!("/v1/objects/{object}");
         let reply = controller.with_retries(async |at| at.send(Method::GET, &path, Vec::new()).await).await?;
         // The object may have been deleted in the meantime.
         if reply.status != StatusCode::NOT_FOUND {
-            report.warn_of(reply.success()?.read::<Why>()?.object);
+            report.add_warnings(reply.success()?.read::<Why>()?.object);
         }
     }
     report.show(arguments)
@@ -111,7 +112,7 @@ impl Report {
         anyhow::ensure!(!fleets.is_empty(), "there is no fleet, so nothing is served");
         let (host, all) =
             (host(arguments)?, fleets.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", "));
-        let unclear = if let Some((namespace, name)) = &arguments.fleet {
+        let problem = if let Some((namespace, name)) = &arguments.fleet {
             fleets.retain(|(fleet, _)| *fleet == format!("{namespace}/{name}"));
             format!("there is no fleet {namespace}/{name}")
         } else {
@@ -120,7 +121,7 @@ impl Report {
             format!("{} the host {host}", if fleets.is_empty() { "no fleet has" } else { "several fleets have" })
         };
         let Ok([(fleet, resources)]) = <[_; 1]>::try_from(fleets) else {
-            print_error(&sanitize(&format!("{unclear}; pass --fleet with one of: {all}")));
+            print_error(&sanitize(&format!("{problem}; pass --fleet with one of: {all}")));
             return Ok(None);
         };
         let explanation = explain(&resources, &request(arguments)?);
@@ -128,12 +129,12 @@ impl Report {
     }
 
     /// Returns the objects whose warnings may explain the outcome.
-    fn concerned(&self) -> Vec<String> {
+    fn related_objects(&self) -> Vec<String> {
         let last = self.explanation.steps.iter().rfind(|step| matches!(step.stage, Stage::Host | Stage::Route));
         last.map(|step| step.from.clone()).unwrap_or_default()
     }
 
-    fn warn_of(&mut self, ObjectStatus { reference, events, .. }: ObjectStatus) {
+    fn add_warnings(&mut self, ObjectStatus { reference, events, .. }: ObjectStatus) {
         let warnings = events.into_iter().filter(|event| event.kind == EventType::Warning);
         self.warnings.extend(warnings.map(|it| Warning {
             object: reference.clone(),
@@ -144,8 +145,8 @@ impl Report {
 
     /// Prints the report and returns the exit code.
     fn show(&self, arguments: &ExplainArguments) -> Result<u8> {
-        let asked = format!("{} {} from {}", arguments.method, arguments.url, arguments.client_ip);
-        show(arguments.output, self, |wide, paint| render::render(self, &asked, wide, paint))?;
+        let request_line = format!("{} {} from {}", arguments.method, arguments.url, arguments.client_ip);
+        show(arguments.output, self, |wide, paint| render::render(self, &request_line, wide, paint))?;
         let is_live = self.agents.as_ref().is_none_or(|all| !all.is_empty() && all.iter().all(|agent| agent.live));
         Ok(if self.stale_reason.is_some() || !is_live {
             UNKNOWN

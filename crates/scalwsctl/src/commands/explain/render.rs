@@ -8,21 +8,21 @@ use crate::output::columns::{self, cell};
 use crate::output::{Paint, sanitize};
 
 /// The maximum list length without `-o wide`.
-const FEW: usize = 4;
+const MAX_ITEMS: usize = 4;
 
-pub(super) fn render(report: &Report, asked: &str, wide: bool, paint: Paint) -> String {
+pub(super) fn render(report: &Report, request_line: &str, wide: bool, paint: Paint) -> String {
     let explanation = &report.explanation;
-    let mut out = sanitize(&format!("{asked}, at fleet {}", report.fleet)) + "\n";
+    let mut out = sanitize(&format!("{request_line}, at fleet {}", report.fleet)) + "\n";
     for Branch { share, outcome } in &explanation.outcomes {
-        let often =
+        let percent =
             if explanation.outcomes.len() > 1 { format!("{}%: ", (share * 1e5).round() / 1e3) } else { String::new() };
         let style = if outcome.is_error() { Paint::bad } else { Paint::good };
-        out += &format!("  {often}{}\n", style(paint, &sanitize(&sentence(outcome, wide))));
+        out += &format!("  {percent}{}\n", style(paint, &sanitize(&sentence(outcome, wide))));
     }
     out.extend(explanation.conditions.iter().map(|it| format!("  {}\n", paint.warn(&sanitize(&condition(it))))));
     out += &format!("\n{}\n", steps(&explanation.steps, wide, paint));
     let warnings = report.warnings.iter().map(|it| format!("{} of {}: {}", it.reason, it.object, it.message));
-    out.extend(few(warnings, wide).iter().map(|line| paint.warn(&sanitize(line)) + "\n"));
+    out.extend(truncate(warnings, wide).iter().map(|line| paint.warn(&sanitize(line)) + "\n"));
     out.extend(report.agents.as_ref().map(|agents| liveness(agents, wide, paint)));
     out.extend(
         report
@@ -33,17 +33,17 @@ pub(super) fn render(report: &Report, asked: &str, wide: bool, paint: Paint) -> 
     out
 }
 
-fn few(all: impl Iterator<Item = String>, wide: bool) -> Vec<String> {
+fn truncate(all: impl Iterator<Item = String>, wide: bool) -> Vec<String> {
     let mut all: Vec<String> = all.collect();
-    if !wide && all.len() > FEW {
-        let rest = all.split_off(FEW).len();
+    if !wide && all.len() > MAX_ITEMS {
+        let rest = all.split_off(MAX_ITEMS).len();
         all.push(format!("and {rest} more (-o wide)"));
     }
     all
 }
 
 fn sentence(outcome: &Outcome, wide: bool) -> String {
-    let listed = |endpoints: &[String]| few(endpoints.iter().cloned(), wide).join(", ");
+    let listed = |endpoints: &[String]| truncate(endpoints.iter().cloned(), wide).join(", ");
     match outcome {
         Outcome::Forward { pool, endpoints, host, target, instead_of } => {
             let error = instead_of
@@ -77,17 +77,17 @@ fn condition(Condition { any_of, otherwise }: &Condition) -> String {
 
 fn steps(steps: &[Step], wide: bool, paint: Paint) -> String {
     let mut rows = Vec::new();
-    for alike in steps.chunk_by(|a, b| a.stage == b.stage) {
-        let shown = if wide || alike[0].stage != Stage::Outranked { alike.len() } else { FEW };
-        let stage = format!("{:?}", alike[0].stage).to_lowercase();
+    for group in steps.chunk_by(|a, b| a.stage == b.stage) {
+        let shown = if wide || group[0].stage != Stage::Outranked { group.len() } else { MAX_ITEMS };
+        let stage = format!("{:?}", group[0].stage).to_lowercase();
         rows.extend(
-            alike
+            group
                 .iter()
                 .take(shown)
                 .map(|step| [&stage, &step.name, &step.from.join(","), &step.detail].map(|text| cell(text))),
         );
-        if alike.len() > shown {
-            rows.push([&stage, &format!("{} more", alike.len() - shown), "", "(-o wide)"].map(cell));
+        if group.len() > shown {
+            rows.push([&stage, &format!("{} more", group.len() - shown), "", "(-o wide)"].map(cell));
         }
     }
     columns::render(["STEP", "NAME", "FROM", "DETAIL"], &rows, paint)
@@ -100,7 +100,7 @@ fn liveness(agents: &[AgentLiveness], wide: bool, paint: Paint) -> String {
         (0, all) => paint.good(&format!("live on {all} of {all} proxies")),
         (without, all) => paint.bad(&format!("NOT LIVE on {without} of {all} proxies, which may respond differently")),
     };
-    let lines = few(others.map(|agent| format!("{}: {}", agent.agent, agent.why)), wide);
+    let lines = truncate(others.map(|agent| format!("{}: {}", agent.agent, agent.why)), wide);
     lines.iter().fold(format!("This is {summary}\n"), |out, line| out + "  " + &sanitize(line) + "\n")
 }
 
