@@ -49,7 +49,7 @@ impl Volume {
             Effect::WriteKey { digest, bytes } => self.write_key(digest, bytes.bytes()),
             Effect::UnlinkKeys(digests) => self.unlink_keys(digests),
             Effect::Append { file, lines } => self.file(*file).append(lines),
-            Effect::Truncate { file, len } => self.file(*file).cut(*len),
+            Effect::Truncate { file, len } => self.file(*file).truncate(*len),
             Effect::Replace { file, content } => self.file(*file).replace(content),
             _ => return None,
         })

@@ -1,7 +1,6 @@
-//! Content addresses: a leaf per resource, 256 buckets, one root; and the same for member sets.
+//! Computes Merkle trees over resources and member sets: one leaf each, 256 buckets and one root.
 //!
-//! Every input is length-prefixed, so two different inputs never give the same byte string. Nothing about file formats
-//! enters a digest.
+//! Inputs are length-prefixed, so their encoding is unambiguous. Digests do not depend on the journal format.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -16,17 +15,17 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub struct Digest(pub [u8; 32]);
 
 impl Digest {
-    /// Of some bytes.
+    /// Hashes `bytes`.
     pub fn of(bytes: &[u8]) -> Digest {
         Digest(*blake3::hash(bytes).as_bytes())
     }
 
-    /// The first 12 digits, for people.
+    /// Returns the first 12 hexadecimal digits, for display.
     pub fn short(&self) -> String {
         self.to_string().chars().take(12).collect()
     }
 
-    /// Reads 32 raw bytes.
+    /// Converts raw bytes. Returns `None` unless there are exactly 32.
     pub fn from_slice(bytes: &[u8]) -> Option<Digest> {
         bytes.try_into().ok().map(Digest)
     }
@@ -44,7 +43,7 @@ impl fmt::Debug for Digest {
     }
 }
 
-/// A text that is no digest.
+/// An error while parsing a digest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a digest must be 64 lowercase hexadecimal digits")]
 pub struct DigestError;
@@ -91,18 +90,18 @@ pub struct Key {
 }
 
 impl Key {
-    /// A key of these two.
+    /// Creates a key.
     pub fn new(kind: &str, name: &str) -> Key {
         Key { kind: shared_kind(kind), name: name.into() }
     }
 
-    /// The bucket that the resource falls into: the first byte of `blake3(kind, name)`.
+    /// Returns the bucket index: the first byte of `blake3(kind, name)`.
     pub fn bucket(&self) -> u8 {
         hash(&[self.kind.as_bytes(), self.name.as_bytes()]).0[0]
     }
 }
 
-/// The text of a kind. Those that are usual have one copy in a process: there is one for each resource.
+/// Interns common kinds to save one allocation per resource.
 fn shared_kind(kind: &str) -> Arc<str> {
     static COMMON_KINDS: OnceLock<[Arc<str>; 6]> = OnceLock::new();
     let usual =
@@ -116,7 +115,7 @@ impl fmt::Display for Key {
     }
 }
 
-/// The digest of several inputs, each prefixed with its length as 8 bytes, little end first.
+/// Hashes `parts`, prefixing each with its length as a little-endian `u64`.
 pub(crate) fn hash(parts: &[&[u8]]) -> Digest {
     let mut hasher = blake3::Hasher::new();
     for part in parts {
@@ -126,12 +125,12 @@ pub(crate) fn hash(parts: &[&[u8]]) -> Digest {
     Digest(*hasher.finalize().as_bytes())
 }
 
-/// The leaf of a resource: `blake3(kind, name, blake3(body))`.
+/// Returns the leaf digest of a resource: `blake3(kind, name, blake3(body))`.
 pub fn leaf(key: &Key, body: &[u8]) -> Digest {
     hash(&[key.kind.as_bytes(), key.name.as_bytes(), &Digest::of(body).0])
 }
 
-/// The digest of a member set: `blake3(set name, each member in order)`. Sort the members first.
+/// Returns the digest of a member set: `blake3(name, members...)`. The members must be sorted.
 pub fn members<'a>(set: &str, sorted: impl IntoIterator<Item = &'a str>) -> Digest {
     let mut hasher = blake3::Hasher::new();
     let mut add = |part: &[u8]| {
@@ -143,37 +142,37 @@ pub fn members<'a>(set: &str, sorted: impl IntoIterator<Item = &'a str>) -> Dige
     Digest(*hasher.finalize().as_bytes())
 }
 
-/// Where a body stands in a journal: an offset below 2^40 and a length below 2^24, in bytes.
+/// The byte range of a body in a journal, with an offset below 2^40 and a length below 2^24.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Place(u64);
 
 impl Place {
     const LEN_BITS: u32 = 24;
 
-    /// A place; nothing if it is out of bounds.
+    /// Creates a range, or returns `None` if a value is too large.
     pub fn new(offset: u64, len: usize) -> Option<Place> {
         let len = u64::try_from(len).ok().filter(|len| *len < 1 << Place::LEN_BITS)?;
         (offset < 1 << (u64::BITS - Place::LEN_BITS)).then_some(Place(offset << Place::LEN_BITS | len))
     }
 
-    /// Offset of the first byte.
+    /// Returns the offset of the first byte.
     pub fn offset(self) -> u64 {
         self.0 >> Place::LEN_BITS
     }
 
-    /// How many bytes there are.
+    /// Returns the length in bytes.
     pub fn len(self) -> usize {
         // Below 2^24.
         (self.0 & ((1 << Place::LEN_BITS) - 1)) as usize
     }
 
-    /// Whether there is none: then it is no place.
+    /// Returns whether the range is empty, which means that no location is recorded.
     pub fn is_empty(self) -> bool {
         self.len() == 0
     }
 }
 
-/// One leaf, and where its body stands for whoever keeps that.
+/// A leaf digest and, optionally, the location of its body.
 #[derive(Clone, Debug)]
 struct Leaf<K> {
     key: K,
@@ -181,10 +180,9 @@ struct Leaf<K> {
     place: Place,
 }
 
-/// Leaves in 256 buckets under one root. A change costs one bucket and one root; the root is computed when asked for.
+/// A Merkle tree with 256 buckets. Changed buckets and the root are rehashed lazily.
 ///
-/// Leaves are kept in sorted lists: there is one for each resource in every process, and a map of nodes would be half
-/// empty.
+/// Buckets are sorted vectors, which use about half the memory of B-trees.
 #[derive(Clone, Debug)]
 pub struct Buckets<K> {
     leaves: Vec<Vec<Leaf<K>>>,
@@ -194,9 +192,9 @@ pub struct Buckets<K> {
     len: usize,
 }
 
-/// What falls into a bucket.
+/// A key of [`Buckets`].
 pub trait Bucketed: Ord + Clone {
-    /// The bucket's number.
+    /// Returns the bucket index.
     fn bucket_number(&self) -> u8;
 }
 
@@ -212,10 +210,10 @@ impl Bucketed for Arc<str> {
     }
 }
 
-/// The digests of a configuration: leaves are those of [`leaf`].
+/// The tree of a configuration, with [`leaf`] digests.
 pub type Tree = Buckets<Key>;
 
-/// The digests of the member sets: leaves are those of [`members`], by set name.
+/// The tree of all member sets, with [`members`] digests keyed by set name.
 pub type MemberTree = Buckets<Arc<str>>;
 
 impl<K: Bucketed> Default for Buckets<K> {
@@ -227,13 +225,12 @@ impl<K: Bucketed> Default for Buckets<K> {
     }
 }
 
-/// The root over the digests of all 256 buckets, in order.
+/// Returns the root of the 256 bucket digests.
 pub fn root_of(digests: &[Digest]) -> Digest {
     hash_all(digests)
 }
 
-/// As [`hash`] over these digests. In one piece: hashing many small pieces costs several times as much, and every change
-/// asks for a few roots at each end.
+/// Equivalent to [`hash`], but hashes one contiguous buffer, which is several times faster.
 fn hash_all<'a>(digests: impl IntoIterator<Item = &'a Digest>) -> Digest {
     let digests = digests.into_iter();
     let mut bytes = Vec::with_capacity(digests.size_hint().0 * 40);
@@ -245,16 +242,16 @@ fn hash_all<'a>(digests: impl IntoIterator<Item = &'a Digest>) -> Digest {
 }
 
 impl<K: Bucketed> Buckets<K> {
-    /// Sets a leaf; gives the one that was there.
+    /// Inserts a leaf and returns the previous one.
     pub fn insert(&mut self, key: K, leaf: Digest) -> Option<Digest> {
         self.insert_at(key, leaf, Place::default()).map(|(old, _)| old)
     }
 
-    /// Sets a leaf and where its body stands; gives what was there.
+    /// Inserts a leaf with its body location and returns the previous pair.
     pub fn insert_at(&mut self, key: K, digest: Digest, place: Place) -> Option<(Digest, Place)> {
         let bucket = key.bucket_number();
         let leaves = &mut self.leaves[usize::from(bucket)];
-        // Mostly they come in order.
+        // Keys usually arrive sorted.
         let last = leaves.last().map(|last| last.key.cmp(&key));
         let found = match last {
             None | Some(Ordering::Less) => Err(leaves.len()),
@@ -282,7 +279,7 @@ impl<K: Bucketed> Buckets<K> {
         }
     }
 
-    /// Takes a leaf away; gives the one that was there.
+    /// Removes and returns a leaf.
     pub fn remove(&mut self, key: &K) -> Option<Digest> {
         let bucket = key.bucket_number();
         let leaves = &mut self.leaves[usize::from(bucket)];
@@ -293,57 +290,57 @@ impl<K: Bucketed> Buckets<K> {
         Some(old.digest)
     }
 
-    /// The leaf of a key.
+    /// Returns the leaf for `key`.
     pub fn get(&self, key: &K) -> Option<Digest> {
         self.get_at(key).map(|(digest, _)| digest)
     }
 
-    /// The leaf of a key and where its body stands.
+    /// Returns the leaf and the body location for `key`.
     pub fn get_at(&self, key: &K) -> Option<(Digest, Place)> {
         let leaves = &self.leaves[usize::from(key.bucket_number())];
         let at = leaves.binary_search_by(|leaf| leaf.key.cmp(key)).ok()?;
         leaves.get(at).map(|leaf| (leaf.digest, leaf.place))
     }
 
-    /// How many leaves there are.
+    /// Returns the number of leaves.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there is none.
+    /// Returns whether the tree has no leaves.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// The leaves of one bucket, by key.
+    /// Returns the leaves of one bucket, sorted by key.
     pub fn bucket(&self, number: u8) -> impl ExactSizeIterator<Item = (&K, &Digest)> {
         self.leaves[usize::from(number)].iter().map(|leaf| (&leaf.key, &leaf.digest))
     }
 
-    /// All leaves, bucket by bucket.
+    /// Returns all leaves in bucket order.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &Digest)> {
         self.leaves.iter().flatten().map(|leaf| (&leaf.key, &leaf.digest))
     }
 
-    /// All keys with where their bodies stand, bucket by bucket.
+    /// Returns all body locations in bucket order.
     pub fn places(&self) -> impl Iterator<Item = (&K, Place)> {
         self.leaves.iter().flatten().map(|leaf| (&leaf.key, leaf.place))
     }
 
-    /// The root. Costs what changed since it was last asked for.
+    /// Returns the root, rehashing only the changed buckets.
     pub fn root(&mut self) -> Digest {
         self.refresh();
         self.root
     }
 
-    /// The digests of all 256 buckets.
+    /// Returns the digests of all 256 buckets.
     pub fn bucket_digests(&mut self) -> &[Digest] {
         self.refresh();
         &self.digests
     }
 
-    /// The root it would have after these changes (`None` takes a leaf away), without making them. Costs the buckets
-    /// that change. Call [`Buckets::root`] before, or it also costs what changed since.
+    /// Returns the root that `changes` would produce, where `None` is a removal. Call [`Buckets::root`] first to avoid
+    /// rehashing earlier changes.
     pub fn root_after(&self, changes: &BTreeMap<K, Option<Digest>>) -> Digest {
         if changes.is_empty() && self.stale.is_empty() {
             return self.root;
@@ -351,7 +348,7 @@ impl<K: Bucketed> Buckets<K> {
         root_of(&self.digests_after(changes))
     }
 
-    /// The digests of all 256 buckets as in [`Buckets::root_after`].
+    /// Returns the bucket digests that `changes` would produce.
     pub fn digests_after(&self, changes: &BTreeMap<K, Option<Digest>>) -> Vec<Digest> {
         let mut by_bucket: BTreeMap<u8, Vec<(&K, &Option<Digest>)>> =
             self.stale.iter().map(|bucket| (*bucket, Vec::new())).collect();
@@ -381,7 +378,7 @@ impl<K: Bucketed> Buckets<K> {
     }
 }
 
-/// The leaves of a bucket after changes, which are sorted by key.
+/// Merges a bucket's leaves with `changes`, which must be sorted by key.
 fn merged<'a, K: Ord>(leaves: &'a [Leaf<K>], changes: &[(&K, &'a Option<Digest>)]) -> Vec<&'a Digest> {
     let mut out = Vec::with_capacity(leaves.len() + changes.len());
     let mut changes = changes.iter().peekable();
@@ -426,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_says_what_it_was_made_of_and_nothing_out_of_bounds_is_one() {
+    fn a_place_round_trips_within_its_bounds() {
         for (offset, len) in [(0, 0), (1, 7), ((1 << 40) - 1, (1 << 24) - 1)] {
             let place = Place::new(offset, len).unwrap();
             assert_eq!((place.offset(), place.len(), place.is_empty()), (offset, len, len == 0));
@@ -436,8 +433,8 @@ mod tests {
     }
 
     #[test]
-    fn a_root_after_changes_is_the_root_that_they_lead_to() {
-        // With few and with many leaves in a bucket, settled and not, and with changes before, among and behind them.
+    fn root_after_predicts_the_root() {
+        // Covers sparse and dense buckets, fresh and stale digests, and changes at every position.
         for (there, settled) in [(0, true), (10, true), (10, false), (3000, true), (3000, false)] {
             let mut tree = Tree::default();
             for n in 0..there {

@@ -1,4 +1,4 @@
-//! The admin API on a unix socket (architecture, "scalwsd's admin API"): what the agent asks, and what people look at.
+//! Serves the admin API on a Unix socket. The agent uses it to trigger reloads and to update member sets.
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -28,24 +28,24 @@ use crate::handler::Proxy;
 use crate::reload::Loader;
 use crate::upstream::member_sets::{Members, MembersError};
 
-/// The largest request body, in bytes: a set of 100,000 members fits.
+/// The request body limit in bytes, enough for a set of 100,000 members.
 const BODY_MAX: usize = 16 << 20;
 
-/// What the admin API needs.
+/// The state of the admin API.
 #[derive(Clone)]
 pub struct Admin {
-    /// Reloads.
+    /// Performs reloads.
     pub loader: Arc<Loader>,
     /// Member sets.
     pub members: Arc<Members>,
-    /// Counters.
+    /// Supplies metrics and the connection count.
     pub proxy: Arc<Proxy>,
 }
 
-/// Opens the socket. A stale one of a dead process is replaced; only this user may connect.
+/// Binds a Unix socket with mode 0600, replacing a stale socket file.
 ///
 /// # Errors
-/// When a living process listens there, or the folder cannot be written.
+/// Fails if another process is listening there or the directory is not writable.
 pub fn bind(path: &Path) -> io::Result<UnixListener> {
     match std::os::unix::net::UnixStream::connect(path) {
         Ok(_) => {
@@ -61,7 +61,7 @@ pub fn bind(path: &Path) -> io::Result<UnixListener> {
 }
 
 impl Admin {
-    /// Answers until the future is dropped.
+    /// Serves requests until the future is dropped.
     pub async fn serve(self, listener: UnixListener) {
         let set = get(get_set).put(put_set).patch(patch_set).delete(delete_set);
         let router = Router::new()

@@ -1,4 +1,4 @@
-//! Time as the proxy counts it: milliseconds since it started.
+//! Provides the monotonic clock and formats timestamps.
 
 use std::fmt::Display;
 use std::sync::LazyLock;
@@ -8,27 +8,27 @@ use jiff::Timestamp;
 
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-/// Milliseconds since the first call in this process. Never goes back.
+/// Returns monotonic milliseconds since the clock was first used.
 pub fn now_ms() -> u64 {
     u64::try_from(START.elapsed().as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The same in nanoseconds.
+/// Like [`now_ms`], in nanoseconds.
 pub fn now_ns() -> u64 {
     u64::try_from(START.elapsed().as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The instant at which [`now_ms`] reaches this number.
+/// Converts a [`now_ms`] value to an instant.
 pub fn instant_of(ms: u64) -> tokio::time::Instant {
     tokio::time::Instant::from_std(*START + Duration::from_millis(ms))
 }
 
-/// A time of day as RFC 3339 writes it, in UTC with milliseconds.
+/// Formats a time as RFC 3339 in UTC, with milliseconds.
 pub fn rfc3339(time: SystemTime) -> String {
     format!("{:.3}", Timestamp::try_from(time).unwrap_or_default())
 }
 
-/// A time of day as the Common Log Format writes it, in UTC.
+/// Formats a time for the Common Log Format, in UTC.
 pub fn common_log_time(time: SystemTime) -> impl Display {
     Timestamp::try_from(time).unwrap_or_default().strftime("%d/%b/%Y:%H:%M:%S +0000")
 }
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_written_as_rfc_3339_says() {
+    fn timestamps_are_rfc_3339() {
         let at =
             |seconds, ms| rfc3339(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds) + Duration::from_millis(ms));
         assert_eq!(at(0, 0), "1970-01-01T00:00:00.000Z");

@@ -1,4 +1,4 @@
-//! From a request to its answer: find the route, admit, act, decorate.
+//! Handles a request: validates it, finds its route, checks the policies and runs the action.
 
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ pub(crate) struct Handler {
     pub(crate) accepted_by: Arc<Listener>,
 }
 
-/// A request, taken apart. Its head is lent: each future that owned it would have room for it twice.
+/// The parts of a request. The head is borrowed to keep nested futures small.
 struct Exchange<'a> {
     record: RequestRecord,
     head: &'a mut Parts,
@@ -60,21 +60,21 @@ struct Exchange<'a> {
     upgrade: OnUpgrade,
 }
 
-/// The route that a request takes.
+/// The result of routing.
 struct Routed<'a> {
     host: &'a HostTable,
     route: &'a Route,
     found: router::Found<'a, Routes>,
-    /// The path in normal form.
+    /// The normalized path.
     path: String,
 }
 
 impl Handler {
     pub(crate) async fn handle(&self, peer: Arc<Peer>, mut request: Request<Incoming>) -> Response<ResponseBody> {
-        // Asked for before the request is taken apart; it does nothing unless the upstream agrees.
+        // Must precede `into_parts`. It has no effect unless the upstream accepts the upgrade.
         let upgrade = hyper::upgrade::on(&mut request);
         let (mut head, body) = request.into_parts();
-        // Everything below looks at this one picture, whatever is loaded meanwhile.
+        // The request keeps this snapshot even if a reload happens.
         let snapshot = self.proxy.snapshot.load_full();
         let options = &snapshot.listeners.get(&peer.listener).unwrap_or(&self.accepted_by).options;
         let client = peer.first_hop(&options.forwarding, &head.headers);
@@ -115,7 +115,7 @@ impl Handler {
             Err(EarlyResponse::Preflight) => local_response(record, StatusCode::NO_CONTENT),
             Err(EarlyResponse::Denied(denial)) => denied(record, denial),
         };
-        // Every answer of a route comes by here: the backend's, the proxy's own, and 101.
+        // This applies to every response of a route, including local ones and 101.
         response = options.decorate(response, client.https);
         routed.route.response_headers.apply(response.headers_mut());
         admission.decorate(&mut response);
@@ -123,7 +123,7 @@ impl Handler {
     }
 }
 
-/// The route of a request, or the status for having none.
+/// Returns the request's route, or the error status.
 fn find_route<'a>(
     snapshot: &'a Snapshot,
     host: &str,
@@ -144,7 +144,7 @@ fn find_route<'a>(
     Ok(Routed { host: table, route, found, path })
 }
 
-/// The routes of a host that this connection may ask.
+/// Returns the routes of `host` if this connection is allowed to use them.
 fn find_host<'a>(snapshot: &'a Snapshot, host: &str, record: &mut RequestRecord) -> Result<&'a HostTable, StatusCode> {
     let Some(table) = snapshot.router.find_host(record.peer.listener, host) else {
         return Err(reject(record, "no such host", StatusCode::NOT_FOUND));
@@ -155,18 +155,18 @@ fn find_host<'a>(snapshot: &'a Snapshot, host: &str, record: &mut RequestRecord)
             admitted.map(|()| &**table).map_err(|error| reject(record, error.why, error.status))
         }
         Some(Host::Live(_)) if !record.peer.tls => Ok(table),
-        // A handshake for this host would have been refused or passed through: this connection was made for another one.
+        // This host rejects or passes through handshakes, so the connection used another SNI.
         _ if record.peer.tls => Err(reject(record, "the host does not terminate TLS", StatusCode::MISDIRECTED_REQUEST)),
         _ => Err(reject(record, "the host is not live", StatusCode::SERVICE_UNAVAILABLE)),
     }
 }
 
-/// The answer to a request that took no route.
+/// Returns the response for a request without a route.
 fn unrouted(record: RequestRecord, status: StatusCode, version: Version) -> Response<ResponseBody> {
     if status != StatusCode::MISDIRECTED_REQUEST {
         return local_response(record, status);
     }
-    // Only a new handshake helps, and many clients make none while they have a connection.
+    // The client needs a new handshake, and many do not reconnect while a connection is open.
     record.peer.request_shutdown();
     with_connection_close(local_response(record, status), version)
 }
@@ -181,14 +181,14 @@ fn ambiguous(record: &mut RequestRecord, error: &impl ToString) -> StatusCode {
     reject(record, &error.to_string(), StatusCode::BAD_REQUEST)
 }
 
-/// What is answered instead of a route's action.
+/// A response that is sent without running the route's action.
 enum EarlyResponse {
     Redirect(StatusCode, String),
     Preflight,
     Denied(Denial),
 }
 
-/// Whether a request reaches the action of its route.
+/// Checks the HTTPS redirect, the TLS requirement and the policies.
 async fn admit(
     routed: &Routed<'_>,
     origin: &Origin<'_>,
@@ -198,11 +198,11 @@ async fn admit(
 ) -> Result<(), EarlyResponse> {
     let Routed { route, found, path, .. } = routed;
     let info = origin.request_info(head, path, found.captures.as_ref());
-    // First, so that nobody is asked for a password in the clear.
+    // Redirect first, so that passwords are never requested in plaintext.
     if let Some(to) = route.to_https.filter(|_| !info.https) {
         return Err(EarlyResponse::Redirect(to.status, redirect::to_https(&info, to.port, to.trim_slash)));
     }
-    // What a proxy in front says of the scheme does not count: the certificate is shown on this connection.
+    // Forwarded headers do not count: client certificates are verified on this connection.
     if route.tls_only && !record.peer.tls {
         return Err(EarlyResponse::Denied(Denial::new(
             Reason::TlsOnly,
@@ -221,7 +221,6 @@ async fn admit(
     }
 }
 
-/// Does what the route says.
 async fn run_action(
     routed: &Routed<'_>,
     origin: &Origin<'_>,
@@ -250,7 +249,7 @@ async fn run_action(
     }
 }
 
-/// The connection ends after this answer. HTTP/2 has no header for it; there, other requests on it go on.
+/// Adds `Connection: close`, except on HTTP/2, which forbids it.
 fn with_connection_close(mut response: Response<ResponseBody>, version: Version) -> Response<ResponseBody> {
     if version != Version::HTTP_2 {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
@@ -259,7 +258,7 @@ fn with_connection_close(mut response: Response<ResponseBody>, version: Version)
 }
 
 fn redirected(mut record: RequestRecord, status: StatusCode, location: String) -> Response<ResponseBody> {
-    // Host and path were checked; should a value not be sendable all the same, nothing is redirected.
+    // Host and path were validated, so this is not expected to fail.
     let Ok(location) = HeaderValue::try_from(location) else {
         record.set_reason("the redirect location is invalid");
         return local_response(record, StatusCode::BAD_REQUEST);

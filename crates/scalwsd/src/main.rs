@@ -1,4 +1,4 @@
-//! The program `scalwsd`.
+//! This is the entry point of `scalwsd`.
 
 use std::process::ExitCode;
 

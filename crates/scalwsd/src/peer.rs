@@ -15,16 +15,16 @@ use crate::protocol::headers::{ForwardingOptions, Origin};
 use crate::protocol::validate::Authority;
 use crate::tls::client_auth::ClientAuthResult;
 
-/// The client's end of a connection, as requests see it.
+/// The client side of a connection.
 #[derive(Debug)]
 pub struct Peer {
     /// The client's address.
     pub client: SocketAddr,
-    /// The listener it came to.
+    /// The listener that accepted the connection.
     pub listener: ListenerName,
-    /// Whether it speaks TLS.
+    /// Whether the connection uses TLS.
     pub tls: bool,
-    /// What came of asking for its certificate, if it was asked.
+    /// The result of client certificate verification, if a certificate was requested.
     pub client_auth: Option<Box<ClientAuthResult>>,
     pub(crate) proxy_protocol_port: Option<u16>,
     pub(crate) shutdown_requested: Notify,
@@ -34,15 +34,15 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// The connection that the client of a request made: this one, unless a trusted peer says otherwise.
+    /// Returns the original client's address, scheme and port, using forwarded headers if the peer is trusted.
     pub fn first_hop(&self, options: &ForwardingOptions, headers: &HeaderMap) -> Hop {
         let port = self.proxy_protocol_port.or(options.public_port).unwrap_or(self.listener.port);
-        // A load balancer that ends TLS says so by the port alone.
+        // A load balancer that terminates TLS indicates it only by the port.
         let https = self.tls || self.proxy_protocol_port == Some(443);
         options.trust.client(Hop { address: self.client.ip(), https, port }, headers)
     }
 
-    /// Where a request of that client came from.
+    /// Returns the origin of a request from `client` on this connection.
     pub fn origin<'a>(&'a self, client: Hop, authority: &'a Authority, options: &'a ForwardingOptions) -> Origin<'a> {
         let certificate = self.client_auth.as_ref().map(|client_auth| &client_auth.headers);
         Origin {
@@ -53,18 +53,18 @@ impl Peer {
         }
     }
 
-    /// Ends a connection of HTTP/2 in order: requests under way go on, new ones need another (RFC 9113 section 6.8).
+    /// Sends GOAWAY on an HTTP/2 connection. Requests in flight complete (RFC 9113 section 6.8).
     pub fn request_shutdown(&self) {
         self.shutdown_requested.notify_one();
     }
 
-    /// The number of the request that begins now, from 0, and what its bytes showed.
+    /// Returns the framing violation of the next request, if any. Must be called exactly once per request.
     pub fn next_violation(&self) -> Option<Violation> {
         let number = self.requests.fetch_add(1, Ordering::Relaxed);
         self.violations.as_ref()?.violation(number)
     }
 
-    /// The connection was taken over by another protocol.
+    /// Stops HTTP/1 scanning after a protocol upgrade.
     pub fn mark_upgraded(&self) {
         if let Some(violations) = &self.violations {
             violations.stop();
@@ -80,7 +80,7 @@ pub struct OpenConnections {
     changes: watch::Sender<()>,
 }
 
-/// One open connection; counted for as long as it, or what it was taken over by, lives.
+/// Counts a connection, including an upgraded one, until dropped.
 #[derive(Debug)]
 pub struct ConnectionGuard(Arc<OpenConnections>);
 
@@ -90,7 +90,7 @@ impl OpenConnections {
         Arc::new(OpenConnections { open: AtomicUsize::new(0), gauge, changes: watch::Sender::new(()) })
     }
 
-    /// Counts a connection.
+    /// Counts a connection until the guard is dropped.
     pub fn track(self: &Arc<Self>) -> ConnectionGuard {
         self.open.fetch_add(1, Ordering::Relaxed);
         self.gauge.inc();
@@ -108,7 +108,7 @@ impl OpenConnections {
         }
     }
 
-    /// How many connections are open.
+    /// Returns the number of open connections.
     pub fn count(&self) -> usize {
         self.open.load(Ordering::Acquire)
     }

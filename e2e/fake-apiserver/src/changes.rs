@@ -1,24 +1,24 @@
-//! Random changes of objects of every kind that a controller follows, for this server and the real one.
+//! Generates random changes to every kind that the controller watches, for fake and real API servers.
 //!
-//! Whoever has the randomness gives numbers; the same numbers give the same changes. Each edit changes the spec, where a kind
-//! has one, so that the generation tells it.
+//! The caller supplies the random numbers. Each edit changes the spec, if there is one, and so increments the
+//! generation.
 
 use serde_json::{Value, json};
 
 use crate::kinds::Kind;
 
-/// The namespace of all objects that are in one.
+/// The namespace of all namespaced objects.
 pub const NAMESPACE: &str = "shop";
-/// How many names there are of each kind.
+/// The number of object names per kind.
 const NAMES: u64 = 6;
 
-/// What an object has in a number's place: everything but `apiVersion`, `kind` and `metadata`.
+/// Generates all fields except `apiVersion`, `kind` and `metadata` from a number.
 type Content = fn(u64) -> Value;
 
-/// A kind whose objects change.
+/// A generator for objects of one kind.
 #[derive(Debug)]
 pub struct Sample {
-    /// Its name.
+    /// The kind, such as `Ingress`.
     pub kind: &'static str,
     group: &'static str,
     version: &'static str,
@@ -28,25 +28,25 @@ pub struct Sample {
     content: Content,
 }
 
-/// What becomes of an object.
+/// An operation on an object.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Act {
-    /// It is made or edited.
+    /// Creates or updates the object.
     Put(Value),
-    /// It is removed.
+    /// Deletes the object.
     Remove,
-    /// It is removed, and another of its name is made.
+    /// Deletes and recreates the object.
     Replace(Value),
 }
 
 /// A change of an object.
 #[derive(Clone, Debug)]
 pub struct Change {
-    /// Of which kind.
+    /// The object's kind.
     pub sample: &'static Sample,
-    /// Its name.
+    /// The object's name.
     pub name: String,
-    /// What becomes of it.
+    /// The operation.
     pub act: Act,
 }
 
@@ -54,7 +54,7 @@ const NETWORKING: &str = "networking.k8s.io";
 const GATEWAY: &str = "gateway.networking.k8s.io";
 const SCALWS: &str = "scalws.io";
 
-/// Every kind that a controller follows.
+/// Every kind that the controller watches.
 pub static SAMPLES: [Sample; 17] = [
     sample(NETWORKING, "v1", "Ingress", "ingresses", true, |number| {
         let backend = json!({ "service": { "name": "web", "port": { "number": 80 } } });
@@ -77,7 +77,7 @@ pub static SAMPLES: [Sample; 17] = [
         let endpoints = json!([{ "addresses": ["10.1.0.1"], "conditions": { "ready": number % 2 == 0 } }]);
         json!({ "addressType": "IPv4", "ports": [{ "name": "http", "port": port(number) }], "endpoints": endpoints })
     }),
-    // "AAAA" is three bytes in base64.
+    // Any four digits are valid base64.
     sample(
         "",
         "v1",
@@ -142,14 +142,14 @@ fn port(number: u64) -> u64 {
     1000 + number % 60_000
 }
 
-/// Any route: those that have no hosts are not told of them.
+/// Generates a route of any kind. Kinds without hostnames ignore that field.
 fn route(number: u64) -> Value {
     let rules = json!([{ "backendRefs": [{ "name": "web", "port": port(number) }] }]);
     json!({ "spec": { "parentRefs": [{ "name": "gate" }], "hostnames": [host(number)], "rules": rules } })
 }
 
 impl Sample {
-    /// An object of this name; another number is another state of it.
+    /// Returns an object whose content depends on `number`.
     pub fn object(&self, name: &str, number: u64) -> Value {
         let mut object = (self.content)(number);
         object["apiVersion"] = self.api_version().into();
@@ -171,29 +171,29 @@ impl Sample {
         if self.group.is_empty() { self.plural.to_owned() } else { format!("{}.{}", self.plural, self.group) }
     }
 
-    /// The namespace of its objects; empty without.
+    /// Returns the namespace, or an empty string for a cluster-scoped kind.
     pub fn namespace(&self) -> &'static str {
         if self.namespaced { NAMESPACE } else { "" }
     }
 
-    /// The path of its objects in [`NAMESPACE`], or of all.
+    /// Returns the URL path of the collection.
     pub fn path(&self) -> String {
         let root = if self.group.is_empty() { "/api" } else { "/apis" };
         let namespace = if self.namespaced { format!("/namespaces/{NAMESPACE}") } else { String::new() };
         format!("{root}/{}{namespace}/{}", self.api_version(), self.plural)
     }
 
-    /// Whether a server has it only with a definition.
+    /// Returns whether the kind requires a CRD.
     pub fn is_custom(&self) -> bool {
         self.group == GATEWAY || self.group == SCALWS
     }
 
-    /// The kind as this server has it with a definition.
+    /// Returns the kind for [`crate::Server::define`].
     pub fn custom_kind(&self) -> Kind {
         Kind::custom(self.group, &[self.version], self.kind, self.plural, self.namespaced)
     }
 
-    /// A definition that takes everything: the least that a real server needs to serve the kind.
+    /// Returns a minimal schemaless CRD for a real API server.
     pub fn definition(&self) -> Value {
         let schema = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
         let version = json!({
@@ -203,7 +203,7 @@ impl Sample {
         let singular = self.kind.to_lowercase();
         json!({
             "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-            // Groups of Kubernetes itself ask for this.
+            // Groups under k8s.io require this annotation.
             "metadata": { "name": self.resource(), "annotations": { "api-approved.kubernetes.io": "unapproved, for tests" } },
             "spec": {
                 "group": self.group, "scope": if self.namespaced { "Namespaced" } else { "Cluster" },
@@ -216,9 +216,9 @@ impl Sample {
     }
 }
 
-/// The change that a random number stands for. `number` is what an edit writes: no two changes should have the same.
+/// Derives a change from `random`. `number` sets the content and should be unique.
 pub fn change(random: u64, number: u64) -> Change {
-    // The parts of the number that decide are independent of each other.
+    // Kind, name and operation use independent digits.
     let samples = SAMPLES.len() as u64;
     let sample = SAMPLES.get(usize::try_from(random % samples).unwrap_or_default()).unwrap_or(&SAMPLES[0]);
     let name = format!("o{}", random / samples % NAMES);
@@ -239,7 +239,7 @@ mod tests {
     use crate::server::Server;
 
     #[test]
-    fn all_kinds_names_and_acts_come_up_and_this_server_takes_every_object() {
+    fn changes_cover_every_kind_name_and_operation() {
         let mut server = Server::default();
         SAMPLES.iter().filter(|sample| sample.is_custom()).for_each(|sample| server.define(sample.custom_kind()));
         let mut seen = BTreeSet::new();

@@ -1,19 +1,18 @@
-//! Definitions of custom resources: the kinds that they bring.
+//! Derives kinds and status from CustomResourceDefinitions.
 
 use serde_json::{Value, json};
 
 use crate::kinds::Kind;
 
-/// The resource of the definitions themselves.
 pub(crate) const CRD_RESOURCE: &str = "customresourcedefinitions.apiextensions.k8s.io";
 
-/// The kind that a definition brings. None while it lacks a name or serves no version.
+/// Returns the kind that a CRD defines, or `None` if it lacks names or a served version.
 pub(crate) fn kind_of(definition: &Value) -> Option<Kind> {
     let spec = &definition["spec"];
     let (group, names) = (spec["group"].as_str()?, &spec["names"]);
     let versions = spec["versions"].as_array()?;
     let is = |version: &&Value, field: &str| version[field] == true;
-    // The stored version first: it is the one to prefer in the definitions that we meet.
+    // Treat the storage version as the preferred one.
     let mut served: Vec<&Value> = versions.iter().filter(|version| is(version, "served")).collect();
     served.sort_by_key(|version| !is(version, "storage"));
     let served_names: Vec<&str> = served.iter().filter_map(|version| version["name"].as_str()).collect();
@@ -23,7 +22,7 @@ pub(crate) fn kind_of(definition: &Value) -> Option<Kind> {
     (!served_names.is_empty()).then_some(kind)
 }
 
-/// The status of a definition that was accepted, which here is at once.
+/// Returns the status of an established CRD. This server establishes CRDs immediately.
 pub(crate) fn established(definition: &Value) -> Value {
     let versions = definition["spec"]["versions"].as_array().into_iter().flatten();
     let stored: Vec<_> = versions.filter(|version| version["storage"] == true).map(|v| v["name"].clone()).collect();

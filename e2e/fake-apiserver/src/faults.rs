@@ -1,63 +1,63 @@
-//! What goes wrong on purpose, set by a test while requests come in.
+//! Injects faults into requests.
 
 use crate::api::request::Verb;
 use crate::api::status::Failure;
 
-/// What a fault does to a request that it meets.
+/// The effect of a fault on a matching request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// It is answered with this status code and, if there is one, `Retry-After` in seconds. Nothing is done.
+    /// Rejects the request with this status and an optional `Retry-After` in seconds.
     Reject(u16, Option<u32>),
-    /// It waits for so many milliseconds first.
+    /// Delays the request by this many milliseconds.
     Delay(u64),
-    /// It is not answered while the fault is there, and then as if nothing had been.
+    /// Blocks the request until the fault is removed.
     Hang,
-    /// A list is answered empty, with the version of the present.
+    /// Returns an empty list with the current resourceVersion.
     EmptyList,
-    /// It is done, but the connection ends without an answer.
+    /// Executes the request, then closes the connection without responding.
     DropResponse,
 }
 
-/// A fault and which requests it meets.
+/// An effect and the requests that it applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
     /// Only this verb; None for all.
     pub verb: Option<Verb>,
     /// Only this resource, such as `ingresses.networking.k8s.io`; None for all.
     pub resource: Option<String>,
-    /// Only so many requests; None for all until it is removed. A hang does not count.
+    /// The number of requests to affect, or `None` for no limit. A hang does not decrement it.
     pub times: Option<u32>,
-    /// What it does.
+    /// The effect.
     pub effect: Effect,
 }
 
 impl Fault {
-    /// A fault of every request until it is removed.
+    /// Creates a fault for all requests.
     pub fn of_all(effect: Effect) -> Fault {
         Fault { verb: None, resource: None, times: None, effect }
     }
 
-    /// A fault of one resource until it is removed.
+    /// Creates a fault for one resource.
     pub fn of(resource: &str, effect: Effect) -> Fault {
         Fault { resource: Some(resource.to_owned()), ..Fault::of_all(effect) }
     }
 
-    /// The same for one verb only.
+    /// Restricts the fault to one verb.
     pub fn verb(self, verb: Verb) -> Fault {
         Fault { verb: Some(verb), ..self }
     }
 
-    /// The same for the next request only.
+    /// Restricts the fault to the next matching request.
     pub fn once(self) -> Fault {
         Fault { times: Some(1), ..self }
     }
 }
 
-/// Names a fault, to remove it.
+/// A handle for removing a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FaultId(u64);
 
-/// The faults that there are.
+/// The active faults.
 #[derive(Debug, Default)]
 pub struct Faults {
     faults: Vec<(FaultId, Fault)>,
@@ -65,7 +65,7 @@ pub struct Faults {
     paused: bool,
 }
 
-/// What the faults that a request has met make of it.
+/// The faults that a request has triggered, and their effects.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Triggered {
     triggered: Vec<FaultId>,
@@ -74,44 +74,44 @@ pub(crate) struct Triggered {
     pub(crate) dropped: bool,
 }
 
-/// How a request goes on.
+/// Whether a request may be executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
-    /// It is answered now.
+    /// Execute it now.
     Proceed,
-    /// It asks again after so many milliseconds.
+    /// Check again after this many milliseconds.
     After(u64),
-    /// It asks again when anything has changed.
+    /// Check again after the next change to the server.
     Blocked,
 }
 
 impl Faults {
-    /// Adds one. Of several that meet a request the oldest acts first.
+    /// Adds a fault. Older faults apply first.
     pub fn add(&mut self, fault: Fault) -> FaultId {
         self.next += 1;
         self.faults.push((FaultId(self.next), fault));
         FaultId(self.next)
     }
 
-    /// Removes one; says whether it was still there.
+    /// Removes a fault and returns whether it was active.
     pub fn remove(&mut self, id: FaultId) -> bool {
         let before = self.faults.len();
         self.faults.retain(|(one, _)| *one != id);
         self.faults.len() < before
     }
 
-    /// Removes all, and resumes.
+    /// Removes all faults and resumes.
     pub fn clear(&mut self) {
         self.faults.clear();
         self.paused = false;
     }
 
-    /// Stops all answers and all watches, with their connections open, until [`Faults::resume`].
+    /// Suspends all responses and watches until [`Faults::resume`], keeping connections open.
     pub fn pause(&mut self) {
         self.paused = true;
     }
 
-    /// Goes on: requests that came meanwhile are answered, and watches catch up.
+    /// Resumes pending requests and watches.
     pub fn resume(&mut self) {
         self.paused = false;
     }
@@ -160,7 +160,7 @@ mod tests {
     use crate::api::request::Verb;
 
     #[test]
-    fn a_fault_meets_only_what_it_names_and_only_so_often() {
+    fn a_fault_respects_its_filter_and_count() {
         let mut faults = Faults::default();
         faults.add(Fault::of("secrets", Effect::Reject(403, None)).verb(Verb::List).once());
         let mut code = |verb, resource| {
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_was_delayed_once_goes_on() {
+    fn a_delay_applies_once_per_request() {
         let mut faults = Faults::default();
         faults.add(Fault::of_all(Effect::Delay(5)));
         let hang = faults.add(Fault::of_all(Effect::Hang));

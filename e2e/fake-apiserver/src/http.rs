@@ -1,4 +1,4 @@
-//! The server on a port of the loopback interface: plain HTTP/1.1, with the clock of the machine.
+//! Serves the API over plain HTTP/1.1 on loopback, using the system clock.
 
 use std::fmt;
 use std::io;
@@ -25,15 +25,15 @@ use crate::faults::Admission;
 use crate::server::watch::{Next, WatchId};
 use crate::server::{Reply, Server};
 
-/// The longest body of a request, in bytes; as the real one has it.
+/// The same limit as kube-apiserver.
 const MAX_BODY_BYTES: usize = 3 * 1024 * 1024;
-/// A wait without an end, as a time that a timer takes.
+/// Caps indefinite waits to a duration that timers support.
 const MAX_WAIT: Duration = Duration::from_secs(24 * 3600);
 
-/// The body of an answer: whole, or a stream of events.
+/// A complete response body or a watch stream.
 pub type Body = UnsyncBoxBody<Bytes, ConnectionAborted>;
 
-/// The connection ends here, as a fault wants it.
+/// An injected fault aborted the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionAborted;
 
@@ -45,21 +45,21 @@ impl fmt::Display for ConnectionAborted {
 
 impl std::error::Error for ConnectionAborted {}
 
-/// A server that many use: its connections and the test that holds it.
+/// A server shared between its connections and the test.
 #[derive(Clone, Debug)]
 pub struct Shared {
     server: Arc<Mutex<Server>>,
-    /// Wakes requests that are held and watches that wait.
+    /// Wakes blocked requests and idle watches.
     changed: watch::Sender<()>,
 }
 
 impl Shared {
-    /// Begins to share a server.
+    /// Wraps a server.
     pub fn new(server: Server) -> Shared {
         Shared { server: Arc::new(Mutex::new(server)), changed: watch::Sender::new(()) }
     }
 
-    /// Does something with the server, and lets all that wait look again.
+    /// Runs `act` on the server, then wakes blocked requests and watches.
     pub fn with<T>(&self, act: impl FnOnce(&mut Server) -> T) -> T {
         let result = self.with_silently(act);
         self.changed.send_replace(());
@@ -70,10 +70,10 @@ impl Shared {
         act(&mut self.server.lock())
     }
 
-    /// Answers a request; also for clients that need no socket.
+    /// Handles a request. This also works without a socket.
     ///
     /// # Errors
-    /// When the connection is to end without an answer.
+    /// Fails if a fault drops the response.
     pub async fn serve<B>(&self, request: http::Request<B>) -> Result<http::Response<Body>, ConnectionAborted>
     where
         B: hyper::body::Body<Data: Send> + Send,
@@ -88,6 +88,7 @@ impl Shared {
             changes.mark_unchanged();
             match self.with_silently(|server| server.admit(&mut call)) {
                 Admission::Proceed => break,
+                // sleep: the injected delay.
                 Admission::After(milliseconds) => tokio::time::sleep(Duration::from_millis(milliseconds)).await,
                 // The sender is in `self`.
                 Admission::Blocked => changes.changed().await.map_err(|_| ConnectionAborted)?,
@@ -113,7 +114,7 @@ impl Shared {
     }
 }
 
-/// A watch with a client at its other end. Dropping it says that the client is gone.
+/// An open watch, closed on drop.
 struct Open {
     shared: Shared,
     changes: watch::Receiver<()>,
@@ -122,7 +123,7 @@ struct Open {
 }
 
 impl Open {
-    /// The next piece; None at the end.
+    /// Returns the next frame, or `None` at the end.
     async fn frame(&mut self) -> Option<Result<Frame<Bytes>, ConnectionAborted>> {
         if self.broken {
             return None;
@@ -135,7 +136,7 @@ impl Open {
                 Next::End => return None,
                 Next::Aborted => {
                     self.broken = true;
-                    // What was written before goes out first.
+                    // Let hyper flush earlier frames.
                     tokio::task::yield_now().await;
                     return Some(Err(ConnectionAborted));
                 }
@@ -143,6 +144,7 @@ impl Open {
                     let wait = Duration::from_millis(until.saturating_sub(now)).min(MAX_WAIT);
                     tokio::select! {
                         changed = self.changes.changed() => changed.ok()?,
+                        // sleep: until the next bookmark or the watch timeout.
                         () = tokio::time::sleep(wait) => {}
                     }
                 }
@@ -157,7 +159,7 @@ impl Drop for Open {
     }
 }
 
-/// A server on a port. Dropping it ends it with all its connections.
+/// A listening server. Dropping it closes the port and all connections.
 #[derive(Debug)]
 pub struct Running {
     shared: Shared,
@@ -166,10 +168,10 @@ pub struct Running {
 }
 
 impl Running {
-    /// Starts it on a free port of the loopback interface.
+    /// Starts the server on a free loopback port.
     ///
     /// # Errors
-    /// When there is no port.
+    /// Fails if binding fails.
     pub async fn start(server: Server) -> io::Result<Running> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
@@ -178,39 +180,39 @@ impl Running {
         Ok(Running { shared, address, serving })
     }
 
-    /// Where it listens.
+    /// Returns the listening address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// The same for a kubeconfig.
+    /// Returns the URL for a kubeconfig.
     pub fn url(&self) -> String {
         format!("http://{}", self.address)
     }
 
-    /// The server itself, for those who answer requests without a socket.
+    /// Returns the server, for requests without a socket.
     pub fn shared(&self) -> &Shared {
         &self.shared
     }
 
-    /// Does something with the server: sets faults, changes objects, reads counts.
+    /// Runs `act` on the server, for example to inject faults or change objects.
     pub fn with<T>(&self, act: impl FnOnce(&mut Server) -> T) -> T {
         self.shared.with(act)
     }
 
-    /// Goes away: no port, no connections. What it holds stays.
+    /// Closes the port and all connections, keeping the objects.
     pub async fn stop(&mut self) {
         if let Some(serving) = self.serving.take() {
             serving.abort();
-            // It ends as cancelled; then the port is free.
+            // The port is free once the task has been canceled.
             let _cancelled = serving.await;
         }
     }
 
-    /// Comes back on the same port.
+    /// Restarts the server on the same port.
     ///
     /// # Errors
-    /// When somebody else took it.
+    /// Fails if the port is now in use.
     pub async fn start_again(&mut self) -> io::Result<()> {
         if self.serving.is_none() {
             let listener = TcpListener::bind(self.address).await?;
@@ -229,7 +231,7 @@ impl Drop for Running {
 }
 
 async fn accept(listener: TcpListener, shared: Shared) {
-    // With this task all its connections end.
+    // Aborting this task aborts all connections.
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -244,14 +246,14 @@ async fn accept(listener: TcpListener, shared: Shared) {
 }
 
 async fn connection(stream: TcpStream, shared: Shared) {
-    // Without this an event waits for the acknowledgement of the one before.
+    // Nagle's algorithm would delay watch events.
     let _ = stream.set_nodelay(true);
     let service = service_fn(|request| shared.serve(request));
-    // A connection ends when its client or a fault ends it; there is nobody to tell.
+    // Disconnects and injected faults are expected.
     let _ended = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
 }
 
-/// None when the body does not come, is too long, or the method is none of ours.
+/// Returns `None` for an unreadable or oversized body or an unsupported method.
 async fn read<B>(request: http::Request<B>) -> Option<Request>
 where
     B: hyper::body::Body<Data: Send> + Send,
@@ -289,7 +291,7 @@ fn plain(status: StatusCode, text: &'static str) -> http::Response<Body> {
     respond(Response { code: status.as_u16(), content_type: "text/plain", retry_after: None, body: text.into() })
 }
 
-/// Milliseconds since 1970.
+/// Returns the Unix time in milliseconds.
 fn now() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)

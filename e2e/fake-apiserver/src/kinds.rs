@@ -1,10 +1,10 @@
-//! Which kinds there are and how each behaves: a table of those that are built in, and those that came with a definition.
+//! Describes the behavior of built-in kinds and custom resources.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-/// What makes `metadata.generation` grow.
+/// The changes that increment `metadata.generation`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Generation {
     /// The kind has none.
@@ -32,22 +32,22 @@ pub struct Kind {
     pub namespaced: bool,
     /// Whether there is a `status` subresource.
     pub status: bool,
-    /// What makes the generation grow.
+    /// The changes that increment the generation.
     pub generation: Generation,
     /// Whether it is a custom resource: those are stored and listed as they were written.
     pub custom: bool,
-    /// Whether `PUT` of an object that is not there creates it.
+    /// Whether `PUT` creates a missing object.
     pub create_on_update: bool,
     /// Whether `PUT` without a resourceVersion overwrites.
     pub unconditional_update: bool,
-    /// Whether a deletion answers with the object instead of a Status.
+    /// Whether `DELETE` returns the object instead of a Status.
     pub returns_deleted: bool,
-    /// Fields beside name and namespace that field selectors may name.
+    /// The fields that field selectors support in addition to name and namespace.
     pub fields: &'static [&'static str],
 }
 
 impl Kind {
-    /// A custom resource with a status subresource; see the fields for what else can be set.
+    /// Creates a custom resource kind with a status subresource.
     pub fn custom(group: &str, versions: &[&str], kind: &str, plural: &str, namespaced: bool) -> Kind {
         Kind {
             group: group.to_owned(),
@@ -65,7 +65,7 @@ impl Kind {
         }
     }
 
-    /// `ingresses.networking.k8s.io`; `secrets` in the core group. Requests, faults and counts go by this name.
+    /// Returns the name used for faults and counts, such as `ingresses.networking.k8s.io` or `secrets`.
     pub fn resource(&self) -> String {
         if self.group.is_empty() { self.plural.clone() } else { format!("{}.{}", self.plural, self.group) }
     }
@@ -75,12 +75,12 @@ impl Kind {
         if self.group.is_empty() { version.to_owned() } else { format!("{}/{version}", self.group) }
     }
 
-    /// The key of an object in the store: ordered as the real one lists.
+    /// Returns the storage key, which sorts in kube-apiserver's list order.
     pub(crate) fn key(&self, namespace: &str, name: &str) -> String {
         if self.namespaced { format!("{namespace}/{name}") } else { name.to_owned() }
     }
 
-    /// What a built-in kind has in `status` before anyone writes it.
+    /// Returns the initial `status` of a built-in kind.
     pub(crate) fn blank_status(&self) -> Option<Value> {
         match self.resource().as_str() {
             "ingresses.networking.k8s.io" | "services" => Some(json!({"loadBalancer": {}})),
@@ -92,7 +92,7 @@ impl Kind {
     }
 }
 
-/// Fields of pods that selectors may name.
+/// The Pod fields that field selectors support.
 const POD_FIELDS: &[&str] = &[
     "spec.nodeName",
     "spec.restartPolicy",
@@ -110,7 +110,7 @@ pub(crate) struct Kinds {
 }
 
 impl Kinds {
-    /// The kinds that a cluster has from the start and that we care about.
+    /// Returns the built-in kinds that the tests need.
     pub(crate) fn built_in() -> Kinds {
         let core = |kind: &str, plural: &str, namespaced: bool| Kind {
             custom: false,
@@ -179,13 +179,13 @@ impl Kinds {
         self.kinds.remove(resource)
     }
 
-    /// By the path: the kind that a group and version serve under a name.
+    /// Looks up a kind by its URL path segments.
     pub(crate) fn served(&self, group: &str, version: &str, plural: &str) -> Option<&Kind> {
         let resource = if group.is_empty() { plural.to_owned() } else { format!("{plural}.{group}") };
         self.kinds.get(&resource).filter(|kind| kind.versions.iter().any(|served| served == version))
     }
 
-    /// By what an object says of itself.
+    /// Looks up a kind by `apiVersion` and `kind`.
     pub(crate) fn of_object(&self, api_version: &str, name: &str) -> Option<&Kind> {
         let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
         self.kinds

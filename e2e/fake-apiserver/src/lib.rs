@@ -1,12 +1,12 @@
-//! A Kubernetes API server in memory, with faults: for tests and simulation, held against the real one by a script of requests.
+//! This crate is an in-memory Kubernetes API server with fault injection, for tests and simulation.
 //!
-//! [`Server`] is the whole of it without I/O, clock or randomness: requests and the time as a number go in, answers and frames
-//! of watches come out, so the simulation can drive it under one seed. [`http`] puts it on a port of the loopback interface.
-//! [`script`] is the list of requests that is sent to it and to the real one, whose answers are kept beside it; [`changes`] are
-//! random changes that both are given.
+//! - [`http`] serves the API on a loopback port.
+//! - [`Server`] is the core. It has no I/O, clock or randomness, so simulations are deterministic.
+//! - [`script`] compares its responses with those recorded from kube-apiserver.
+//! - [`changes`] generates random object changes.
 //!
-//! What it leaves out: validation and defaults of most kinds, server-side apply, JSON patch and strategic merge, tables,
-//! `deletecollection`, dry runs, authentication, and controllers (nobody makes EndpointSlices or schedules pods).
+//! Not implemented: most validation and defaulting, server-side apply, JSON patch, strategic merge patch, tables,
+//! `deletecollection`, dry run, authentication and controllers.
 
 mod api;
 pub mod changes;

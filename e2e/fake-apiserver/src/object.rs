@@ -1,4 +1,4 @@
-//! What a write makes of an object: system fields, generation, status, and merge patches.
+//! Applies system fields, defaults, generation rules and merge patches to written objects.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -6,22 +6,20 @@ use serde_json::{Map, Value, json};
 
 use crate::kinds::{Generation, Kind};
 
-/// A text of the metadata; empty when it is not there.
+/// Returns a metadata string, or an empty string if it is missing.
 pub(crate) fn meta<'a>(object: &'a Value, field: &str) -> &'a str {
     object["metadata"][field].as_str().unwrap_or_default()
 }
 
-/// Whether something still has to happen before it may go.
 pub(crate) fn has_finalizers(object: &Value) -> bool {
     object["metadata"]["finalizers"].as_array().is_some_and(|list| !list.is_empty())
 }
 
-/// Whether it is on its way out.
 pub(crate) fn is_terminating(object: &Value) -> bool {
     !meta(object, "deletionTimestamp").is_empty()
 }
 
-/// A field as an object, which it is made if it is something else.
+/// Returns a field, replacing it with an empty object unless it is an object.
 pub(crate) fn within<'a>(object: &'a mut Value, field: &str) -> &'a mut Value {
     if !object.is_object() {
         *object = json!({});
@@ -33,7 +31,7 @@ pub(crate) fn within<'a>(object: &'a mut Value, field: &str) -> &'a mut Value {
     inner
 }
 
-/// Takes the metadata out, to be put back when it is as it shall be. What is empty in it is not kept.
+/// Takes the metadata out of an object and drops its empty collections.
 fn take_metadata(object: &mut Value) -> Map<String, Value> {
     let mut metadata = match within(object, "metadata").take() {
         Value::Object(metadata) => metadata,
@@ -52,7 +50,7 @@ fn take_metadata(object: &mut Value) -> Map<String, Value> {
     metadata
 }
 
-/// A new object as it is stored.
+/// Returns the stored form of a new object.
 pub(crate) fn created(kind: &Kind, mut object: Value, uid: &str, now: u64) -> Value {
     let mut metadata = take_metadata(&mut object);
     for field in ["selfLink", "deletionTimestamp", "deletionGracePeriodSeconds", "resourceVersion", "generation"] {
@@ -71,7 +69,7 @@ pub(crate) fn created(kind: &Kind, mut object: Value, uid: &str, now: u64) -> Va
     object
 }
 
-/// The few defaults that readers rely on.
+/// Applies the few defaults that clients rely on.
 fn fill(kind: &Kind, object: &mut Value) {
     match kind.resource().as_str() {
         "namespaces" => {
@@ -83,7 +81,6 @@ fn fill(kind: &Kind, object: &mut Value) {
             if object["type"].as_str().unwrap_or_default().is_empty() {
                 object["type"] = "Opaque".into();
             }
-            // What is written as text is kept as bytes.
             if let Some(Value::Object(texts)) = object.as_object_mut().and_then(|all| all.remove("stringData")) {
                 for (field, text) in texts {
                     let bytes = text.as_str().unwrap_or_default();
@@ -99,11 +96,11 @@ fn fill(kind: &Kind, object: &mut Value) {
     }
 }
 
-/// An object that replaces another one, as it is stored: what clients cannot change is taken from the old one.
+/// Returns the stored form of an update, preserving the fields that clients cannot change.
 pub(crate) fn updated(kind: &Kind, old: &Value, mut new: Value, status_only: bool) -> Value {
     if status_only {
         let mut object = old.clone();
-        // Custom resources take nothing but the status here, others also labels, annotations and the like.
+        // A status update can also change the metadata, except for custom resources.
         if !kind.custom && new["metadata"].is_object() {
             object["metadata"] = new["metadata"].take();
         }
@@ -122,7 +119,7 @@ pub(crate) fn updated(kind: &Kind, old: &Value, mut new: Value, status_only: boo
         };
     }
     new["metadata"] = Value::Object(metadata);
-    // Whatever version it was written in, it is kept in one.
+    // Objects are stored in a single API version.
     new["apiVersion"] = old["apiVersion"].clone();
     if !status_only && bumps_generation(kind, old, &new) {
         let generation = old["metadata"]["generation"].as_u64().unwrap_or(0) + 1;
@@ -131,7 +128,6 @@ pub(crate) fn updated(kind: &Kind, old: &Value, mut new: Value, status_only: boo
     new
 }
 
-/// Whether a change raises the generation.
 fn bumps_generation(kind: &Kind, old: &Value, new: &Value) -> bool {
     let differs = |skip: &[&str]| {
         let fields = |object: &Value| {
@@ -196,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn patches_merge_as_the_rfc_says() {
+    fn merge_patch_matches_rfc_7396() {
         for (before, patch, after) in [
             (json!({"a": "b"}), json!({"a": "c"}), json!({"a": "c"})),
             (json!({"a": "b", "b": "c"}), json!({"a": null}), json!({"b": "c"})),
@@ -213,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_the_kind_says_raises_the_generation() {
+    fn generation_increments_depend_on_the_kind() {
         let old = json!({"apiVersion": "v1", "metadata": {"name": "a", "generation": 3, "labels": {"x": "1"}}, "spec": {"y": 1}, "status": 1});
         let kinds = Kinds::built_in();
         let custom = Kind::custom("example.com", &["v1"], "Thing", "things", true);

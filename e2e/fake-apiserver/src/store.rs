@@ -1,4 +1,4 @@
-//! Objects by resource and key under one growing version, with the changes that led there: enough to look back and to follow.
+//! Stores objects under one increasing resourceVersion, with a bounded change history.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ pub(crate) type Objects = BTreeMap<String, Arc<Value>>;
 /// One change of one object.
 #[derive(Clone, Debug)]
 pub(crate) struct Change {
-    /// The version that it led to.
+    /// The resulting resourceVersion.
     pub(crate) version: u64,
     pub(crate) resource: Arc<str>,
     pub(crate) key: String,
@@ -19,11 +19,10 @@ pub(crate) struct Change {
     pub(crate) after: Option<Arc<Value>>,
 }
 
-/// All objects and what is still known of how they came to be so.
 #[derive(Debug)]
 pub(crate) struct Store {
     version: u64,
-    /// Changes up to this version are forgotten.
+    /// Changes up to this version have been discarded.
     compacted: u64,
     resources: BTreeMap<Arc<str>, Objects>,
     history: VecDeque<Change>,
@@ -33,16 +32,16 @@ pub(crate) struct Store {
 
 impl Store {
     pub(crate) fn new(limit: usize) -> Store {
-        // A real one has begun to count long before the first client comes.
+        // A real cluster never starts at version 0.
         Store { version: 100, compacted: 1, resources: BTreeMap::new(), history: VecDeque::new(), limit }
     }
 
-    /// The version of the last change.
+    /// Returns the current resourceVersion.
     pub(crate) fn version(&self) -> u64 {
         self.version
     }
 
-    /// The oldest version from which changes can be followed.
+    /// Returns the oldest version that a watch can start from.
     pub(crate) fn oldest(&self) -> u64 {
         self.compacted
     }
@@ -78,24 +77,24 @@ impl Store {
         change
     }
 
-    /// Raises the version without a change, as writes of kinds that nobody looks at do.
+    /// Advances the version without a change.
     pub(crate) fn pass(&mut self, versions: u64) {
         self.version += versions;
     }
 
-    /// Forgets how things came to be as they are.
+    /// Discards the history.
     pub(crate) fn compact(&mut self) {
         self.history.clear();
         self.compacted = self.version;
     }
 
-    /// The changes after a version, the oldest first. None if some of them are forgotten.
+    /// Returns the changes after `version`, oldest first, or `None` if they were compacted.
     pub(crate) fn since(&self, version: u64) -> Option<impl Iterator<Item = &Change>> {
         let start = self.history.partition_point(|change| change.version <= version);
         (version >= self.compacted).then(|| self.history.range(start..))
     }
 
-    /// The objects as they were at a version. None if that is forgotten.
+    /// Returns the objects at `version`, or `None` if it was compacted.
     pub(crate) fn at(&self, resource: &str, version: u64) -> Option<Objects> {
         let mut objects = self.resources.get(resource).cloned().unwrap_or_default();
         let changes: Vec<&Change> = self.since(version)?.filter(|change| *change.resource == *resource).collect();
@@ -121,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn every_version_that_is_known_can_be_looked_at_again() {
+    fn retained_versions_can_be_read() {
         let mut store = Store::new(4);
         let start = store.version();
         store.write("things", "a", Some(json!({"metadata": {}, "name": "a", "x": 1})));

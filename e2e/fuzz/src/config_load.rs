@@ -1,4 +1,4 @@
-//! Envelope and body of a resource: whatever arrives, loading ends, and withholding keeps the claims.
+//! Checks that loading any resource terminates, and that disabling it preserves its claims.
 
 use config::{Disabled, Envelope, Kind, Name, Resource, ResourceId, State, load};
 
@@ -12,7 +12,7 @@ const NAMES: [(Kind, &str); 6] = [
     (Kind::Policy, "demo/shop/limits"),
 ];
 
-/// The first byte chooses the kind, and whether the name is a good one or the rest of the first line.
+/// The first byte selects the kind, and whether the name is valid or taken from the first line.
 fn resource(data: &[u8]) -> Option<(ResourceId, &[u8])> {
     let (choice, rest) = data.split_first()?;
     let (kind, good) = NAMES[usize::from(*choice) % NAMES.len()];

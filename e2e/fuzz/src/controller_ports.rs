@@ -1,4 +1,4 @@
-//! Both listeners of a controller against strangers: any bytes in the place of a handshake, behind one, and as the first message.
+//! Sends arbitrary bytes to the enrollment and push ports: before TLS, inside TLS, and as the first gRPC message.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,21 +29,20 @@ use tokio_rustls::TlsConnector;
 use tonic::transport::Channel;
 use zeroize::Zeroizing;
 
-/// Nobody waits this long for a controller that has heard everything.
+/// The controller must close a half-closed connection within this time.
 const LIMIT: Duration = Duration::from_secs(8);
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// The one token that is good.
+/// The only valid token.
 const TOKEN: &str = "t";
 
-/// Something in a task of the controller panicked, which ends that task only.
+/// Set by the panic hook, because Tokio contains panics within their task.
 static PANICKED: AtomicBool = AtomicBool::new(false);
 static FIXTURE: LazyLock<Fixture> = LazyLock::new(Fixture::new);
 
-/// A listener as an agent knows it.
+/// The client side of a controller port.
 struct Listener {
     at: SocketAddr,
     config: Arc<ClientConfig>,
-    /// A connection that is there.
     channel: Channel,
 }
 
@@ -51,7 +50,7 @@ struct Fixture {
     runtime: Runtime,
     /// Enrollment, then push.
     listeners: [Listener; 2],
-    /// What a client says first.
+    /// A valid ClientHello.
     hello: Vec<u8>,
 }
 
@@ -135,9 +134,9 @@ fn name() -> ServerName<'static> {
     ServerName::try_from(CONTROLLER_NAME).expect("a DNS name")
 }
 
-/// Says this and no more. Whoever has heard everything closes the connection.
+/// Sends `bytes`, half-closes, and waits for the server to close.
 async fn send_and_close(mut io: impl AsyncRead + AsyncWrite + Unpin, bytes: &[u8]) {
-    // The other end may hang up before it has heard all of it.
+    // The server may close early.
     if io.write_all(bytes).await.is_ok() && io.shutdown().await.is_ok() {
         let _ = io.read_to_end(&mut Vec::new()).await;
     }
@@ -174,7 +173,7 @@ pub(crate) fn run(data: &[u8]) {
         match choice / 2 % 4 {
             0 => send_and_close(connect().await, rest).await,
             1 => {
-                // What a client says, with something else from some place on.
+                // Overwrite part of a valid ClientHello.
                 let Some((place, rest)) = rest.split_first() else { return };
                 let mut hello = fixture.hello.clone();
                 let from = usize::from(*place) * hello.len() / 256;

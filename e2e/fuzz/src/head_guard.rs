@@ -1,4 +1,4 @@
-//! The guard beside hyper: both see the same heads end at the same bytes, or the guard refuses; no split of the bytes matters.
+//! Checks that the head guard agrees with hyper on request boundaries or rejects the request, for any read size.
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
@@ -17,15 +17,15 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use scalwsd::protocol::head_guard::{Scanner, Violation};
 
-/// Longer inputs show nothing that shorter ones do not.
+/// Longer inputs add no coverage.
 const INPUT_BYTES_MAX: usize = 8 << 10;
 
-/// A connection whose client has sent everything and reads whatever comes.
+/// An in-memory connection that supplies `data` and discards writes.
 struct Wire {
     data: Rc<[u8]>,
-    /// How many bytes hyper has got.
+    /// The read offset.
     at: Rc<Cell<usize>>,
-    /// How many it gets at a time.
+    /// The read size.
     step: usize,
     scanner: Rc<RefCell<Scanner>>,
 }
@@ -55,17 +55,17 @@ impl Write for Wire {
     }
 }
 
-/// A request that hyper gave to the service.
+/// A request that hyper passed to the service.
 #[derive(Debug, PartialEq)]
 struct Seen {
     method: String,
     target: String,
-    /// The whole body, if it came whole.
+    /// The body, if it was complete.
     body: Option<Bytes>,
     violation: Option<Violation>,
 }
 
-/// The same, and where in the bytes it began and its head ended, if hyper got them one by one.
+/// The byte range of a request head. It is accurate only for one-byte reads.
 struct Span {
     start: usize,
     head_end: usize,
@@ -93,7 +93,7 @@ fn serve(data: &Rc<[u8]>, step: usize) -> Vec<(Seen, Span)> {
         async move {
             let mut response = Response::new(Empty::<Bytes>::new());
             if violation.is_some() || coded {
-                // As the edge does: nothing of it is served, and the connection ends.
+                // Reject and close, as the proxy does.
                 *response.status_mut() = StatusCode::BAD_REQUEST;
                 response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             } else if let Ok(body) = body.collect().await {
@@ -107,7 +107,7 @@ fn serve(data: &Rc<[u8]>, step: usize) -> Vec<(Seen, Span)> {
     });
     let mut builder = http1::Builder::new();
     builder.header_read_timeout(None).max_buf_size(64 * 1024);
-    // Nothing here waits for anything, so one poll after the other ends it.
+    // Nothing blocks, so repeated polling completes the connection.
     let mut connection = std::pin::pin!(builder.serve_connection(wire, service));
     let mut context = Context::from_waker(std::task::Waker::noop());
     let polls = 16 * (data.len() + 16);
@@ -116,7 +116,7 @@ fn serve(data: &Rc<[u8]>, step: usize) -> Vec<(Seen, Span)> {
     seen.take()
 }
 
-/// The first refused request and why, and how many heads have ended, for bytes that come in such pieces.
+/// Scans `data` in reads of `size` bytes. Returns the first violation and the number of heads.
 fn scan(data: &[u8], size: usize) -> (Option<(u64, Violation)>, u64) {
     let mut scanner = Scanner::default();
     data.chunks(size.max(1)).for_each(|piece| scanner.feed(piece));
@@ -126,7 +126,7 @@ fn scan(data: &[u8], size: usize) -> (Option<(u64, Violation)>, u64) {
     (first, scanner.heads())
 }
 
-/// Whether a head shows what must be refused, by a reading of its own. hyper has taken it, so it is well formed.
+/// Independently detects smuggling in a head that hyper accepted.
 fn is_smuggling(head: &[u8]) -> bool {
     let mut lines = head.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).skip_while(|line| line.is_empty());
     let hash = lines.next().is_some_and(|line| line.contains(&b'#'));

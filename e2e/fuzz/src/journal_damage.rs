@@ -1,4 +1,4 @@
-//! A good journal, built as the input says and then cut and damaged: no state is read that was never accepted.
+//! Checks that a truncated or corrupted journal never replays to a state that was not accepted.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ impl Builder {
         }
     }
 
-    /// Commits what has changed, and accepts it; without an attempt in between if the value is even.
+    /// Commits and accepts the pending changes, with a `try` record if `value` is odd.
     fn commit(&mut self, value: u8) {
         self.commit += 1;
         let (id, root) = (self.commit, self.tree.root());

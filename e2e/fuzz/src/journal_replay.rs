@@ -1,4 +1,4 @@
-//! Any bytes as a journal: reading ends, the root is true, and what is settled reads the same without the rest.
+//! Checks that replaying arbitrary bytes yields a correct root, and that an incomplete tail has no effect.
 
 use proxy_api::Record;
 use proxy_api::Replay;

@@ -1,4 +1,4 @@
-//! What is fuzzed: functions that take any bytes, and panic when a property of ours does not hold.
+//! Fuzz targets take arbitrary bytes and panic if an invariant is violated.
 //!
 //! `cargo xtask fuzz` drives them with libFuzzer; `cargo test -p fuzz` runs them over the inputs in `seeds/`.
 
@@ -13,16 +13,16 @@ mod push_server;
 mod router_paths;
 mod wire;
 
-/// One thing that is fuzzed.
+/// A fuzz target.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// Its name on the command line, and of its folder in `seeds/`.
+    /// The name on the command line and of the directory in `seeds/`.
     pub name: &'static str,
-    /// Takes any bytes; panics when a property does not hold.
+    /// Runs one input.
     pub run: fn(&[u8]),
 }
 
-/// Every target. Each has a folder of inputs in `seeds/`, from which `cargo xtask fuzz` knows it.
+/// All targets. `cargo xtask fuzz` discovers them by their directories in `seeds/`.
 pub const TARGETS: &[Target] = &[
     Target { name: "config-load", run: config_load::run },
     Target { name: "head-guard", run: head_guard::run },
@@ -36,7 +36,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "wire", run: wire::run },
 ];
 
-/// The target of this name.
+/// Returns the target with this name.
 pub fn target(name: &str) -> Option<Target> {
     TARGETS.iter().copied().find(|target| target.name == name)
 }
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_target_has_seeds_and_holds_for_them() {
+    fn every_target_passes_its_seeds() {
         let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds");
         for target in TARGETS {
             let dir = seeds.join(target.name);
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn every_folder_of_seeds_belongs_to_a_target() {
+    fn every_seed_directory_has_a_target() {
         let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds");
         for entry in std::fs::read_dir(seeds).unwrap() {
             let name = entry.unwrap().file_name().into_string().unwrap();

@@ -1,4 +1,4 @@
-//! Hands the input of libFuzzer to the target that `SCALWS_FUZZ_TARGET` names.
+//! Runs the target named by `SCALWS_FUZZ_TARGET` under libFuzzer.
 #![no_main]
 
 use std::sync::OnceLock;

@@ -1,4 +1,4 @@
-//! The bytes of a manifest file: reading ends, and what it holds is translated, whatever it says.
+//! Checks that arbitrary manifests are parsed and translated consistently, without panics.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use config::load;
 use manifests::{Content, Index, Outcome, PANIC_MESSAGE, documents};
 use translate::{Change, ClusterState, Engine, Object, Settings, Translation, translate};
 
-/// The objects of a file. Each of its documents has a place, and what is refused has a reason.
+/// Parses a file, asserting that each document has a position and each rejection a reason.
 fn objects(data: &[u8]) -> Vec<Arc<Object>> {
     let documents = documents(data);
     let lines = 1 + data.iter().filter(|byte| **byte == b'\n').count();
@@ -35,7 +35,7 @@ fn objects(data: &[u8]) -> Vec<Arc<Object>> {
     objects
 }
 
-/// Every resource that is sent must load: a body that does not is ours to withhold, never a proxy's to refuse.
+/// Asserts that a proxy can load every translated resource.
 fn all_load(translation: &Translation) {
     for fleet in translation.fleets.values() {
         for (id, resource) in &fleet.resources {

@@ -1,5 +1,5 @@
-//! Both sessions of a stream that loses, repeats, delays and damages messages: the agent never runs what was not
-//! published, never goes back, and is current once the faults end.
+//! Runs both push sessions over a stream that drops, duplicates, delays and corrupts messages. The agent must apply
+//! only published configurations, never roll back, and converge once the faults stop.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,12 +15,11 @@ use push::fleet::{Fleet, FleetChange, Item};
 use push::server_session::{Agent, Event, Input, Role, ServerSession};
 use push::{Prefix, Version};
 
-/// Steps that an input may make.
 const STEPS_MAX: usize = 300;
-/// Rounds of one second in which an agent must become current after the faults.
+/// The simulated seconds within which the agent must converge.
 const ROUNDS_MAX: usize = 120;
 
-/// What an agent holds, in memory.
+/// The agent's state, in memory.
 #[derive(Default)]
 struct Volume {
     tree: Tree,
@@ -121,7 +120,7 @@ impl Pair {
 
     fn server_step(&mut self, input: Input) {
         let mut todo = self.server.step(self.now, input, &mut self.fleet);
-        // What the owner of a session does about its events.
+        // Handle the events as the controller does.
         while let Some(event) = todo.pop() {
             match event {
                 Event::EpochReported(epoch) => {
@@ -200,7 +199,7 @@ impl Pair {
         AgentInput::Applied { version, root, timings: Default::default(), not_live: Vec::new() }
     }
 
-    /// Whether base and result were right.
+    /// Returns whether the base and the resulting digest matched.
     fn change_members(&mut self, name: &Arc<str>, change: MembersChange, want: Prefix) -> bool {
         if change == MembersChange::Drop {
             self.volume.sets.remove(name);
@@ -235,7 +234,7 @@ impl Pair {
         self.agent_step(AgentInput::Tick);
     }
 
-    /// Delivers everything until both are silent or the stream is over.
+    /// Delivers messages until both sides are idle or the stream closes.
     fn settle(&mut self) {
         for _ in 0..10_000 {
             if self.closed || !(self.deliver_to_agent() | self.deliver_to_server()) {
@@ -272,7 +271,7 @@ impl Pair {
     }
 }
 
-/// Changes one byte of the first message; one that no longer decodes is lost.
+/// Corrupts one byte of the first message, and drops it if it no longer decodes.
 fn damage<M: Message + Default>(queue: &mut VecDeque<M>, op: u8, value: u8) {
     let Some(message) = queue.pop_front() else { return };
     let mut bytes = message.encode_to_vec();
@@ -290,7 +289,7 @@ pub(crate) fn run(data: &[u8]) {
     for step in data.chunks_exact(2).take(STEPS_MAX) {
         pair.fault(step[0], step[1]);
     }
-    // The faults end. A damaged refusal holds for the bytes that it was about, so everything changes once more.
+    // A corrupted NACK lasts until its resources change, so change all of them.
     for number in 0..64 {
         pair.publish(number);
     }

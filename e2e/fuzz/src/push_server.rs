@@ -1,4 +1,4 @@
-//! A controller's session against a hostile agent: any messages in any order, and nothing of the configuration before Hello.
+//! Sends arbitrary messages to a controller session, which must reveal no configuration before Hello.
 
 use bytes::Bytes;
 use prost::Message;
@@ -8,7 +8,7 @@ use proxy_api::Key;
 use push::fleet::{Fleet, FleetChange, Item};
 use push::server_session::{Agent, Event, Input, Role, ServerSession};
 
-/// More messages in a row than any configuration here needs: the session would never come to rest.
+/// More consecutive messages than this indicate an endless loop.
 const POLLS_MAX: usize = 2_000;
 
 fn change(number: u8) -> FleetChange {
@@ -31,7 +31,7 @@ fn hello() -> AgentMessage {
     AgentMessage { message: Some(agent_message::Message::Hello(hello)), ..Default::default() }
 }
 
-/// What the input makes happen next; the rest of the input.
+/// Decodes one step and returns it with the remaining input.
 fn step(data: &[u8]) -> Option<(Step, &[u8])> {
     let (op, rest) = data.split_first()?;
     match op % 8 {

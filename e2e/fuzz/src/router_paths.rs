@@ -1,4 +1,4 @@
-//! The texts of a request: normal forms are normal, and a route is only found for a path that it covers.
+//! Checks that normalization is idempotent and that routes match only the paths they cover.
 
 use config::{Claims, Domain, FragmentName, ListenerName, Match, ObjectRef, OrderKey, PathMatch, TypedName};
 use router::{Change, Fragment, Router, authority, normalize};
@@ -12,7 +12,7 @@ fn claim(path: PathMatch, length: usize, number: u32) -> Match {
     Match { path, method: None, headers: Vec::new(), query: Vec::new(), key }
 }
 
-/// A router with these lines as paths, and its matches: `=` before an exact one, `~` before a regular expression, else a prefix.
+/// Builds a router with one path per line: `=` marks an exact match, `~` a regular expression, and others are prefixes.
 fn router(lines: &[&str]) -> Option<(Router<(), ()>, Vec<Match>)> {
     let domain: Domain = "*".parse().ok()?;
     let matches = lines.iter().zip(0..).map(|(line, number)| match line.split_at_checked(1) {
@@ -23,7 +23,7 @@ fn router(lines: &[&str]) -> Option<(Router<(), ()>, Vec<Match>)> {
     let claims = Claims { listeners: vec![LISTENER], host: domain.clone(), matches: matches.collect() };
     let source = ObjectRef { kind: "Ingress".into(), namespace: "demo".into(), name: "shop".into() };
     let name = FragmentName { source, domain };
-    // What does not pass the check never reaches a router.
+    // Invalid claims never reach a router.
     config::check_claims(&claims).ok()?;
     assert!(TypedName::of(&config::ResourceId { kind: config::Kind::Fragment, name: (&name).into() }).is_ok());
     let matches = claims.matches.clone();

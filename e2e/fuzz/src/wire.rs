@@ -1,4 +1,4 @@
-//! The messages of the push protocol: whatever arrives, decoding ends, and what decodes is encoded and decoded again.
+//! Checks that every push message that decodes survives an encode and decode round trip.
 
 use prost::Message;
 use proto::v1::{AgentMessage, Change, ControllerMessage, EnrollRequest};

@@ -1,6 +1,6 @@
-//! How controller, agent and proxy write their log: one line an event, whatever its fields hold (`docs/reference/logs.md`).
+//! Sets up logging with exactly one line per event (`docs/reference/logs.md`).
 //!
-//! An event in a loop that tries again has the field `repeats = true`, and is then written once a minute.
+//! Events in retry loops set `repeats = true`, which limits them to one per minute.
 
 mod repeats;
 
@@ -18,19 +18,19 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 use repeats::Repeats;
 
-/// How a line looks.
+/// The log format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// For people.
+    /// Human-readable text.
     Text,
     /// One JSON object.
     Json,
 }
 
-/// Writes the log to standard error from now on, filtered by `SCALWS_LOG`, or by `filter` without a valid one.
+/// Starts logging to standard error. A valid `SCALWS_LOG` overrides `filter`.
 pub fn start(format: Format, filter: &str) {
     let filter = EnvFilter::try_from_env("SCALWS_LOG").unwrap_or_else(|_| EnvFilter::new(filter));
-    // Colours are for people who look, unless they do not want any (<https://no-color.org>).
+    // See <https://no-color.org>.
     let colored = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     // Fails only when a caller has set up logging already, which is then used.
     let _ = log(format, filter, colored, io::stderr).try_init();
@@ -40,7 +40,7 @@ fn log<W>(format: Format, filter: EnvFilter, colored: bool, to: W) -> Dispatch
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    // Whoever read the log may be gone, and telling that to the same place would panic.
+    // Reporting a write error to a closed standard error would panic.
     let lines = tracing_subscriber::fmt::layer().log_internal_errors(false).with_ansi(colored).with_writer(to);
     let events = tracing_subscriber::registry().with(filter).with(Repeats::default());
     match format {
@@ -49,7 +49,7 @@ where
     }
 }
 
-/// A field as text. Control characters are escaped, so that no value begins a line of its own or steers a terminal.
+/// Formats a field, escaping control characters to prevent log and terminal injection.
 fn field(out: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
     if field.name() != "message" {
         write!(out, "{field}=")?;

@@ -1,4 +1,4 @@
-//! Lets an event with `repeats = true` pass once a minute for as long as it says the same, numbers aside.
+//! Limits identical events with `repeats = true` to one per minute, ignoring integer fields.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -11,14 +11,13 @@ use tracing::field::{Field, Visit};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
-/// The field by which an event asks for this.
+/// The field that enables rate limiting.
 const MARK: &str = "repeats";
-/// For how long the same is not said again.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// How many different things one place in the code may say in that time. A flood at one place silences no other.
+/// The maximum distinct events per call site and interval. A flood does not affect other call sites.
 const MAX_CAUSES: usize = 100;
 
-/// What each place in the code said lately.
+/// The recent events of each call site.
 #[derive(Default)]
 pub(crate) struct Repeats(Mutex<HashMap<Identifier, Recent>>);
 
@@ -35,7 +34,7 @@ impl<S: Subscriber> Layer<S> for Repeats {
     }
 }
 
-/// Digests of causes, and when each was said.
+/// Event hashes and the times they were logged.
 #[derive(Default)]
 struct Recent(Vec<(u64, Instant)>);
 
@@ -50,7 +49,7 @@ impl Recent {
     }
 }
 
-/// The fields of an event without its numbers: pauses and counts differ from try to try.
+/// Hashes an event's fields, except integers: delays and counters differ between retries.
 #[derive(Default)]
 struct Cause {
     repeats: bool,
@@ -77,14 +76,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_lasts_is_said_again_each_minute() {
+    fn a_repeated_event_is_logged_once_a_minute() {
         let (mut recent, start) = (Recent::default(), Instant::now());
         let seconds: Vec<u64> = (0..150).filter(|s| recent.admit(7, start + Duration::from_secs(*s))).collect();
         assert_eq!(seconds, [0, 60, 120]);
     }
 
     #[test]
-    fn ever_new_causes_are_bounded() {
+    fn distinct_events_are_bounded() {
         let (mut recent, now) = (Recent::default(), Instant::now());
         assert_eq!((0..1000).filter(|cause| recent.admit(*cause, now)).count(), MAX_CAUSES);
     }

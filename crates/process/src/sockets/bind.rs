@@ -1,4 +1,4 @@
-//! Opening a port on all addresses, IPv4 and IPv6 on one socket.
+//! Binds dual-stack sockets on all addresses.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
@@ -12,13 +12,13 @@ use super::Transport;
 /// How many connections may wait to be accepted (the kernel caps it at `net.core.somaxconn`).
 const BACKLOG: i32 = 4096;
 
-/// Opens a port on `[::]`, IPv4 included, or on `0.0.0.0` where there is no IPv6. Port 0 lets the kernel choose.
+/// Binds `[::]` for IPv4 and IPv6, or `0.0.0.0` if IPv6 is unavailable. Port 0 selects a free port.
 ///
-/// The socket is non-blocking, close-on-exec, has `SO_REUSEADDR` and never `SO_REUSEPORT`: with that, each process
-/// would have a queue of its own, and its death would lose what waits in it.
+/// The socket is non-blocking and close-on-exec. It does not use `SO_REUSEPORT`, because a crash would then drop the
+/// connections in that process's accept queue.
 ///
 /// # Errors
-/// What socket(2), bind(2) or listen(2) say.
+/// Returns errors from socket(2), bind(2) and listen(2).
 pub fn bind(transport: Transport, port: u16) -> io::Result<OwnedFd> {
     match bind_family(transport, SocketAddr::V6(SocketAddrV6::new(Ipv6Addr::UNSPECIFIED, port, 0, 0))) {
         Err(Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL | Errno::PROTONOSUPPORT) => {
@@ -50,10 +50,10 @@ fn bind_family(transport: Transport, address: SocketAddr) -> Result<OwnedFd, Err
     Ok(socket)
 }
 
-/// The port that a socket is bound to.
+/// Returns the port that a socket is bound to.
 ///
 /// # Errors
-/// When it is no internet socket.
+/// Fails if it is not an IP socket.
 pub fn local_port(socket: &OwnedFd) -> io::Result<u16> {
     let address = rustix::net::getsockname(socket)?;
     let address = SocketAddr::try_from(address).map_err(io::Error::from)?;

@@ -1,4 +1,4 @@
-//! The asker's side: one kept connection to the keeper.
+//! Requests listening sockets from the keeper over a persistent connection.
 
 use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -14,12 +14,11 @@ use tokio::net::UnixStream;
 use super::protocol::{LINE_LIMIT, Port, Request, Response};
 use super::{KeeperError, Transport};
 
-/// How long the keeper may take for one answer.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A connection to the keeper. The ports it holds are given back when it is dropped.
+/// A connection to the keeper. Dropping it releases its ports after a grace period.
 ///
-/// After an error with the code `unreachable` it connects anew with the next request.
+/// After an `unreachable` error, the next request reconnects.
 #[derive(Debug)]
 pub struct Client {
     path: PathBuf,
@@ -27,20 +26,20 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects to the keeper's unix socket.
+    /// Connects to the keeper's Unix socket.
     ///
     /// # Errors
-    /// When nobody listens there.
+    /// Fails if the keeper is unreachable.
     pub async fn connect(path: impl AsRef<Path>) -> Result<Client, KeeperError> {
         let path = path.as_ref().to_owned();
         let stream = open(&path).await?;
         Ok(Client { path, stream: Some(stream) })
     }
 
-    /// Asks for the socket of a port. It is non-blocking and close-on-exec.
+    /// Returns the non-blocking, close-on-exec socket for a port.
     ///
     /// # Errors
-    /// The keeper's answer, or that it cannot be reached.
+    /// Fails if the keeper is unreachable or cannot bind the port.
     pub async fn listen(&mut self, transport: Transport, port: u16) -> Result<OwnedFd, KeeperError> {
         match self.call(Request::Listen(Port { transport, port })).await? {
             (Response::Ok { .. }, Some(socket)) => Ok(socket),
@@ -49,18 +48,18 @@ impl Client {
         }
     }
 
-    /// Asks for the listening socket of a TCP port.
+    /// Returns the listening socket for a TCP port.
     ///
     /// # Errors
-    /// As [`Client::listen`].
+    /// See [`Client::listen`].
     pub async fn listen_tcp(&mut self, port: u16) -> Result<TcpListener, KeeperError> {
         self.listen(Transport::Tcp, port).await.map(TcpListener::from)
     }
 
-    /// Tells the keeper that the port is not used here any more. Close the socket first.
+    /// Releases a port. Close the socket first.
     ///
     /// # Errors
-    /// The keeper's answer, or that it cannot be reached.
+    /// Fails if the keeper is unreachable or rejects the request.
     pub async fn release(&mut self, transport: Transport, port: u16) -> Result<(), KeeperError> {
         match self.call(Request::Release(Port { transport, port })).await? {
             (Response::Ok { .. }, _) => Ok(()),
@@ -69,7 +68,7 @@ impl Client {
     }
 
     async fn call(&mut self, request: Request) -> Result<(Response, Option<OwnedFd>), KeeperError> {
-        // Taken out while it is in use: a request that is dropped half way must not leave its answer for the next one.
+        // Take the stream, so that a canceled call cannot leave its response for the next one.
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
             None => open(&self.path).await?,

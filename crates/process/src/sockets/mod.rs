@@ -1,8 +1,7 @@
-//! The socket keeper: listening sockets that outlive the processes which accept on them.
+//! The socket keeper owns listening sockets, so that they outlive the workers that accept on them.
 //!
-//! One socket per port, shared by all who ask: a connection waits in its queue until some worker accepts it, so a worker
-//! that dies loses none of them. The protocol is one JSON line each way over a unix stream socket; the descriptor
-//! travels beside the answer (`SCM_RIGHTS`, unix(7)).
+//! All clients share one socket per port, so queued connections survive a worker crash. The protocol is one JSON line
+//! each way over a Unix socket, with the file descriptor attached to the response (`SCM_RIGHTS`, unix(7)).
 
 mod bind;
 mod client;

@@ -1,4 +1,4 @@
-//! What keeper and asker say to each other: one JSON object a line.
+//! Defines the keeper's messages, which are sent as one JSON object per line.
 
 use std::fmt;
 use std::io;
@@ -28,7 +28,6 @@ impl fmt::Display for Transport {
     }
 }
 
-/// A port that somebody asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Port {
@@ -36,52 +35,46 @@ pub(crate) struct Port {
     pub(crate) port: u16,
 }
 
-/// A request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Request {
-    /// Gives the socket of this port; opens it if need be.
+    /// Returns the socket for a port, binding it if necessary.
     Listen(Port),
-    /// The asker does not use the port any more.
+    /// The client no longer uses the port.
     Release(Port),
 }
 
-/// An answer. The one to `listen` has a descriptor beside it when it is `Ok`.
+/// A successful response to `listen` carries a file descriptor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Response {
-    /// It is done.
-    Ok {
-        /// The port.
-        port: u16,
-    },
-    /// It is not.
+    Ok { port: u16 },
     Error(KeeperError),
 }
 
-/// Words of [`KeeperError::code`] that programs look at.
+/// The values of [`KeeperError::code`].
 pub mod codes {
-    /// Another process has the port.
+    /// Another process is using the port.
     pub const PORT_TAKEN: &str = "port_taken";
-    /// This process may not open the port.
+    /// The keeper lacks permission to bind the port.
     pub const DENIED: &str = "denied";
-    /// The keeper has no descriptors left.
+    /// The keeper is out of file descriptors or memory.
     pub const LIMIT: &str = "limit";
-    /// The request made no sense.
+    /// The request is invalid.
     pub const BAD_REQUEST: &str = "bad_request";
-    /// The keeper cannot be reached, or the answer made no sense.
+    /// The keeper is unreachable or its response is invalid.
     pub const UNREACHABLE: &str = "unreachable";
-    /// Anything else that the operating system says.
+    /// Any other operating system error.
     pub const FAILED: &str = "failed";
 }
 
-/// Why a socket was not given.
+/// An error while obtaining or releasing a socket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
 pub struct KeeperError {
-    /// A stable word. See [`codes`].
+    /// One of [`codes`].
     pub code: String,
-    /// A sentence for people.
+    /// A human-readable description.
     pub message: String,
 }
 
@@ -90,7 +83,7 @@ impl KeeperError {
         KeeperError { code: code.to_owned(), message: message.into() }
     }
 
-    /// What a failed bind or listen means.
+    /// Classifies an error from bind(2) or listen(2).
     pub fn from_bind(transport: Transport, port: u16, error: &io::Error) -> KeeperError {
         let errno = error.raw_os_error().map(Errno::from_raw_os_error);
         match errno {

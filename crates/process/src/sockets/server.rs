@@ -1,4 +1,4 @@
-//! The keeper's side: opens ports when they are asked for and hands the same socket to everybody.
+//! Binds ports on demand and passes the same socket to every client.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,14 +16,12 @@ use tokio::net::{UnixListener, UnixStream};
 use super::protocol::{LINE_LIMIT, Port, Request, Response};
 use super::{KeeperError, Transport, bind, codes, local_port};
 
-/// How long a port stays open after its last asker vanished without releasing it: long enough for a worker to be
-/// started again, so that the connections which wait in the queue are not lost.
+/// How long a port stays open after its last client disconnects without releasing it. This covers a worker restart.
 const GRACE: Duration = Duration::from_secs(30);
 
-/// How many askers may be connected at the same time.
 const MAX_CLIENTS: usize = 256;
 
-/// The sockets, and who holds them. Clones share them.
+/// The owner of the listening sockets. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Keeper {
     inner: Arc<Mutex<Sockets>>,
@@ -42,9 +40,9 @@ struct OpenSocket {
     socket: Arc<OwnedFd>,
     /// Never closed.
     pinned: bool,
-    /// Connected askers that hold it.
+    /// The number of connected clients that use the socket.
     holders: usize,
-    /// Changes with every change of holders, so that an old timer does not close what is in use again.
+    /// Changes whenever `holders` does, so that a stale grace timer cannot close the socket.
     version: u64,
 }
 
@@ -55,20 +53,20 @@ impl Default for Keeper {
 }
 
 impl Keeper {
-    /// A keeper without sockets.
+    /// Creates a keeper with a grace period of 30 s.
     pub fn new() -> Keeper {
         Keeper::with_grace(GRACE)
     }
 
-    /// A keeper with another time than [`GRACE`].
+    /// Creates a keeper that closes abandoned ports after `grace`.
     pub fn with_grace(grace: Duration) -> Keeper {
         Keeper { inner: Arc::default(), grace }
     }
 
-    /// Opens a TCP port now and keeps it for as long as the keeper lives. Port 0 lets the kernel choose; gives the port.
+    /// Binds a TCP port for the keeper's lifetime and returns its number. Port 0 selects a free port.
     ///
     /// # Errors
-    /// What the operating system says; [`KeeperError::from_bind`] puts it into words.
+    /// Fails if binding fails; see [`KeeperError::from_bind`].
     pub fn pin(&self, port: u16) -> io::Result<u16> {
         let mut sockets = self.lock();
         if let Some(open) = sockets.open.get_mut(&Port { transport: Transport::Tcp, port }) {
@@ -82,15 +80,15 @@ impl Keeper {
         Ok(port)
     }
 
-    /// The ports that are open, as `tcp/443`.
+    /// Returns the open ports, such as `tcp/443`.
     pub fn open_ports(&self) -> Vec<String> {
         self.lock().open.keys().map(|p| format!("{}/{}", p.transport, p.port)).collect()
     }
 
-    /// Answers askers on a unix listener until the future is dropped.
+    /// Serves clients until the future is dropped.
     ///
     /// # Errors
-    /// When the listener itself breaks; a broken asker ends only itself.
+    /// Fails only if the listener fails.
     pub async fn serve(&self, listener: UnixListener) -> io::Result<()> {
         loop {
             let stream = match listener.accept().await {
@@ -145,7 +143,7 @@ impl Keeper {
         Ok(Arc::clone(&open.socket))
     }
 
-    /// One holder less. A port that was released is closed at once, one whose holder vanished after [`GRACE`].
+    /// Removes a holder. An unused port closes immediately if `released`, and otherwise after the grace period.
     fn release(&self, port: Port, released: bool) {
         let mut sockets = self.lock();
         sockets.last_version += 1;
@@ -161,7 +159,7 @@ impl Keeper {
             return;
         }
         drop(sockets);
-        // Without a runtime the process is ending, and its sockets with it.
+        // Without a runtime, the process is exiting.
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         let keeper = self.clone();
         runtime.spawn(async move {
@@ -175,7 +173,6 @@ impl Keeper {
     }
 }
 
-/// Errors of accept(2) that pass by themselves.
 fn is_transient(error: &io::Error) -> bool {
     use rustix::io::Errno;
     matches!(
@@ -184,7 +181,7 @@ fn is_transient(error: &io::Error) -> bool {
     )
 }
 
-/// One connected asker and what it holds; given back when it goes.
+/// A client connection and its ports, which are released on drop.
 struct Session {
     keeper: Keeper,
     ports: BTreeSet<Port>,
@@ -238,7 +235,7 @@ impl Drop for Session {
     }
 }
 
-/// Writes one line. The descriptor travels with its first byte.
+/// Writes one line, attaching the file descriptor to its first byte.
 async fn send(stream: &UnixStream, response: &Response, socket: Option<BorrowedFd<'_>>) -> io::Result<()> {
     let mut line = serde_json::to_vec(response).map_err(io::Error::other)?;
     line.push(b'\n');

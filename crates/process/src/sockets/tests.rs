@@ -1,4 +1,4 @@
-//! Sockets through the keeper: shared, queued connections that outlive a worker, and what closes a port.
+//! Tests socket sharing, handover between workers, and the closing of ports.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
@@ -61,7 +61,7 @@ async fn a_connection_queued_for_a_dead_worker_is_accepted_by_the_next_one() {
     let socket = first.listen_tcp(port).await.unwrap();
     let mut peer = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
     peer.write_all(b"hello").unwrap();
-    // The worker dies: its descriptors and its connection to the keeper go at once.
+    // Simulate a worker crash.
     drop(socket);
     drop(first);
     let mut second = fixture.client().await;
@@ -72,7 +72,7 @@ async fn a_connection_queued_for_a_dead_worker_is_accepted_by_the_next_one() {
 }
 
 #[tokio::test]
-async fn all_askers_get_the_same_socket() {
+async fn clients_share_one_socket() {
     let fixture = Fixture::new(LONG).await;
     let port = free_port();
     let (mut one, mut two) = (fixture.client().await, fixture.client().await);
@@ -102,7 +102,7 @@ async fn a_port_closes_when_its_last_holder_releases_it() {
     let (mut one, mut two) = (fixture.client().await, fixture.client().await);
     drop(one.listen_tcp(port).await.unwrap());
     drop(two.listen_tcp(port).await.unwrap());
-    // Asking twice holds it once.
+    // Repeated requests count as one holder.
     drop(two.listen_tcp(port).await.unwrap());
     one.release(Transport::Tcp, port).await.unwrap();
     wait_for_ports(&fixture.keeper, &[port]).await;
@@ -123,7 +123,7 @@ async fn a_port_whose_holder_vanished_closes_after_the_grace() {
 }
 
 #[tokio::test]
-async fn a_pinned_port_stays_whoever_releases_it() {
+async fn a_pinned_port_stays_open_after_release() {
     let fixture = Fixture::new(Duration::ZERO).await;
     let port = fixture.keeper.pin(0).unwrap();
     let mut client = fixture.client().await;
@@ -134,7 +134,7 @@ async fn a_pinned_port_stays_whoever_releases_it() {
 }
 
 #[tokio::test]
-async fn a_taken_port_is_reported_with_its_code_and_the_connection_goes_on() {
+async fn a_bind_error_has_a_code_and_keeps_the_connection_usable() {
     let fixture = Fixture::new(LONG).await;
     let other = TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)).unwrap();
     let taken = other.local_addr().unwrap().port();
@@ -148,7 +148,7 @@ async fn a_taken_port_is_reported_with_its_code_and_the_connection_goes_on() {
 }
 
 #[tokio::test]
-async fn a_request_that_makes_no_sense_is_answered_and_hurts_nobody_else() {
+async fn an_invalid_request_does_not_affect_other_clients() {
     let fixture = Fixture::new(LONG).await;
     let path = fixture.dir.path().join("k");
     for bad in [
@@ -169,7 +169,7 @@ async fn a_request_that_makes_no_sense_is_answered_and_hurts_nobody_else() {
 }
 
 #[tokio::test]
-async fn a_keeper_that_is_not_there_is_named() {
+async fn an_unreachable_keeper_error_includes_the_path() {
     let error = Client::connect("/nonexistent/keeper.sock").await.unwrap_err();
     assert_eq!(error.code, codes::UNREACHABLE);
     assert!(error.message.contains("/nonexistent/keeper.sock"), "{error}");

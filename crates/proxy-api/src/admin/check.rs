@@ -1,20 +1,20 @@
-//! What `scalwsd check --volume DIR --journal ID --commit N` prints: one JSON line before each put that it loads, and one
-//! at the end. The last put before a death is the one it died on. `--skip KIND/NAME` leaves a resource out.
+//! `scalwsd check --volume` prints one JSON line before loading each resource and one at the end. After a crash, the
+//! last line identifies the cause.
 
 use serde::{Deserialize, Serialize};
 
-/// One line.
+/// A line of `scalwsd check` output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CheckLine {
-    /// It is about to load this resource.
+    /// This resource is about to be loaded.
     Put {
         /// The kind.
         kind: String,
         /// The encoded name.
         name: String,
     },
-    /// It loaded everything and lives.
+    /// The check finished without crashing.
     Done {
         /// How many resources were loaded.
         loaded: usize,

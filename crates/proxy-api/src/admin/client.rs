@@ -1,4 +1,4 @@
-//! The client of `scalwsd`'s admin API: one kept connection on a unix socket.
+//! Calls `scalwsd`'s admin API over a persistent Unix socket connection.
 
 use std::path::{Path, PathBuf};
 
@@ -19,48 +19,46 @@ use crate::admin::{
 };
 use crate::{Digest, MemberTree};
 
-/// The longest answer that is read, in bytes.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 
-/// Why a call gave nothing.
+/// An error from an admin API call.
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
-    /// There is no connection, or it dropped: `scalwsd` is down, or restarted during the call.
+    /// The connection failed: `scalwsd` is down or restarted during the call.
     #[error("no response from scalwsd at {path}: {why}")]
     Gone {
         /// The socket.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         why: String,
     },
-    /// It refused, and nothing changed.
+    /// `scalwsd` rejected the request and changed nothing.
     #[error("scalwsd rejected {call} with {status}: {}", errors.join("; "))]
     Refused {
         /// Method and path.
         call: String,
         /// The HTTP status.
         status: u16,
-        /// What it said.
+        /// The error messages from the response.
         errors: Vec<String>,
     },
-    /// The base of a change is not what `scalwsd` has.
+    /// The base of a patch does not match the member set.
     #[error("the base digest does not match the member set's digest {digest}")]
     Conflict {
-        /// What it has.
+        /// The current digest.
         digest: Digest,
     },
-    /// The answer cannot be read.
+    /// The request cannot be encoded or the response cannot be decoded.
     #[error("invalid response from scalwsd to {call}: {why}")]
     InvalidResponse {
         /// Method and path.
         call: String,
-        /// What is wrong.
+        /// The underlying error.
         why: String,
     },
 }
 
-/// One connection to a running `scalwsd`. When it drops, `scalwsd` has restarted; connect again and look at
-/// [`ConfigResponse::start`].
+/// A connection to `scalwsd`. If it closes, reconnect and compare [`ConfigResponse::start`] to detect a restart.
 #[derive(Debug)]
 pub struct AdminClient {
     path: PathBuf,
@@ -69,64 +67,64 @@ pub struct AdminClient {
 }
 
 impl AdminClient {
-    /// Connects.
+    /// Connects to the admin socket.
     ///
     /// # Errors
-    /// [`AdminError::Gone`] when nobody listens there.
+    /// Returns [`AdminError::Gone`] if `scalwsd` is not listening.
     pub async fn connect(path: &Path) -> Result<AdminClient, AdminError> {
         let gone = |why: String| AdminError::Gone { path: path.to_owned(), why };
         let stream = UnixStream::connect(path).await.map_err(|e| gone(e.to_string()))?;
         let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(|e| gone(e.to_string()))?;
         let (close, closed) = watch::channel(false);
         tokio::spawn(async move {
-            // Whoever waits for an answer gets the error itself.
+            // Pending calls receive the error themselves.
             let _ended = connection.await;
             close.send_replace(true);
         });
         Ok(AdminClient { path: path.to_owned(), sender, closed })
     }
 
-    /// Becomes true when the connection drops. Does not borrow the client.
+    /// Returns a receiver that becomes `true` when the connection closes.
     pub fn closed(&self) -> watch::Receiver<bool> {
         self.closed.clone()
     }
 
-    /// Whether the connection dropped.
+    /// Returns whether the connection is closed.
     pub fn is_closed(&self) -> bool {
         *self.closed.borrow() || self.sender.is_closed()
     }
 
-    /// `POST /v1/reload`.
+    /// Reloads the configuration.
     ///
     /// # Errors
-    /// [`AdminError::Refused`] with 422 when the whole is unusable.
+    /// Returns [`AdminError::Refused`] with status 422 if the whole configuration is rejected.
     pub async fn reload(&mut self, request: &ReloadRequest) -> Result<ReloadResponse, AdminError> {
         self.json(Method::POST, "/v1/reload", Some(request)).await
     }
 
-    /// `PUT /v1/upstreams/{set}`: gives the digest that it has then.
+    /// Replaces a member set and returns its digest.
     ///
     /// # Errors
-    /// When it is refused or `scalwsd` is gone.
+    /// Fails if `scalwsd` is unreachable or rejects the set.
     pub async fn put_members(&mut self, set: &str, members: Vec<String>) -> Result<Digest, AdminError> {
         let response: MembersResponse =
             self.json(Method::PUT, &upstream_path(set), Some(&PutMembers { members })).await?;
         Ok(response.digest)
     }
 
-    /// `PATCH /v1/upstreams/{set}`: gives the digest that it has then.
+    /// Patches a member set and returns its new digest.
     ///
     /// # Errors
-    /// [`AdminError::Conflict`] when it has another base.
+    /// Returns [`AdminError::Conflict`] if the base does not match.
     pub async fn patch_members(&mut self, set: &str, patch: &PatchMembers) -> Result<Digest, AdminError> {
         let response: MembersResponse = self.json(Method::PATCH, &upstream_path(set), Some(patch)).await?;
         Ok(response.digest)
     }
 
-    /// `DELETE /v1/upstreams/{set}`: the set is gone. A set that is not there is no error.
+    /// Deletes a member set if it exists.
     ///
     /// # Errors
-    /// When it is refused or `scalwsd` is gone.
+    /// Fails if `scalwsd` is unreachable or rejects the request.
     pub async fn delete_members(&mut self, set: &str) -> Result<(), AdminError> {
         let path = upstream_path(set);
         match self.call(Method::DELETE, &path, None::<&()>).await? {
@@ -135,18 +133,18 @@ impl AdminClient {
         }
     }
 
-    /// `GET /v1/config`: what really runs.
+    /// Returns the status of the active configuration.
     ///
     /// # Errors
-    /// When `scalwsd` is gone.
+    /// Fails if `scalwsd` is unreachable.
     pub async fn config(&mut self) -> Result<ConfigResponse, AdminError> {
         self.json(Method::GET, "/v1/config", None::<&()>).await
     }
 
-    /// `GET /v1/upstreams`: the digest of every set. The root is recomputed where the answer has none.
+    /// Returns the digests of all member sets, computing the root if the response has none.
     ///
     /// # Errors
-    /// When `scalwsd` is gone.
+    /// Fails if `scalwsd` is unreachable.
     pub async fn upstreams(&mut self) -> Result<UpstreamsResponse, AdminError> {
         let mut response: UpstreamsResponse = self.json(Method::GET, "/v1/upstreams", None::<&()>).await?;
         if response.root.is_none() {
@@ -159,10 +157,10 @@ impl AdminClient {
         Ok(response)
     }
 
-    /// `GET /v1/upstreams/{set}`; `None` when it has no such set.
+    /// Returns a member set, or `None` if it does not exist.
     ///
     /// # Errors
-    /// When `scalwsd` is gone.
+    /// Fails if `scalwsd` is unreachable.
     pub async fn upstream(&mut self, set: &str) -> Result<Option<UpstreamResponse>, AdminError> {
         match self.json(Method::GET, &upstream_path(set), None::<&()>).await {
             Ok(response) => Ok(Some(response)),
@@ -171,10 +169,10 @@ impl AdminClient {
         }
     }
 
-    /// `POST /v1/drain`: stops accepting and finishes what is under way.
+    /// Makes `scalwsd` stop accepting connections and finish requests in flight.
     ///
     /// # Errors
-    /// When `scalwsd` is gone.
+    /// Fails if `scalwsd` is unreachable.
     pub async fn drain(&mut self) -> Result<(), AdminError> {
         match self.call(Method::POST, "/v1/drain", None::<&()>).await? {
             (status, _) if status.is_success() => Ok(()),
@@ -182,18 +180,18 @@ impl AdminClient {
         }
     }
 
-    /// `GET /readyz`: whether it serves.
+    /// Returns whether `/readyz` succeeds.
     ///
     /// # Errors
-    /// When `scalwsd` is gone.
+    /// Fails if `scalwsd` is unreachable.
     pub async fn ready(&mut self) -> Result<bool, AdminError> {
         Ok(self.call(Method::GET, "/readyz", None::<&()>).await?.0.is_success())
     }
 
-    /// `GET /metrics`: OpenMetrics text.
+    /// Returns the metrics in OpenMetrics text format.
     ///
     /// # Errors
-    /// When it is refused or `scalwsd` is gone.
+    /// Fails if `scalwsd` is unreachable or rejects the request.
     pub async fn metrics(&mut self) -> Result<String, AdminError> {
         match self.call(Method::GET, "/metrics", None::<&()>).await? {
             (status, body) if status.is_success() => Ok(String::from_utf8_lossy(&body).into_owned()),
@@ -258,7 +256,7 @@ fn refused(call: &str, status: StatusCode, body: &[u8]) -> AdminError {
     AdminError::Refused { call: call.to_owned(), status: status.as_u16(), errors }
 }
 
-/// The path of a set: its name percent-encoded as one segment, so that it can hold any text.
+/// Returns the URL path of a member set, with its name percent-encoded as one segment.
 pub fn upstream_path(set: &str) -> String {
     use std::fmt::Write;
     let mut path = String::from("/v1/upstreams/");

@@ -1,4 +1,4 @@
-//! The types of `scalwsd`'s admin API: what the agent asks and what it answers.
+//! Defines the requests and responses of `scalwsd`'s admin API.
 
 mod check;
 mod client;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Digest;
 
-/// `POST /v1/reload`: read the journal to this commit and swap once. An empty object reloads `scalws.yaml`.
+/// The body of `POST /v1/reload`, which activates a journal commit. An empty object reloads `scalws.yaml`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReloadRequest {
@@ -21,10 +21,10 @@ pub struct ReloadRequest {
     pub commit: Option<u64>,
 }
 
-/// The 200 answer of `POST /v1/reload`.
+/// The 200 response to `POST /v1/reload`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReloadResponse {
-    /// The root of what runs now.
+    /// The root of the active configuration.
     pub root: Digest,
     /// How many resources changed.
     pub changed: usize,
@@ -37,37 +37,37 @@ pub struct ReloadResponse {
 pub struct NotLive {
     /// `kind/name`.
     pub resource: String,
-    /// A stable word for programs. See [`codes`].
+    /// One of [`codes`].
     pub code: String,
-    /// A sentence for people.
+    /// A human-readable description.
     pub message: String,
 }
 
-/// Codes of [`NotLive`] and [`ErrorResponse`] that programs look at.
+/// The values of [`NotLive::code`].
 pub mod codes {
     /// The body could not be read or built.
     pub const INVALID: &str = "invalid";
-    /// A kind, field or value that this `scalwsd` does not know or has not built yet.
+    /// This `scalwsd` does not support a kind, field or value.
     pub const UNSUPPORTED: &str = "unsupported";
-    /// Something it names is missing.
+    /// A referenced resource is missing.
     pub const MISSING: &str = "missing";
-    /// Environment: the port is taken. Never blames an object.
+    /// Environment: the port cannot be bound.
     pub const PORT_TAKEN: &str = "port_taken";
     /// Environment: the key file is missing or wrong.
     pub const KEY_MISSING: &str = "key_missing";
     /// Environment: the volume cannot be read or written.
     pub const VOLUME: &str = "volume";
 
-    /// Whether a code speaks of the environment, which no object is to blame for.
+    /// Returns whether a code describes the proxy's environment rather than a faulty object.
     pub fn is_environment(code: &str) -> bool {
         matches!(code, PORT_TAKEN | KEY_MISSING | VOLUME)
     }
 }
 
-/// The 4xx answers: nothing changed.
+/// The body of a 4xx response. The request changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorResponse {
-    /// What was wrong.
+    /// The error messages.
     pub errors: Vec<String>,
 }
 
@@ -75,16 +75,15 @@ pub struct ErrorResponse {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PutMembers {
-    /// `address:port`, IPv6 in brackets; sorted, each once.
+    /// Sorted, unique `address:port` entries, with IPv6 addresses in brackets.
     pub members: Vec<String>,
 }
 
-/// `PATCH /v1/upstreams/{set}`. `DELETE /v1/upstreams/{set}` takes a set away and answers 200 or 204; 404 when there is
-/// none.
+/// The body of `PATCH /v1/upstreams/{set}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PatchMembers {
-    /// The digest of the set that this changes.
+    /// The digest that the set must currently have.
     pub base: Digest,
     /// Members to add.
     #[serde(default)]
@@ -94,27 +93,27 @@ pub struct PatchMembers {
     pub remove: Vec<String>,
 }
 
-/// The 200 answer of PUT and PATCH, and the 409 answer of PATCH: the digest that the set has now.
+/// The set's current digest: the 200 response to PUT and PATCH, and the 409 response to PATCH.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembersResponse {
     /// `digest(set name, sorted members)`.
     pub digest: Digest,
 }
 
-/// `GET /v1/config`: what is really running.
+/// The response to `GET /v1/config`, which describes the active configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigResponse {
-    /// A random id of this start of `scalwsd`.
+    /// A random ID that changes when `scalwsd` restarts.
     pub start: String,
     /// The version of `scalwsd`.
     pub version: String,
-    /// The highest schema version it knows.
+    /// The highest supported schema version.
     pub schema: u32,
-    /// The journal it read, if it runs from one.
+    /// The journal ID, if the configuration came from a journal.
     pub journal: Option<String>,
-    /// The commit it runs; 0 before the first.
+    /// The active commit; 0 before the first.
     pub commit: u64,
-    /// The root of what runs.
+    /// The root of the active configuration.
     pub root: Digest,
     /// As in [`ReloadResponse`].
     pub not_live: Vec<NotLive>,
@@ -122,7 +121,7 @@ pub struct ConfigResponse {
     pub listening: Vec<String>,
 }
 
-/// `GET /v1/upstreams`: the digest of every set it has.
+/// The response to `GET /v1/upstreams`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpstreamsResponse {
     /// The member root: [`crate::MemberTree`] over all sets.
@@ -131,7 +130,7 @@ pub struct UpstreamsResponse {
     pub sets: Vec<(String, Digest)>,
 }
 
-/// `GET /v1/upstreams/{set}`.
+/// The response to `GET /v1/upstreams/{set}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpstreamResponse {
     /// The digest.

@@ -1,4 +1,4 @@
-//! A journal written anew: the accepted state as one transaction, each put copied as it stands.
+//! Compacts a journal by rewriting its accepted state as a single transaction.
 
 use std::io::{self, Write};
 
@@ -6,7 +6,7 @@ use super::record::{Checksum, Commit, Record};
 use crate::digest::Place;
 use crate::{Key, Outline};
 
-/// What a journal holds when it is written anew. Its puts are still those of the old text.
+/// The content of a compacted journal. Put records are borrowed from the original.
 #[derive(Debug)]
 pub struct Rewrite<'a> {
     first: Vec<u8>,
@@ -15,19 +15,19 @@ pub struct Rewrite<'a> {
 }
 
 impl Rewrite<'_> {
-    /// What `text` says, as a journal with another id. The commit, its version and its root stay the same.
+    /// Compacts `text` under a new journal ID, preserving the commit, version and root.
     ///
     /// # Errors
-    /// When `text` is not a journal up to a settled offset, whole and undamaged: then it would say less than it did.
+    /// Fails if `text` is corrupt or ends with an incomplete transaction.
     pub fn of<'a>(text: &'a [u8], id: &str) -> io::Result<Rewrite<'a>> {
         Rewrite::from_outline(text, Outline::of(text), id)
     }
 
-    /// As [`Anew::of`], but of no epoch: none was seen, and the version is 0.0, which no controller gives and which is below all others.
-    /// For a volume whose epoch no controller believes. What was not settled is left out.
+    /// Like [`Rewrite::of`], but resets the epoch and sets the version to 0.0, which is below every real version. Used
+    /// when the controller rejects a volume's epoch. An incomplete tail is dropped.
     ///
     /// # Errors
-    /// When `text` is damaged before the end of what it settled.
+    /// Fails if the accepted part of `text` is corrupt.
     pub fn without_epoch<'a>(text: &'a [u8], id: &str) -> io::Result<Rewrite<'a>> {
         let settled = usize::try_from(Outline::of(text).settled).ok().and_then(|len| text.get(..len));
         let text = settled.ok_or(io::ErrorKind::InvalidData)?;
@@ -72,26 +72,26 @@ impl Rewrite<'_> {
         std::iter::once(&*self.first).chain(self.puts.iter().copied()).chain(std::iter::once(&*self.last))
     }
 
-    /// How many bytes it has.
+    /// Returns the size in bytes.
     pub fn len(&self) -> u64 {
         self.parts().map(|part| part.len() as u64).sum()
     }
 
-    /// Never: it has a first record.
+    /// Always returns `false`, because a journal has an ID record.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Writes it.
+    /// Writes the compacted journal.
     ///
     /// # Errors
-    /// When that fails.
+    /// Returns errors from `out`.
     pub fn write_to(&self, out: &mut impl Write) -> io::Result<()> {
         self.parts().try_for_each(|part| out.write_all(part))
     }
 }
 
-/// The whole line of the put whose body stands there, its line feed included.
+/// Returns the put record that contains the body at `place`, including its newline.
 fn line_of(text: &[u8], place: Place) -> Option<&[u8]> {
     let from = usize::try_from(place.offset()).ok()?;
     let start = text.get(..from)?.iter().rposition(|b| *b == b'\n')? + 1;

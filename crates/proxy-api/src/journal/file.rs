@@ -1,7 +1,6 @@
-//! A journal file as its one writer sees it: append, cut, and replace as a whole.
+//! Appends to, truncates and atomically replaces a journal file.
 //!
-//! The volume is memory-backed and dies with the machine, so nothing is synced; the order of writes is what counts, and
-//! a file has that by itself.
+//! The volume is memory-backed and does not survive a reboot, so there is no fsync.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};
@@ -13,7 +12,7 @@ use rustix::io::Errno;
 
 use super::compaction::Rewrite;
 
-/// Appends to one file. Others may read it at the same time.
+/// The single writer of a journal file. Concurrent readers are allowed.
 #[derive(Debug)]
 pub struct JournalFile {
     path: PathBuf,
@@ -22,12 +21,12 @@ pub struct JournalFile {
 }
 
 impl JournalFile {
-    /// Opens the file, created with mode 0600 where there is none. A new one that was never put in its place is removed.
+    /// Opens or creates the file with mode 0600, and removes a leftover temporary file.
     ///
     /// # Errors
-    /// When that fails.
+    /// Returns I/O errors.
     pub fn open(path: &Path) -> io::Result<JournalFile> {
-        match fs::remove_file(JournalFile::beside(path)) {
+        match fs::remove_file(JournalFile::temp_path(path)) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
             _ => {}
         }
@@ -36,27 +35,27 @@ impl JournalFile {
         Ok(JournalFile { path: path.to_owned(), file, len })
     }
 
-    /// Where the file that is to take the place of this one is written.
-    pub fn beside(path: &Path) -> PathBuf {
-        let mut beside = path.to_owned().into_os_string();
-        beside.push(".new");
-        beside.into()
+    /// Returns the path of the temporary file used to replace `path`.
+    pub fn temp_path(path: &Path) -> PathBuf {
+        let mut temp_path = path.to_owned().into_os_string();
+        temp_path.push(".new");
+        temp_path.into()
     }
 
-    /// The length in bytes.
+    /// Returns the size in bytes.
     pub fn len(&self) -> u64 {
         self.len
     }
 
-    /// Whether it has none.
+    /// Returns whether the file is empty.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Appends whole lines with as few writes as the system allows.
+    /// Appends complete lines.
     ///
     /// # Errors
-    /// When the volume is full, for example. Then a part may stand there: cut it.
+    /// Fails if the volume is full, for example. The caller must then truncate the partial write.
     pub fn append(&mut self, lines: &[u8]) -> io::Result<()> {
         self.file.seek(SeekFrom::Start(self.len))?;
         self.file.write_all(lines)?;
@@ -64,44 +63,43 @@ impl JournalFile {
         Ok(())
     }
 
-    /// Cuts everything behind an offset.
+    /// Truncates the file to `len` bytes.
     ///
     /// # Errors
-    /// When that fails.
-    pub fn cut(&mut self, len: u64) -> io::Result<()> {
+    /// Returns I/O errors.
+    pub fn truncate(&mut self, len: u64) -> io::Result<()> {
         self.file.set_len(len)?;
         self.len = len;
         Ok(())
     }
 
-    /// The work of writing it anew as the journal `id`, from what stands before the offset `settled`. Nothing may be
-    /// written to it until that is done and [`JournalFile::adopt`]ed.
+    /// Prepares to compact the first `settled` bytes under a new `id`. Do not append until [`JournalFile::adopt`]
+    /// returns.
     pub fn compaction(&self, id: &str, settled: u64) -> Compaction {
         Compaction { path: self.path.clone(), id: id.to_owned(), settled }
     }
 
-    /// Puts a file that was written anew in the place of this one, and goes on in it. Gives the old one: the last who
-    /// closes it waits until its memory is free.
+    /// Replaces the file with a compacted one. Returns the old file, which can be slow to close.
     ///
     /// # Errors
-    /// When that fails; the old file stays.
+    /// Fails if the rename fails, keeping the old file.
     pub fn adopt(&mut self, compacted: Compacted) -> io::Result<File> {
-        fs::rename(JournalFile::beside(&self.path), &self.path)?;
+        fs::rename(JournalFile::temp_path(&self.path), &self.path)?;
         self.len = compacted.len;
         Ok(std::mem::replace(&mut self.file, compacted.file))
     }
 
-    /// Puts a new file in the place of this one; complete before its name appears.
+    /// Atomically replaces the content.
     ///
     /// # Errors
-    /// When that fails; the old file stays.
+    /// Returns I/O errors, keeping the old file.
     pub fn replace(&mut self, content: &[u8]) -> io::Result<()> {
         let written = write_temp(&self.path, content.len() as u64, |out| out.write_all(content))?;
         self.adopt(written).map(drop)
     }
 }
 
-/// A journal that is to be written anew. It takes as long as the journal is large, so do it on a thread of its own.
+/// A pending compaction. Its cost grows with the journal, so run it on a blocking thread.
 #[derive(Debug)]
 pub struct Compaction {
     path: PathBuf,
@@ -109,7 +107,7 @@ pub struct Compaction {
     settled: u64,
 }
 
-/// A journal that was written anew, beside the old one.
+/// A compacted journal in a temporary file.
 #[derive(Debug)]
 pub struct Compacted {
     file: File,
@@ -117,10 +115,10 @@ pub struct Compacted {
 }
 
 impl Compaction {
-    /// Reads the old file and writes the new one beside it.
+    /// Writes the compacted journal to a temporary file.
     ///
     /// # Errors
-    /// When the old one is damaged or there is no room for the new one, for example; then nothing is left of it.
+    /// Fails if the journal is corrupt or the volume is full. No temporary file remains.
     pub fn run(&self) -> io::Result<Compacted> {
         let mut text = Vec::new();
         File::open(&self.path)?.take(self.settled).read_to_end(&mut text)?;
@@ -136,26 +134,26 @@ impl Compaction {
 }
 
 impl Compacted {
-    /// The length in bytes.
+    /// Returns the size in bytes.
     pub fn len(&self) -> u64 {
         self.len
     }
 
-    /// Whether it has none.
+    /// Returns whether the file is empty.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 }
 
-/// Writes a file of `len` bytes beside `path`, whole or not at all.
+/// Writes the temporary file for `path`, removing it on failure.
 fn write_temp(
     path: &Path,
     len: u64,
     write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
 ) -> io::Result<Compacted> {
-    let beside = JournalFile::beside(path);
+    let temp_path = JournalFile::temp_path(path);
     let written =
-        OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&beside).and_then(|file| {
+        OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&temp_path).and_then(|file| {
             reserve(&file, len)?;
             let mut out = BufWriter::with_capacity(1 << 18, file);
             write(&mut out)?;
@@ -163,17 +161,16 @@ fn write_temp(
             Ok(Compacted { file, len })
         });
     if written.is_err() {
-        // The error that matters is the one that stopped it; a left-over is removed at the next start.
-        let _ignored = fs::remove_file(&beside);
+        // Report the original error. The next start removes any leftover file.
+        let _ignored = fs::remove_file(&temp_path);
     }
     written
 }
 
-/// Takes the room at once or not at all: whoever else writes meanwhile shall not find a volume that is full only until
-/// this gives up.
+/// Allocates all space up front, so that a failing compaction does not briefly fill the volume for other writers.
 fn reserve(file: &File, len: u64) -> io::Result<()> {
     match rustix::fs::fallocate(file, FallocateFlags::empty(), 0, len) {
-        // Not every file system can; then the writes say it.
+        // Without fallocate support, the writes report a full volume.
         Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) | Ok(()) => Ok(()),
         Err(e) => Err(e.into()),
     }

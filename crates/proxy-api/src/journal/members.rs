@@ -1,4 +1,4 @@
-//! What a `members.jsonl` means: the member sets that `scalwsd` took.
+//! Replays `members.jsonl`, which records the member sets that `scalwsd` accepted.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,14 +13,14 @@ use crate::{Digest, MemberTree, digest};
 /// One member set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberSet {
-    /// `address:port`, sorted, each once.
+    /// Sorted, unique `address:port` entries.
     pub members: Arc<[Arc<str>]>,
     /// [`digest::members`] of its name and members.
     pub digest: Digest,
 }
 
 impl MemberSet {
-    /// Sorts the members, takes double ones out and computes the digest.
+    /// Sorts and deduplicates the members and computes the digest.
     pub fn new(name: &str, mut members: Vec<Arc<str>>) -> MemberSet {
         members.sort_unstable();
         members.dedup();
@@ -28,35 +28,35 @@ impl MemberSet {
         MemberSet { members: members.into(), digest }
     }
 
-    /// The same set after a change.
+    /// Returns a copy with members removed and added.
     pub fn changed(&self, name: &str, add: &[Arc<str>], remove: &[Arc<str>]) -> MemberSet {
         let kept = self.members.iter().filter(|m| !remove.contains(m)).cloned();
         MemberSet::new(name, kept.chain(add.iter().cloned()).collect())
     }
 
-    /// The record of this set.
+    /// Returns the journal record for this set.
     pub fn record(&self, name: &Arc<str>) -> Record {
         Record::Set { name: name.clone(), members: self.members.clone(), digest: self.digest }
     }
 }
 
-/// A members journal that was read from its first byte.
+/// The result of replaying a members journal.
 #[derive(Clone, Debug, Default)]
 pub struct MembersReplay {
     /// Every set, by name.
     pub sets: BTreeMap<Arc<str>, MemberSet>,
     /// Their digests.
     pub tree: MemberTree,
-    /// Whether the first record is there.
+    /// Whether the journal ID record is present.
     pub named: bool,
-    /// Everything behind this offset is leftovers.
+    /// The end offset of the valid records.
     pub settled: u64,
     /// Why reading stopped before the end, if it did.
     pub corrupt: Option<Corrupt>,
 }
 
 impl MembersReplay {
-    /// Reads the bytes of a members journal. Never fails: what cannot be read ends the journal there.
+    /// Replays a members journal, stopping at the first invalid record.
     pub fn of(text: &[u8]) -> MembersReplay {
         let mut replay = MembersReplay::default();
         for (from, to) in lines(text) {
@@ -69,10 +69,10 @@ impl MembersReplay {
         replay
     }
 
-    /// Reads a file; empty when there is none.
+    /// Replays a file. A missing file yields an empty state.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn read(path: &Path) -> io::Result<MembersReplay> {
         Ok(read_file(path)?.map(|text| MembersReplay::of(&text)).unwrap_or_default())
     }

@@ -21,5 +21,5 @@ pub use transactions::{Change, Corrupt, Put, Transaction};
 pub const CONFIG_FILE: &str = "config.jsonl";
 /// The name of the members journal on a volume.
 pub const MEMBERS_FILE: &str = "members.jsonl";
-/// The folder of secret files on a volume; each is named by the digest of its bytes.
+/// The directory of secret files on a volume. Each is named after its content digest.
 pub const KEYS_DIR: &str = "keys";

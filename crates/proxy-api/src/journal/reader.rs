@@ -1,4 +1,4 @@
-//! What `scalwsd` keeps to follow a `config.jsonl`: each reload reads only the part that is new.
+//! Reads `config.jsonl` incrementally, so that a reload parses only new records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -14,7 +14,7 @@ use super::transactions::{Change, Event, Parser, Put, Transaction, lines};
 use crate::digest::{self, Place};
 use crate::{Digest, Head, Key, Tree};
 
-/// A resource that changed between what the follower holds and the commit it was asked for.
+/// A difference between the loaded state and the requested commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalChange {
     /// Kind and name.
@@ -23,7 +23,7 @@ pub struct JournalChange {
     pub body: Option<Bytes>,
 }
 
-/// Why a journal could not be read up to a commit. Nothing changed.
+/// An error while reading up to a commit. The reader is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     /// The file cannot be read.
@@ -31,10 +31,10 @@ pub enum JournalError {
     Io {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The file is another journal than the one that was named.
+    /// The file has a different journal ID.
     #[error("{path} contains journal {found:?}, expected {requested:?}")]
     OtherJournal {
         /// The file.
@@ -54,22 +54,22 @@ pub enum JournalError {
         /// Where reading ended.
         why: String,
     },
-    /// The changes do not lead to the root that the commit names.
+    /// The resources do not hash to the commit's root.
     #[error("commit {commit} declares root {named}, but its resources hash to {found}")]
     Root {
         /// The commit.
         commit: u64,
-        /// What it names.
+        /// The declared root.
         named: Digest,
-        /// What the bodies give.
+        /// The computed root.
         found: Digest,
     },
 }
 
-/// Changes that were read and are not loaded yet. Hand it to [`Follower::keep`] once they are.
+/// Changes that were read but not loaded yet. Pass this to [`JournalReader::keep`] after loading them.
 #[derive(Debug)]
 pub struct Staged {
-    /// What differs from what the follower holds, by key, each key once.
+    /// The differences from the loaded state, sorted by key.
     pub changes: Vec<JournalChange>,
     /// The root after the changes, recomputed from the bodies.
     pub root: Digest,
@@ -77,33 +77,32 @@ pub struct Staged {
     pub version: (u64, u64),
     journal: String,
     commit: u64,
-    /// Accepted changes behind the settled offset, and where they end.
+    /// The changes accepted since the reader's offset.
     settled: BTreeMap<Key, Option<Located>>,
     settled_offset: u64,
     settled_commit: u64,
     settled_head: Option<(Digest, (u64, u64))>,
     /// The changes of the commit itself.
     tail: BTreeMap<Key, Option<Located>>,
-    /// Whether `settled` starts from nothing.
+    /// Whether `settled` replaces the whole state.
     from_start: bool,
-    /// Another file, with the places of what is held already in it.
+    /// A new journal file. `moved` has the new locations of loaded bodies.
     file: Option<File>,
     moved: Vec<(Key, Place)>,
 }
 
-/// A leaf, and where its body stands.
+/// A leaf digest and the location of its body.
 type Located = (Digest, Place);
 
-/// A first transaction that needs no reading.
+/// A compacted transaction that equals the loaded state.
 struct Skipped {
     head: Commit,
-    /// Where it ends in the file.
+    /// The end offset.
     len: usize,
-    /// Where its bodies stand there.
     places: Vec<(Key, Place)>,
 }
 
-/// Follows one journal file. Bodies stay in it: what is kept is where they stand, and each is checked when it is read.
+/// An incremental journal reader. It stores only body locations, and verifies each body when it is read.
 #[derive(Debug)]
 pub struct JournalReader {
     path: PathBuf,
@@ -111,23 +110,22 @@ pub struct JournalReader {
     journal: Option<String>,
     commit: u64,
     root: Digest,
-    /// Up to here all is accepted.
+    /// The end of the accepted records.
     offset: u64,
     offset_commit: u64,
     /// Root and version at `offset`, once something was accepted.
     accepted: Option<(Digest, (u64, u64))>,
-    /// What was kept on top of it may not be accepted yet: this is how its keys were before.
+    /// The previous values of the keys changed by a loaded but unaccepted commit.
     before: BTreeMap<Key, Option<Located>>,
-    /// What is held, with that on top.
+    /// The loaded state, including that commit.
     tree: Tree,
 }
 
 impl JournalReader {
-    /// Opens a journal at its last accepted state; gives that too. Without a file it holds nothing, and the first read
-    /// finds it.
+    /// Opens a journal at its last accepted commit, which is also returned. A missing file yields an empty state.
     ///
     /// # Errors
-    /// When the file is there and cannot be read.
+    /// Fails if the file exists but cannot be read.
     pub fn open(path: &Path) -> io::Result<(JournalReader, Option<Head>)> {
         let mut text = Vec::new();
         let file = match File::open(path) {
@@ -144,7 +142,7 @@ impl JournalReader {
         let mut tree = outline.tree;
         let reader = JournalReader {
             path: path.to_owned(),
-            // The descriptor stays on the file that was read, whatever is renamed over its path later.
+            // The descriptor remains valid after compaction replaces the path.
             file: file.filter(|_| outline.journal.is_some()),
             journal: outline.journal,
             commit,
@@ -158,15 +156,15 @@ impl JournalReader {
         Ok((reader, head))
     }
 
-    /// The keys of what it holds.
+    /// Returns the keys of the loaded resources.
     pub fn keys(&self) -> impl Iterator<Item = &Key> {
         self.tree.iter().map(|(key, _)| key)
     }
 
-    /// The body of a resource that it holds, read from the file.
+    /// Reads the body of a loaded resource.
     ///
     /// # Errors
-    /// When the file cannot be read, or does not hold what was read from it before.
+    /// Fails if the file cannot be read or the body does not match its digest.
     pub fn body(&self, key: &Key) -> io::Result<Option<Bytes>> {
         self.tree.get_at(key).map(|loaded| self.read_body(key, loaded)).transpose()
     }
@@ -184,25 +182,25 @@ impl JournalReader {
         Ok(body.into())
     }
 
-    /// The journal it last kept something from.
+    /// Returns the ID of the loaded journal.
     pub fn journal(&self) -> Option<&str> {
         self.journal.as_deref()
     }
 
-    /// The commit it holds; 0 before the first.
+    /// Returns the loaded commit; 0 before the first.
     pub fn commit(&self) -> u64 {
         self.commit
     }
 
-    /// The root of what it holds.
+    /// Returns the root of the loaded state.
     pub fn root(&self) -> Digest {
         self.root
     }
 
-    /// Reads up to a commit. Changes nothing until [`Follower::keep`]; asked again without it, gives the same again.
+    /// Reads up to `commit`. The reader does not advance until [`JournalReader::keep`] is called.
     ///
     /// # Errors
-    /// When the file is not that journal, does not hold the commit, or the commit's root does not fit the bodies.
+    /// Fails if the journal ID differs, the commit is missing, or its root does not match.
     pub fn read_to(&mut self, journal: &str, commit: u64) -> Result<Staged, JournalError> {
         let io = |source| JournalError::Io { path: self.path.clone(), source };
         let known = self.journal.as_deref() == Some(journal) && self.file.is_some();
@@ -221,7 +219,7 @@ impl JournalReader {
         Ok(found)
     }
 
-    /// Takes back a commit that was kept and never accepted: the way to a journal that was cut.
+    /// Rolls back a loaded commit that was never accepted.
     fn back_to_accepted(&mut self) -> Result<Staged, JournalError> {
         let (root, version) = self.accepted.unwrap_or((self.root, (0, 0)));
         let mut staged = Staged {
@@ -243,8 +241,7 @@ impl JournalReader {
         Ok(staged)
     }
 
-    /// Reads `text`, which begins at the offset `base` of the file, behind the commit `after`. A file that is not `known`
-    /// is read from its start.
+    /// Parses `text`, which starts at file offset `base`, following commit `after`. A new file is read from its start.
     fn scan(
         &mut self,
         (text, base, after, known): (&[u8], u64, u64, bool),
@@ -266,7 +263,7 @@ impl JournalReader {
             }
         }
         let skipped = if known { None } else { self.skip_loaded_state(text) };
-        // What is held already is not parsed again, however much it is.
+        // Skip the state that is already loaded.
         let (whole, whole_base) = (text, base);
         let (text, base, after) = match &skipped {
             Some(skipped) => (text.get(skipped.len..).unwrap_or_default(), skipped.len as u64, skipped.head.id),
@@ -292,7 +289,7 @@ impl JournalReader {
         if let Some(Skipped { head, places, .. }) = skipped {
             let (root, version) = (head.root, (head.epoch, head.generation));
             staged.settled_head = Some((root, version));
-            // Its root is that of what is held, so what was kept last is accepted there.
+            // The roots match, so the last loaded commit is accepted in the new file.
             let kept = self.before.keys().map(|key| (key.clone(), self.tree.get_at(key)));
             staged.settled.extend(kept);
             for (key, place) in &places {
@@ -338,8 +335,7 @@ impl JournalReader {
         Ok(staged)
     }
 
-    /// The first transaction of a compacted journal is its whole accepted state. When that is what is held, only its
-    /// checksum is looked at.
+    /// Skips the first transaction of a compacted journal if its checksum is valid and it equals the loaded state.
     fn skip_loaded_state(&self, text: &[u8]) -> Option<Skipped> {
         let mut start = None;
         let mut places = Vec::new();
@@ -371,8 +367,7 @@ impl JournalReader {
         })
     }
 
-    /// What differs between what is held and what was staged from `text`, which begins at an offset of its file. Costs
-    /// what changed, unless the journal is a new one.
+    /// Diffs `staged` against the loaded state. Only changed keys are compared, unless the journal is new.
     fn difference(&self, staged: &Staged, text: &[u8], base: u64) -> Result<Vec<JournalChange>, JournalError> {
         let touched = self.before.keys().chain(staged.settled.keys()).chain(staged.tail.keys());
         let all = staged.from_start.then(|| self.keys()).into_iter().flatten();
@@ -405,7 +400,7 @@ impl JournalReader {
         Ok(changes)
     }
 
-    /// What was accepted of a key.
+    /// Returns the last accepted value of `key`.
     fn accepted(&self, key: &Key) -> Option<Located> {
         match self.before.get(key) {
             Some(before) => *before,
@@ -413,9 +408,9 @@ impl JournalReader {
         }
     }
 
-    /// What was staged is loaded: the next read starts from it.
+    /// Marks `staged` as loaded, so that the next read starts from it.
     pub fn keep(&mut self, staged: Staged) {
-        // Back to what was accepted, then all that was accepted since, then the commit on top.
+        // Undo the unaccepted commit, apply the newly accepted changes, then apply the new commit.
         for (key, loaded) in std::mem::take(&mut self.before) {
             self.put(key, loaded);
         }

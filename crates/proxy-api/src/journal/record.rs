@@ -1,7 +1,7 @@
-//! One record of a journal: one JSON object on one line.
+//! Encodes and decodes journal records, one JSON object per line.
 //!
-//! `config.jsonl` holds [`Record::Journal`] first, then transactions: puts and removes, a commit, a try for each attempt,
-//! and `accepted`. `members.jsonl` holds [`Record::Journal`] first, then [`Record::Set`] and [`Record::Drop`].
+//! Both files start with [`Record::Journal`]. In `config.jsonl`, a transaction is its puts and removes, a commit, one
+//! `try` per reload attempt, and `accepted`. `members.jsonl` contains [`Record::Set`] and [`Record::Drop`].
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -12,28 +12,28 @@ use serde_json::value::RawValue;
 
 use crate::{Digest, Key, digest};
 
-/// What a commit says about its transaction.
+/// The commit record of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Commit {
-    /// Grows within one journal, from 1.
+    /// Increases within a journal, starting at 1.
     pub id: u64,
-    /// The epoch of the version that the state has after it.
+    /// The epoch of the resulting configuration.
     pub epoch: u64,
-    /// The generation of that version.
+    /// The generation of the resulting configuration.
     pub generation: u64,
-    /// The root of the state after it.
+    /// The root of the resulting configuration.
     pub root: Digest,
     /// [`checksum`] over the transaction.
     pub checksum: Digest,
 }
 
-/// One line.
+/// A journal record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// Names the journal. Always the first record and only there.
+    /// Identifies the journal. It appears only as the first record.
     Journal {
-        /// Random.
+        /// A random ID.
         id: String,
     },
     /// The highest epoch that the agent has seen.
@@ -41,40 +41,40 @@ pub enum Record {
         /// The epoch.
         highest: u64,
     },
-    /// A resource appears or gets another body.
+    /// Adds or replaces a resource.
     Put {
         /// Kind and name.
         key: Key,
-        /// The secrets that the body names.
+        /// The secrets that the body references.
         secrets: Arc<[Digest]>,
         /// One compact JSON value; see [`check_body`].
         body: Bytes,
     },
-    /// A resource goes.
+    /// Removes a resource.
     Remove {
         /// Kind and name.
         key: Key,
     },
     /// Ends the changes of a transaction.
     Commit(Commit),
-    /// The agent is about to ask `scalwsd` to load the commit before it.
+    /// The agent is about to request a reload of the preceding commit.
     Try {
         /// The commit.
         commit: u64,
         /// The start id of that `scalwsd`.
         start: String,
     },
-    /// `scalwsd` runs the commit before it.
+    /// `scalwsd` has activated the preceding commit.
     Accepted {
         /// The commit.
         id: u64,
     },
-    /// Leaves on which `scalwsd` died: the whole list, which replaces the one before.
+    /// The complete list of leaves that crashed `scalwsd`. It replaces any earlier list.
     Quarantined {
         /// Sorted.
         leaves: Vec<Digest>,
     },
-    /// A member set as `scalwsd` took it.
+    /// A member set that `scalwsd` accepted.
     Set {
         /// The set.
         name: Arc<str>,
@@ -83,14 +83,14 @@ pub enum Record {
         /// [`digest::members`] of both.
         digest: Digest,
     },
-    /// A member set is gone.
+    /// Removes a member set.
     Drop {
         /// The set.
         name: Arc<str>,
     },
 }
 
-/// The form in which a line is read and written, except a put's body, which is written as it came.
+/// The serialized form of a record. Put bodies are written verbatim.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum Line<'a> {
@@ -141,10 +141,10 @@ enum Line<'a> {
     },
 }
 
-/// A body or a line that is refused.
+/// An invalid body or record.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// The bytes are not what a journal may hold as a body.
+    /// The body cannot be stored in a journal.
     #[error("the body of {key} {why}; it must be one compact JSON value without control characters")]
     Body {
         /// The resource.
@@ -152,16 +152,15 @@ pub enum RecordError {
         /// What is wrong with it.
         why: &'static str,
     },
-    /// A line is no record.
+    /// The line is not a valid record.
     #[error("not a journal record: {0}")]
     Line(String),
 }
 
-/// Checks that a body may stand in a journal: one JSON value in UTF-8, no white space between its tokens, no byte
-/// below 0x20.
+/// Checks that a body can be stored in a journal.
 ///
 /// # Errors
-/// When it may not, with what is wrong.
+/// Fails unless it is one UTF-8 JSON value without whitespace between tokens or bytes below 0x20.
 pub fn check_body(key: &Key, body: &[u8]) -> Result<(), RecordError> {
     check_form(key, body)?;
     if serde_json::from_slice::<&RawValue>(body).is_err() {
@@ -170,7 +169,7 @@ pub fn check_body(key: &Key, body: &[u8]) -> Result<(), RecordError> {
     Ok(())
 }
 
-/// As [`check_body`], for what is one JSON value.
+/// Like [`check_body`], for input that is known to be valid JSON.
 fn check_form(key: &Key, body: &[u8]) -> Result<(), RecordError> {
     let fail = |why| Err(RecordError::Body { key: key.clone(), why });
     if body.iter().any(|b| *b < 0x20) {
@@ -198,16 +197,16 @@ fn has_loose_space(body: &[u8]) -> bool {
     false
 }
 
-/// The checksum of a transaction: over the bytes of its lines before the commit, and what the commit says.
+/// Returns the checksum over a transaction's change records and commit fields.
 pub fn checksum(lines: &[u8], id: u64, epoch: u64, generation: u64, root: &Digest) -> Digest {
     digest::hash(&[lines, &id.to_le_bytes(), &epoch.to_le_bytes(), &generation.to_le_bytes(), &root.0])
 }
 
-/// [`checksum`] over lines that come one after the other.
+/// Computes [`checksum`] incrementally.
 pub(crate) struct Checksum(blake3::Hasher);
 
 impl Checksum {
-    /// Over lines of so many bytes in all.
+    /// `len` is the total size of all lines.
     pub(crate) fn over(len: u64) -> Checksum {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&len.to_le_bytes());
@@ -249,10 +248,10 @@ impl Record {
         }
     }
 
-    /// Reads a line without its line feed.
+    /// Decodes a line without its newline.
     ///
     /// # Errors
-    /// When it is no record: unknown fields, a body that [`check_body`] refuses or that is not last in its line.
+    /// Fails on invalid JSON, unknown fields, or a body that fails [`check_body`] or is not the last field.
     pub fn decode(line: &[u8]) -> Result<Record, RecordError> {
         Ok(match Read::of(line)? {
             Read::Put { key, secrets, body } => Record::Put { key, secrets, body: Bytes::copy_from_slice(body) },
@@ -261,11 +260,9 @@ impl Record {
     }
 }
 
-/// A record whose body stays where it was read.
+/// A decoded record that borrows its body.
 pub(crate) enum Read<'a> {
-    /// [`Record::Put`].
     Put { key: Key, secrets: Arc<[Digest]>, body: &'a [u8] },
-    /// Every other one.
     Other(Record),
 }
 
@@ -282,7 +279,7 @@ impl Read<'_> {
                 if !line.strip_suffix(b"}}").is_some_and(|head| head.ends_with(body)) {
                     return Err(RecordError::Line(format!("the body of {key} is not last in its line")));
                 }
-                // Most name none, and the empty list is shared.
+                // The common empty list needs no allocation.
                 let secrets = if secrets.is_empty() { Arc::default() } else { secrets.into() };
                 return Ok(Read::Put { key, secrets, body });
             }
@@ -302,8 +299,7 @@ impl Read<'_> {
     }
 }
 
-/// Key and body of a line that is a put, as [`Record::encode_into`] writes it: for lines whose checksum is known. The
-/// body is not looked at.
+/// Returns the key and body range of a put record without parsing the body. The caller must verify the checksum.
 pub(crate) fn put_at(line: &[u8]) -> Option<(Key, std::ops::Range<usize>)> {
     #[derive(Deserialize)]
     struct Head<'a> {
@@ -316,7 +312,7 @@ pub(crate) fn put_at(line: &[u8]) -> Option<(Key, std::ops::Range<usize>)> {
     }
     const BODY: &[u8] = br#","body":"#;
     let inner = line.strip_prefix(br#"{"put":"#)?;
-    // No text before the body holds a quote that is not escaped.
+    // Quotes in earlier strings are escaped, so the first match is the field.
     let at = inner.windows(BODY.len()).position(|window| window == BODY)?;
     let head = [inner.get(..at)?, b"}"].concat();
     let head: Head<'_> = serde_json::from_slice(&head).ok()?;
@@ -325,7 +321,7 @@ pub(crate) fn put_at(line: &[u8]) -> Option<(Key, std::ops::Range<usize>)> {
 }
 
 fn write_line(line: &Line<'_>, out: &mut Vec<u8>) {
-    // A Vec takes every write, and no map here has keys that are not strings.
+    // Writing to a Vec cannot fail, and all map keys are strings.
     let _infallible = serde_json::to_writer(&mut *out, line);
     out.push(b'\n');
 }

@@ -1,4 +1,4 @@
-//! What a `config.jsonl` means: the last accepted state, and what an agent must settle behind it.
+//! Replays `config.jsonl` to recover the last accepted state and any pending transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -10,12 +10,12 @@ use bytes::Bytes;
 use super::transactions::{Change, Corrupt, Event, Parser, Put, Transaction, body_at, lines};
 use crate::{Digest, Key, Tree};
 
-/// A resource as the journal holds it.
+/// A journaled resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
     /// The raw bytes of its body.
     pub body: Bytes,
-    /// The secrets that the body names.
+    /// The secrets that the body references.
     pub secrets: Arc<[Digest]>,
 }
 
@@ -43,36 +43,35 @@ pub struct Accepted {
     pub root: Digest,
     /// Every resource.
     pub resources: BTreeMap<Key, Bytes>,
-    /// Offset behind the transaction.
+    /// The end offset of the transaction.
     pub offset: u64,
 }
 
-/// A journal that was read from its first byte. Every root in it was recomputed.
+/// The result of replaying a whole journal, with every accepted root verified.
 #[derive(Clone, Debug, Default)]
 pub struct Replay {
     /// The id of the journal; `None` when it has no first record.
     pub journal: Option<String>,
     /// The highest epoch that was recorded.
     pub highest_epoch: u64,
-    /// Leaves on which `scalwsd` died.
+    /// The leaves that crashed `scalwsd`.
     pub quarantined: BTreeSet<Digest>,
     /// The last accepted transaction.
     pub head: Option<Head>,
-    /// The state after it.
+    /// The accepted resources.
     pub resources: BTreeMap<Key, Stored>,
     /// Its digests.
     pub tree: Tree,
-    /// Everything behind this offset is leftovers, apart from `open`.
+    /// The end offset of the accepted records. Anything after it, except `open`, can be discarded.
     pub settled: u64,
-    /// A commit at the end of the file that is not accepted: it never happened, unless the agent finds that `scalwsd`
-    /// runs it.
+    /// A trailing unaccepted commit. It is discarded unless the agent finds that `scalwsd` has activated it.
     pub open: Option<Transaction>,
     /// Why reading stopped before the end, if it did.
     pub corrupt: Option<Corrupt>,
 }
 
 impl Replay {
-    /// Reads the bytes of a journal. Never fails: what cannot be read ends the journal there.
+    /// Replays a journal, stopping at the first invalid record.
     pub fn of(text: &[u8]) -> Replay {
         let outline = Outline::of(text);
         let Outline { journal, highest_epoch, quarantined, head, tree, secrets, settled, open, corrupt } = outline;
@@ -84,23 +83,23 @@ impl Replay {
         Replay { journal, highest_epoch, quarantined, head, resources, tree, settled, open, corrupt }
     }
 
-    /// Reads a journal file; `None` when there is none.
+    /// Replays a file, or returns `None` if it does not exist.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn read(path: &Path) -> io::Result<Option<Replay>> {
         Ok(read_file(path)?.map(|text| Replay::of(&text)))
     }
 
-    /// The last accepted state of a journal file; `None` when there is no file or nothing was accepted yet.
+    /// Returns the last accepted state in a file, if any.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file exists but cannot be read.
     pub fn accepted(path: &Path) -> io::Result<Option<Accepted>> {
         Ok(Replay::read(path)?.and_then(|replay| replay.to_accepted()))
     }
 
-    /// The accepted state, if there is one.
+    /// Returns the accepted state, if any.
     pub fn to_accepted(&self) -> Option<Accepted> {
         let head = self.head?;
         Some(Accepted {
@@ -114,7 +113,7 @@ impl Replay {
     }
 }
 
-/// A journal that was read from its first byte, without its bodies: those stay in the file.
+/// A [`Replay`] that stores body locations instead of bodies.
 #[derive(Clone, Debug, Default)]
 pub struct Outline {
     /// As in [`Replay::journal`].
@@ -125,9 +124,9 @@ pub struct Outline {
     pub quarantined: BTreeSet<Digest>,
     /// As in [`Replay::head`].
     pub head: Option<Head>,
-    /// The digests of the state after it, and where its bodies stand.
+    /// The digests and body locations of the accepted resources.
     pub tree: Tree,
-    /// The secrets of the resources that name some.
+    /// The secrets of each resource that references any.
     pub secrets: BTreeMap<Key, Arc<[Digest]>>,
     /// As in [`Replay::settled`].
     pub settled: u64,
@@ -138,7 +137,7 @@ pub struct Outline {
 }
 
 impl Outline {
-    /// Reads the bytes of a journal. Never fails: what cannot be read ends the journal there.
+    /// Replays a journal, stopping at the first invalid record.
     pub fn of(text: &[u8]) -> Outline {
         let mut outline = Outline::default();
         let mut parser = Parser::default();
@@ -216,7 +215,7 @@ impl Outline {
     }
 }
 
-/// The bytes of a file; `None` when there is none.
+/// Reads a file, or returns `None` if it does not exist.
 pub(crate) fn read_file(path: &Path) -> io::Result<Option<Vec<u8>>> {
     match std::fs::File::open(path) {
         Ok(mut file) => {

@@ -1,4 +1,4 @@
-//! What a journal means when it is cut, damaged or followed.
+//! Tests replay, incremental reading and compaction, including truncated and corrupt journals.
 
 use std::collections::BTreeMap;
 
@@ -62,7 +62,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn a_journal_cut_at_any_byte_of_a_transaction_is_the_state_before_it(steps in steps()) {
+    fn a_truncated_transaction_replays_to_the_previous_state(steps in steps()) {
         let (mut text, mut state) = (head(), State::default());
         let mut before = State::default();
         let (mut last_start, mut last_end) = (0, 0);
@@ -138,9 +138,9 @@ proptest! {
         }
     }
 
-    /// A writer that accepts, refuses (cuts), voids and compacts; the follower must hold what the writer holds.
+    /// The writer accepts, truncates, abandons and compacts commits at random.
     #[test]
-    fn a_follower_holds_what_the_writer_committed(steps in steps(), outcomes in proptest::collection::vec(0u8..6, 5)) {
+    fn the_reader_matches_the_writer(steps in steps(), outcomes in proptest::collection::vec(0u8..6, 5)) {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("config.jsonl");
         let mut file = JournalFile::open(&path).unwrap();
@@ -163,10 +163,10 @@ proptest! {
             let staged = reader.read_to(&id, commit).unwrap();
             prop_assert_eq!(staged.root, state.tree.root());
             match outcome {
-                // Refused by scalwsd, then cut, or left behind as a commit that never happened.
+                // A rejected commit is either truncated or left unaccepted.
                 0 => {
                     drop(staged);
-                    file.cut(settled).unwrap();
+                    file.truncate(settled).unwrap();
                     state = before;
                     continue;
                 }
@@ -210,7 +210,7 @@ proptest! {
 }
 
 #[test]
-fn a_commit_followed_by_anything_but_its_tries_and_accepted_never_happened() {
+fn an_unaccepted_commit_is_discarded_by_later_records() {
     let mut state = State::default();
     let mut text = head();
     encode_transaction(state.apply(&vec![(1, Some(1))]), 1, (1, 1), state.tree.root(), &mut text);
@@ -249,7 +249,7 @@ fn an_epoch_and_quarantined_leaves_survive_without_a_transaction() {
 }
 
 #[test]
-fn a_follower_skips_the_whole_state_of_a_compacted_journal_that_it_holds() {
+fn the_reader_skips_compacted_state_that_is_already_loaded() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("config.jsonl");
     let mut state = State::default();
@@ -258,7 +258,7 @@ fn a_follower_skips_the_whole_state_of_a_compacted_journal_that_it_holds() {
     text.extend(line(Record::Accepted { id: 1 }));
     std::fs::write(&path, &text).unwrap();
     let (mut reader, _) = JournalReader::open(&path).unwrap();
-    // The second commit is held and its `accepted` was not read yet when the journal is written anew.
+    // Compact while the reader has loaded commit 2 but has not seen its `accepted` record.
     encode_transaction(state.apply(&vec![(2, Some(3))]), 2, (1, 2), state.tree.root(), &mut text);
     std::fs::write(&path, &text).unwrap();
     let staged = reader.read_to("one", 2).unwrap();
@@ -273,7 +273,7 @@ fn a_follower_skips_the_whole_state_of_a_compacted_journal_that_it_holds() {
         });
         encode_transaction(puts, 2, (1, 2), root, &mut text);
         if !good {
-            // Damage in a body: the checksum no longer fits.
+            // Corrupt a body to break the checksum.
             let at = text.windows(3).position(|w| w == b"} 1").unwrap();
             text[at + 2] = b'9';
         }
@@ -311,7 +311,7 @@ fn a_follower_skips_the_whole_state_of_a_compacted_journal_that_it_holds() {
 }
 
 #[test]
-fn a_follower_goes_back_to_the_accepted_state_when_a_kept_commit_was_cut() {
+fn the_reader_rolls_back_a_truncated_commit() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("config.jsonl");
     let mut state = State::default();
@@ -334,7 +334,7 @@ fn a_follower_goes_back_to_the_accepted_state_when_a_kept_commit_was_cut() {
 }
 
 #[test]
-fn a_follower_refuses_another_journal_and_a_commit_that_is_not_there() {
+fn the_reader_rejects_a_wrong_journal_id_or_missing_commit() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("config.jsonl");
     let (mut reader, _) = JournalReader::open(&path).unwrap();
@@ -345,7 +345,7 @@ fn a_follower_refuses_another_journal_and_a_commit_that_is_not_there() {
 }
 
 #[test]
-fn a_follower_refuses_a_commit_whose_root_does_not_fit() {
+fn the_reader_rejects_a_root_mismatch() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("config.jsonl");
     let mut text = head();
@@ -368,7 +368,7 @@ fn a_body_must_be_one_compact_json_value() {
 }
 
 #[test]
-fn a_body_stands_last_and_raw_in_its_line() {
+fn a_body_is_written_last_and_verbatim() {
     let key = Key::new("pool", "x");
     let body = Bytes::from_static(b"{\"n\":1.0e2,\"n2\":1E5}");
     let text = line(Record::Put { key: key.clone(), secrets: Vec::new().into(), body: body.clone() });
@@ -393,7 +393,7 @@ fn three_commits() -> Vec<u8> {
 }
 
 #[test]
-fn a_journal_written_anew_says_the_same_and_never_less() {
+fn compaction_preserves_the_state_or_fails_cleanly() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("config.jsonl");
     let mut text = three_commits();
@@ -412,7 +412,7 @@ fn a_journal_written_anew_says_the_same_and_never_less() {
     file.append(&line(Record::Epoch { highest: 9 })).unwrap();
     assert_eq!(Replay::of(&std::fs::read(&path).unwrap()).highest_epoch, 9, "what follows goes to the new one");
 
-    // Damage in the middle, a commit that is not accepted, a file that is too short: refused, and nothing is left.
+    // Compacting a corrupt, unaccepted or truncated journal fails and leaves no temporary file.
     let good = three_commits();
     let mut damaged = good.clone();
     let middle = damaged.windows(6).position(|w| w == b"{\"n\":2").unwrap() + 5;
@@ -431,11 +431,11 @@ fn a_journal_written_anew_says_the_same_and_never_less() {
 }
 
 #[test]
-fn what_a_death_left_beside_a_journal_is_removed_when_it_is_opened() {
+fn open_removes_a_leftover_temporary_file() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("config.jsonl");
     std::fs::write(&path, three_commits()).unwrap();
-    std::fs::write(JournalFile::beside(&path), b"half").unwrap();
+    std::fs::write(JournalFile::temp_path(&path), b"half").unwrap();
     drop(JournalFile::open(&path).unwrap());
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     assert_eq!(std::fs::read(&path).unwrap(), three_commits());

@@ -1,4 +1,4 @@
-//! Finds the transactions in the lines of a `config.jsonl`. Pure: bytes in, events out.
+//! Groups the records of `config.jsonl` into transactions, without I/O.
 
 use std::sync::Arc;
 
@@ -13,50 +13,49 @@ use crate::{Digest, Key};
 pub struct Change {
     /// Kind and name.
     pub key: Key,
-    /// What it is from now on; `None` removes the resource.
+    /// The new value, or `None` for a removal.
     pub put: Option<Put>,
 }
 
-/// A resource as a transaction puts it. The body stays in the file.
+/// A put record without its body.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Put {
     /// Its leaf.
     pub leaf: Digest,
-    /// Where its body stands in the file.
+    /// The location of the body in the file.
     pub place: Place,
-    /// The secrets that the body names.
+    /// The secrets that the body references.
     pub secrets: Arc<[Digest]>,
 }
 
 impl Put {
-    /// Its body, in the text of the journal that it was read from.
+    /// Returns the body from the journal `text` that this record was parsed from.
     pub fn body(&self, text: &[u8]) -> Bytes {
         body_at(text, self.place)
     }
 }
 
-/// The body at a place of a text that was read from there.
 pub(crate) fn body_at(text: &[u8], place: Place) -> Bytes {
     let from = usize::try_from(place.offset()).unwrap_or(usize::MAX);
     Bytes::copy_from_slice(text.get(from..from.saturating_add(place.len())).unwrap_or_default())
 }
 
-/// A commit with its changes and what followed it.
+/// A commit with its changes and reload attempts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// What the commit says.
+    /// The commit record.
     pub commit: Commit,
     /// In the order of the file.
     pub changes: Vec<Change>,
-    /// The start ids of its tries, in order.
+    /// The `scalwsd` start ID of each reload attempt.
     pub tries: Vec<String>,
     /// Offset of its first line.
     pub start: u64,
-    /// Offset behind its last complete line: the commit, a try, or `accepted`.
+    /// The end offset of its last complete record.
     pub end: u64,
 }
 
-/// Where and why reading stopped. What stands before it is good.
+/// The first invalid record. All records before it are valid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("offset {offset}: {why}")]
 pub struct Corrupt {
@@ -66,19 +65,18 @@ pub struct Corrupt {
     pub why: String,
 }
 
-/// What a line completes.
+/// The result of parsing a line.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Event {
     /// The first record.
     Journal(String),
     Epoch(u64),
     Quarantined(Vec<Digest>),
-    /// A commit whose checksum fits is open: it counts once `accepted` follows.
+    /// A commit with a valid checksum is waiting for its `accepted` record.
     Committed,
     Accepted(Transaction),
 }
 
-/// Takes lines one by one.
 #[derive(Debug, Default)]
 pub(crate) struct Parser {
     named: bool,
@@ -90,22 +88,21 @@ pub(crate) struct Parser {
 }
 
 impl Parser {
-    /// For lines that follow the named commit of a journal.
+    /// Creates a parser that resumes after `last_commit`.
     pub(crate) fn after(last_commit: u64) -> Parser {
         Parser { named: true, last_commit, ..Parser::default() }
     }
 
-    /// The commit that waits for `accepted`.
+    /// Returns the commit that is waiting for `accepted`.
     pub(crate) fn open(&self) -> Option<&Transaction> {
         self.open.as_ref()
     }
 
-    /// Takes the open commit out.
     pub(crate) fn take_open(&mut self) -> Option<Transaction> {
         self.open.take()
     }
 
-    /// Takes the line `text[from..to]`, `to` behind its line feed; `base` is the offset of `text[0]` in the file.
+    /// Parses `text[from..to]`, which includes the newline. `base` is the file offset of `text`.
     pub(crate) fn line(&mut self, text: &[u8], from: usize, to: usize, base: u64) -> Result<Option<Event>, Corrupt> {
         let offset = base + from as u64;
         let end = base + to as u64;
@@ -144,14 +141,14 @@ impl Parser {
                 self.discard_pending();
                 Ok(Some(Event::Quarantined(leaves)))
             }
-            // Read above.
+            // Handled above.
             Record::Put { .. } => Ok(None),
             Record::Remove { key } => {
                 self.change(Change { key, put: None }, offset);
                 Ok(None)
             }
             Record::Commit(commit) => {
-                // A commit right behind another one is an empty transaction: the one before never happened.
+                // A new commit discards an unaccepted one.
                 self.open = None;
                 let start = if self.changes.is_empty() { offset } else { self.start };
                 let lines = usize::try_from(start - base).ok().and_then(|s| text.get(s..from)).unwrap_or_default();
@@ -202,7 +199,7 @@ impl Parser {
     }
 }
 
-/// The complete lines of a text as `(from, to)`, `to` behind the line feed.
+/// Returns the byte ranges of all complete lines, including their newlines.
 pub(crate) fn lines(text: &[u8]) -> impl Iterator<Item = (usize, usize)> + '_ {
     let mut from = 0;
     std::iter::from_fn(move || {

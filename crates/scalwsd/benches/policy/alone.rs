@@ -1,4 +1,4 @@
-//! Lookup and policy without sockets, spread over all hosts and many addresses.
+//! Measures routing and policies without sockets, across many hosts and client addresses.
 
 use std::hint::black_box;
 use std::ops::Range;
@@ -14,7 +14,7 @@ use scalwsd::protocol::validate::Authority;
 use crate::cases::{Case, address};
 use crate::thread_cpu;
 
-/// The CPU time to find host and route of these requests, admit them and decorate their answers.
+/// Returns the CPU time to route and admit these requests and decorate their responses.
 pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
     let (snapshot, port, options) =
         (case.fixture.worker.proxy.snapshot.load_full(), case.fixture.http, ForwardingOptions::default());

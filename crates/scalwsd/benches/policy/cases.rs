@@ -1,4 +1,4 @@
-//! What is measured: a proxy for each case, and one request for all, so that only the configuration differs.
+//! Defines the benchmark cases. All use the same request, so only the configuration differs.
 
 use std::net::Ipv4Addr;
 
@@ -16,9 +16,9 @@ const USERS: &str = "ali:$2y$05$abcdefghijklmnopqrstuupx2xBUC4954936wVIjyyPHmUBF
 pub(crate) struct Case {
     pub(crate) name: String,
     pub(crate) fixture: Fixture,
-    /// Nothing is decided without a socket.
+    /// Such a case cannot be measured without sockets.
     pub(crate) uses_external_auth: bool,
-    /// How many of its hosts are asked.
+    /// The number of hosts that receive requests.
     hosts: usize,
 }
 
@@ -37,7 +37,7 @@ pub(crate) async fn all(backend: &str, hosts: usize) -> Vec<Case> {
     }
     let mut matches = Case::new("60 matches on one path, the last wins", backend, 1).await;
     matches.load([by_header(matches.fixture.http)]).await;
-    // The first shows what the search costs, the second what memory costs that is in no cache of the CPU.
+    // The first case measures the lookup, and the second adds CPU cache misses.
     let requested = hosts.min(100);
     let warm = Case {
         hosts: requested,
@@ -47,7 +47,7 @@ pub(crate) async fn all(backend: &str, hosts: usize) -> Vec<Case> {
     [none, beside].into_iter().chain(guarded).chain([matches, warm, cold]).collect()
 }
 
-/// Each with the name of its case, and its path where it stands beside the others. All let every request in.
+/// Returns the case name, path and body of each policy. All of them allow every request.
 fn policies(fixture: &Fixture) -> [(&'static str, &'static str, Value); 5] {
     let allow: Vec<String> = (0..NETWORKS).map(|number| format!("{}/24", address(number))).collect();
     let rate = json!({"requests": 1_000, "seconds": 1, "burst": u32::MAX});
@@ -66,7 +66,7 @@ fn policies(fixture: &Fixture) -> [(&'static str, &'static str, Value); 5] {
 }
 
 impl Case {
-    /// So many hosts with one plain route each.
+    /// Creates `hosts` hosts with one plain route each.
     async fn new(name: &str, backend: &str, hosts: usize) -> Case {
         let mut case = Case { name: name.to_owned(), fixture: Fixture::new().await, uses_external_auth: false, hosts };
         case.fixture.members("app", &[backend]);
@@ -90,7 +90,7 @@ impl Case {
         fixture::fragment(&[self.fixture.http], &domain(host), routes)
     }
 
-    /// The host of a request. A prime step visits all, in an order that no cache likes.
+    /// Returns the host for a request. A prime stride visits all hosts in a cache-unfriendly order.
     pub(crate) fn host(&self, number: usize) -> String {
         domain(number * 7_919 % self.hosts)
     }
@@ -105,7 +105,7 @@ impl Case {
     }
 }
 
-/// One of 50,000 addresses, spread over networks that do not touch. The first is that of the real clients.
+/// Returns one of 50,000 addresses in non-adjacent networks. The first network contains the real clients.
 pub(crate) fn address(number: usize) -> Ipv4Addr {
     let (network, host) = (number * 7_919 % NETWORKS, number / NETWORKS % 25);
     Ipv4Addr::from_bits((127 << 24) + (network * 512 + host) as u32)

@@ -1,7 +1,7 @@
-//! `cargo xtask bench policy`: what each policy costs a request.
+//! `cargo xtask bench policy` measures the per-request cost of each policy.
 //!
-//! The proxy has one thread to itself, whose CPU time is read; clients and backend share another. Sockets hide a microsecond, so
-//! lookup and policy are also timed alone. Every round visits every case, so that a slow moment of the machine meets all alike.
+//! The proxy runs on its own thread, whose CPU time is measured. Socket overhead hides small costs, so routing and
+//! policies are also timed alone. Every round runs every case, so noise affects them equally.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a bench prints its figures, and fails by panicking")]
 
@@ -22,13 +22,13 @@ use crate::cases::Case;
 
 #[derive(Parser)]
 struct Options {
-    /// How often each case is measured
+    /// Measurements per case
     #[arg(long, default_value_t = 21, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// Requests over sockets, for each case and round; ten times as many are decided alone
+    /// Requests over sockets per case and round; ten times as many run without sockets
     #[arg(long, default_value_t = 3_200)]
     requests: usize,
-    /// Hosts of the case with many
+    /// Number of hosts in the large cases
     #[arg(long, default_value_t = 50_000)]
     hosts: usize,
     /// Cargo passes it to every bench
@@ -52,7 +52,7 @@ fn main() {
     let round = |number| -> Vec<Sample> {
         cases.iter().map(|case| proxy.block_on(measure(case, &others, number as usize, options.requests))).collect()
     };
-    // It opens connections to the backend and hashes the password.
+    // The warm-up opens upstream connections and fills the login cache.
     let _warming = round(0);
     print(&cases, &(1..=options.rounds).map(round).collect::<Vec<_>>());
 }
@@ -68,7 +68,7 @@ async fn measure(case: &Case, others: &Runtime, round: usize, requests: usize) -
     Sample { cpu, wall, alone: alone.map(|time| each(time, requests * 10)) }
 }
 
-/// The CPU time of this thread, in the kernel too.
+/// Returns this thread's user and system CPU time.
 fn thread_cpu() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap()
 }

@@ -1,4 +1,4 @@
-//! Both ends of the proxy: HTTP/1.1 on kept connections over loopback.
+//! Runs the clients and the backend over HTTP/1.1 keep-alive connections on loopback.
 
 use std::convert::Infallible;
 
@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 const CONNECTIONS: usize = 8;
 
-/// Starts a server that answers 200 to everything, and gives its address.
+/// Starts a server that always returns 200, and returns its address.
 pub(crate) async fn backend() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -24,7 +24,7 @@ pub(crate) async fn backend() -> String {
     address
 }
 
-/// Sends the requests. Each must be answered by the backend: a denial would be cheap.
+/// Sends the requests and asserts that they reach the backend, because denials would skew the result.
 pub(crate) async fn clients(port: u16, requests: Vec<Request<String>>) {
     let shares = requests.chunks(requests.len().div_ceil(CONNECTIONS));
     futures_util::future::join_all(shares.map(|share| client(port, share))).await;

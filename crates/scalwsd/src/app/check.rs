@@ -1,6 +1,6 @@
-//! `scalwsd check`: loads a configuration without opening a socket, and says what is not live.
+//! `scalwsd check` loads a configuration without opening sockets and reports what is not live.
 //!
-//! On a volume it prints each resource before it loads it, so that whoever reads knows on which one it died.
+//! For a volume, it prints each resource before loading it, so that the agent can identify the cause of a crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -21,17 +21,11 @@ use crate::tls::Tls;
 use crate::upstream::dns::Resolver;
 use crate::upstream::member_sets::Members;
 
-/// Everything is live.
 const LIVE: u8 = 0;
-/// Something is not live.
 const NOT_LIVE: u8 = 1;
-/// The whole is unusable.
 const REJECTED: u8 = 2;
 
-/// Checks; gives the exit code.
-///
-/// # Errors
-/// When the output cannot be written.
+/// Runs the check and returns the exit code. Fails only if `out` cannot be written.
 pub(super) fn check(options: &Check, out: &mut impl Write) -> std::io::Result<u8> {
     let result = match (&options.file, &options.volume) {
         (Some(file), _) => check_file(file),
@@ -48,7 +42,7 @@ pub(super) fn check(options: &Check, out: &mut impl Write) -> std::io::Result<u8
         ),
     };
     for line in lines {
-        // What a program reads line by line holds nothing else.
+        // The agent parses standard output, so results go to the log.
         if quiet {
             tracing::info!(result = %line, "configuration checked");
         } else {
@@ -91,7 +85,7 @@ fn check_volume(volume: &Path, options: &Check, out: &mut impl Write) -> std::io
     let mut errors = Vec::new();
     let mut loaded = 0;
     let watchdog = Watchdog::default();
-    // What is named is loaded before what names it.
+    // `Kind::ALL` is in dependency order.
     for kind in Kind::ALL {
         for (key, body) in resources.iter().filter(|(key, _)| *key.kind == *kind.as_str()) {
             if skipped.contains(key.to_string().as_str()) {
@@ -99,7 +93,7 @@ fn check_volume(volume: &Path, options: &Check, out: &mut impl Write) -> std::io
             }
             print(out, &CheckLine::Put { kind: key.kind.to_string(), name: key.name.to_string() })?;
             let id = ResourceId { kind, name: Name::from_wire(&*key.name) };
-            // A panic needs no care: nothing is printed after it, and the process ends.
+            // A panic needs no guard here: it exits the process before more is printed.
             let _armed = watchdog.arm(watchdog::CHECK_TIMEOUT);
             match state.apply(vec![Change { id, bytes: Some(body.clone()) }], &builder, &InMemory(&resources)) {
                 Ok(()) => loaded += 1,
@@ -111,7 +105,6 @@ fn check_volume(volume: &Path, options: &Check, out: &mut impl Write) -> std::io
     Ok(if errors.is_empty() { Ok(state.faults().clone()) } else { Err(errors) })
 }
 
-/// What is checked, whole.
 struct InMemory<'a>(&'a BTreeMap<Key, Bytes>);
 
 impl Bodies for InMemory<'_> {
@@ -120,7 +113,7 @@ impl Bodies for InMemory<'_> {
     }
 }
 
-/// The accepted state, or what a commit makes of it.
+/// Returns the resources of the requested commit, or of the last accepted one.
 fn resources(journal: &Path, options: &Check) -> Result<BTreeMap<Key, Bytes>, String> {
     let (mut reader, accepted) = JournalReader::open(journal).map_err(|e| format!("{}: {e}", journal.display()))?;
     let mut resources = BTreeMap::new();
@@ -139,7 +132,7 @@ fn resources(journal: &Path, options: &Check) -> Result<BTreeMap<Key, Bytes>, St
     Ok(resources)
 }
 
-/// Each line is out before anything is loaded.
+/// Flushes each line, because the next load may crash.
 fn print(out: &mut impl Write, line: &CheckLine) -> std::io::Result<()> {
     serde_json::to_writer(&mut *out, line)?;
     out.write_all(b"\n")?;

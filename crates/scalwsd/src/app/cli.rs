@@ -1,4 +1,4 @@
-//! The command line.
+//! Defines the command line.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,18 +9,16 @@ use crate::telemetry::access_log::Destination;
 
 /// The ScalWS proxy.
 ///
-/// In a pod or under `scalwsctl up` it is started with `run` and gets its configuration from the agent beside it. With a
-/// hand-written file it stands alone.
+/// In a pod or under `scalwsctl up`, it is started with `run` and configured by its agent. With --config, it runs
+/// standalone.
 #[derive(Debug, Parser)]
 #[command(name = "scalwsd", version, args_conflicts_with_subcommands = true, after_help = EXAMPLES)]
 pub(super) struct Cli {
-    /// Stand alone with this scalws.yaml. SIGHUP or POST /v1/reload reads it again.
+    /// Run standalone with this scalws.yaml. SIGHUP or POST /v1/reload reloads the file.
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// What standing alone and `run` have in common.
     #[command(flatten)]
     pub common: Common,
-    /// What to do.
     #[command(subcommand)]
     pub command: Option<Command>,
 }
@@ -31,82 +29,78 @@ const EXAMPLES: &str = "Examples:
   scalwsd run --volume /run/scalws --admin /run/scalws/admin.sock
   curl --unix-socket /run/scalws/admin.sock http://scalwsd/v1/config";
 
-/// What to do.
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Serve what the agent puts on a volume. Without --keeper this process keeps the sockets and restarts its worker.
+    /// Serve the configuration that the agent writes to a volume.
     Run(Run),
-    /// Load a configuration without opening a socket, and say what is not live.
+    /// Load a configuration without opening sockets and report the resources that are not live.
     ///
-    /// Ends with 0 when everything is live, with 1 when something is not, with 2 when the whole is unusable.
+    /// Exits with 0 if everything is live, 1 if a resource is not, and 2 if the whole configuration is rejected.
     Check(Check),
-    /// The process that proxies, started by `run`.
+    /// The worker process that `run` starts.
     #[command(hide = true)]
     Worker(Run),
 }
 
-/// What standing alone and `run` have in common.
+/// Options shared by standalone mode and `run`.
 #[derive(Clone, Debug, Args)]
 pub(super) struct Common {
-    /// The unix socket of the admin API.
+    /// Unix socket for the admin API.
     #[arg(long, value_name = "SOCK")]
     pub admin: Option<PathBuf>,
-    /// How long open connections may go on when the proxy ends, such as 5s or 500ms.
+    /// How long to wait for open connections at shutdown, such as 5s or 1m30s.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = humantime::parse_duration)]
     pub drain_timeout: Duration,
-    /// Where access log lines go: off, stdout or a file. Default: stdout, and off with --supervised.
+    /// Access log destination: off, stdout or a file. Defaults to stdout, or to off with --supervised.
     #[arg(long, value_name = "off|stdout|PATH", env = "SCALWS_ACCESS_LOG")]
     pub access_log: Option<Destination>,
-    /// The form of log lines on standard error.
+    /// Format of the log on standard error.
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub log: LogFormat,
-    /// Let ExternalName lead to this machine, for trying things out.
+    /// Allow ExternalName Services to resolve to this machine. For local testing only.
     #[arg(long)]
     pub allow_loopback: bool,
 }
 
-/// The form of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// For programs.
+    /// One JSON object per line.
     Json,
 }
 
-/// `run`.
 #[derive(Clone, Debug, Args)]
 pub(super) struct Run {
-    /// The volume that is shared with the agent; memory-backed.
+    /// Memory-backed directory shared with the agent.
     #[arg(long, value_name = "DIR")]
     pub volume: PathBuf,
-    /// The unix socket of a socket keeper; without it this process is the keeper.
+    /// Unix socket of an external socket keeper. Without it, this process owns the listening sockets and supervises a
+    /// worker.
     #[arg(long, value_name = "SOCK")]
     pub keeper: Option<PathBuf>,
-    /// End when the parent dies or standard input ends.
+    /// Exit when the parent process exits or standard input closes.
     #[arg(long)]
     pub supervised: bool,
-    /// Shared options.
     #[command(flatten)]
     pub common: Common,
 }
 
-/// `check`.
 #[derive(Clone, Debug, Args)]
 pub(super) struct Check {
-    /// A scalws.yaml.
+    /// The scalws.yaml to check.
     #[arg(value_name = "FILE", required_unless_present = "volume", conflicts_with = "volume")]
     pub file: Option<PathBuf>,
-    /// A volume: prints one JSON line before each resource that it loads.
+    /// Check a volume, printing one JSON line before loading each resource.
     #[arg(long, value_name = "DIR")]
     pub volume: Option<PathBuf>,
-    /// The journal on the volume; its accepted state without this.
+    /// ID of the journal that contains --commit.
     #[arg(long, value_name = "ID", requires = "commit", requires = "volume")]
     pub journal: Option<String>,
-    /// The commit to load up to.
+    /// Commit to check. Defaults to the last accepted commit.
     #[arg(long, value_name = "N", requires = "journal")]
     pub commit: Option<u64>,
-    /// Leave a resource out; may be repeated.
+    /// Skip a resource. Can be repeated.
     #[arg(long, value_name = "KIND/NAME")]
     pub skip: Vec<String>,
 }
@@ -122,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_read_with_their_unit() {
+    fn durations_require_a_unit() {
         let duration = |text| {
             Cli::try_parse_from(["scalwsd", "--drain-timeout", text]).map(|cli| cli.common.drain_timeout).map_err(drop)
         };
@@ -135,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_forms_that_others_call_are_understood() {
+    fn argument_combinations_are_validated() {
         for line in [
             "scalwsd run --supervised --volume v --admin a --keeper k --drain-timeout 5s",
             "scalwsd run --volume v --admin a --access-log off",

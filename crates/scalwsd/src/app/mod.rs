@@ -61,7 +61,7 @@ pub fn run() -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Raises the limit of open descriptors to what is allowed: each connection takes one or two.
+/// Raises the soft `RLIMIT_NOFILE` to the hard limit.
 fn raise_open_file_limit() {
     let limit = rustix::process::getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };

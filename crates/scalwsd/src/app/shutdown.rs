@@ -1,28 +1,28 @@
-//! What this process asks of the operating system: no core dumps, many descriptors, an end together with its parent.
+//! Waits for the events that shut the process down.
 
 use std::io::{self, Read};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Ends when standard input does: the other end is held by the supervisor alone.
+/// Waits for EOF on standard input. Only the supervisor holds the other end.
 async fn stdin_closed() {
     let (ended, end) = tokio::sync::oneshot::channel();
-    // A thread of its own: a blocking read would hold up the end of the runtime.
+    // A blocking read on the runtime would delay its shutdown, so use a dedicated thread.
     let spawned = std::thread::Builder::new().name("stdin".to_owned()).spawn(move || {
         let mut bytes = [0; 1024];
         while matches!(io::stdin().read(&mut bytes), Ok(1..)) {}
-        // Nobody waits any more when the process is ending anyway.
+        // The receiver may be gone during shutdown.
         let _closed = ended.send(());
     });
     if let Err(error) = spawned {
         tracing::error!(%error, "failed to watch standard input for the supervisor's exit");
         std::future::pending::<()>().await;
     }
-    // An error means that the thread is gone, and the input with it.
+    // An error also means that the reader has exited.
     let _ended = end.await;
 }
 
-/// What ends the process.
+/// SIGTERM, SIGINT and, if supervised, the supervisor's exit.
 pub(super) struct ShutdownSignals {
     terminate: Signal,
     interrupt: Signal,
@@ -30,10 +30,7 @@ pub(super) struct ShutdownSignals {
 }
 
 impl ShutdownSignals {
-    /// Watches for signals and, when supervised, for the end of the supervisor.
-    ///
-    /// # Errors
-    /// When signals cannot be watched.
+    /// Installs the signal handlers.
     pub(super) fn new(supervised: bool) -> io::Result<ShutdownSignals> {
         Ok(ShutdownSignals {
             terminate: signal(SignalKind::terminate())?,
@@ -42,7 +39,7 @@ impl ShutdownSignals {
         })
     }
 
-    /// Waits for the first reason to end.
+    /// Waits for a shutdown event and returns its description.
     pub(super) async fn next(&mut self) -> &'static str {
         let supervised = self.supervised;
         let supervisor = async move {

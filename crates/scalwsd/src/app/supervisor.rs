@@ -1,4 +1,4 @@
-//! `scalwsd run` without a keeper outside: this process keeps the sockets and restarts the worker that proxies.
+//! Owns the listening sockets and restarts the worker process, for `scalwsd run` without `--keeper`.
 
 use std::io;
 use std::path::Path;
@@ -14,17 +14,14 @@ use super::cli::Run;
 use super::shutdown::ShutdownSignals;
 use crate::admin;
 
-/// A worker that lived for less than this is not started again at once.
+/// A worker that exits sooner is restarted with a backoff.
 const MIN_UPTIME: Duration = Duration::from_secs(1);
-/// The pause before such a restart, at first and at most.
+/// The initial and maximum restart delay.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
-/// How long after the drain time a worker may still take to end.
+/// The extra time after the drain timeout before the worker is killed.
 const EXIT_GRACE: Duration = Duration::from_secs(3);
 
-/// Keeps sockets and a worker until it is told to end.
-///
-/// # Errors
-/// When it cannot start.
+/// Runs the socket keeper and a worker until shutdown.
 pub(super) async fn run(options: &Run, arguments: &[String]) -> anyhow::Result<()> {
     let socket = options.volume.join("keeper.sock");
     if !options.volume.is_dir() {
@@ -36,7 +33,7 @@ pub(super) async fn run(options: &Run, arguments: &[String]) -> anyhow::Result<(
     let mut signals = ShutdownSignals::new(options.supervised)?;
     let mut arguments = arguments.to_vec();
     if options.common.access_log.is_none() && !options.supervised {
-        // The worker is always supervised, and would take that for the wish to have no log.
+        // The worker always gets `--supervised`, which would disable the access log.
         arguments.push("--access-log=stdout".to_owned());
     }
     let mut backoff = BACKOFF.0;
@@ -53,7 +50,7 @@ pub(super) async fn run(options: &Run, arguments: &[String]) -> anyhow::Result<(
                     break terminate(&mut worker, options.common.drain_timeout + EXIT_GRACE).await;
                 }
             },
-            // The sockets stay open meanwhile: what waits in their queues is not lost.
+            // The sockets stay open, so queued connections survive.
             Err(error) => tracing::error!(%error, repeats = true, "failed to start the worker; retrying"),
         }
         if started.elapsed() < MIN_UPTIME {
@@ -67,27 +64,27 @@ pub(super) async fn run(options: &Run, arguments: &[String]) -> anyhow::Result<(
         }
     };
     keeping.abort();
-    // Whoever starts next replaces it anyway.
+    // The next start replaces a stale socket file.
     let _gone = std::fs::remove_file(&socket);
     result
 }
 
 /// Starts the worker: the same command line with `worker` in place of `run`, and the keeper's socket.
 fn start(arguments: &[String], keeper: &Path) -> io::Result<(Child, Option<tokio::process::ChildStdin>)> {
-    // The very program that runs here, even if its file was replaced or removed since.
+    // This works even if the binary was replaced or deleted.
     let mut command = Command::new("/proc/self/exe");
     command.arg0("scalwsd").arg("worker").args(arguments.iter().filter(|a| *a != "--supervised"));
-    // The pipe ends with this process, whatever ends it.
+    // The pipe closes however this process exits.
     command.arg("--keeper").arg(keeper).arg("--supervised").stdin(Stdio::piped()).kill_on_drop(true);
     let mut child = command.spawn()?;
-    // Waiting for a child closes its standard input, unless somebody else holds it.
+    // `Child::wait` would close standard input.
     let pipe = child.stdin.take();
     Ok((child, pipe))
 }
 
 async fn terminate(worker: &mut Child, limit: Duration) -> anyhow::Result<()> {
     if let Some(pid) = worker.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw) {
-        // It is not reaped yet, so the number is its own.
+        // The child has not been reaped, so its PID cannot have been reused.
         rustix::process::kill_process(pid, Signal::TERM)?;
     }
     match tokio::time::timeout(limit, worker.wait()).await {

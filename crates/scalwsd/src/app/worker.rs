@@ -1,4 +1,4 @@
-//! The process that proxies: puts the parts together, serves until it is told to end, and ends in order.
+//! Assembles the proxy, serves until shutdown, and drains connections.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,21 +25,21 @@ use crate::tls::Tls;
 use crate::upstream::dns::{AddressRules, Resolver};
 use crate::upstream::member_sets::Members;
 
-/// A proxy whose parts are put together.
+/// The components of a running proxy.
 pub struct Worker {
-    /// What connections share.
+    /// The state shared by connections.
     pub proxy: Arc<Proxy>,
-    /// Loads.
+    /// Performs reloads.
     pub loader: Arc<Loader>,
     /// Member sets.
     pub members: Arc<Members>,
 }
 
 impl Worker {
-    /// Puts the parts together.
+    /// Creates a proxy with an empty configuration.
     ///
     /// # Errors
-    /// When there is no randomness.
+    /// Fails if TLS cannot be initialized.
     pub fn new(
         source: Source,
         keys: Keys,
@@ -60,15 +60,15 @@ impl Worker {
         Ok(Worker { proxy, loader, members })
     }
 
-    /// The admin API of this proxy.
+    /// Returns the admin API of this proxy.
     pub fn admin(&self) -> Admin {
         Admin { loader: Arc::clone(&self.loader), members: Arc::clone(&self.members), proxy: Arc::clone(&self.proxy) }
     }
 
-    /// Stops accepting and waits for what is open, at most so long. Says whether everything ended by itself.
+    /// Stops accepting and waits up to `limit`. Returns whether all connections closed.
     pub async fn drain(&self, limit: Duration) -> bool {
         let drained = async {
-            // A load under way is waited for, as long as there is time.
+            // This waits for a running reload, so it must be inside the timeout.
             self.loader.drain().await;
             self.proxy.connections.all_closed().await;
         };
@@ -76,10 +76,7 @@ impl Worker {
     }
 }
 
-/// `scalwsd run` with a keeper outside, and the worker of one without.
-///
-/// # Errors
-/// When it cannot start.
+/// Serves a volume with sockets from the keeper.
 pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
     let common = &options.common;
     let default = if options.supervised { Destination::Off } else { Destination::Stdout };
@@ -92,23 +89,20 @@ pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
     let rules = AddressRules::for_this_host(common.allow_loopback);
     let worker = Worker::new(Source::Volume(Box::new(reader)), keys, sockets, rules, telemetry)?;
     let admin = common.admin.clone().unwrap_or_else(|| options.volume.join("admin.sock"));
-    // Before anything is accepted: a process that cannot start must not take connections from one that can.
+    // Bind first: a process that fails to start must not accept connections.
     let admin = open_admin(Some(&admin))?;
-    // Before the load opens listeners: from then on SIGTERM has to drain, not to kill.
+    // Once listeners are open, SIGTERM must drain them.
     let signals = ShutdownSignals::new(options.supervised)?;
-    // An accepted state that does not load is a bug of somebody's; the agent finds out and sends another one.
+    // Keep running: the agent detects the mismatch and sends another configuration.
     if let Err(error) = worker.loader.load_volume(accepted, Some(options.volume.join(MEMBERS_FILE))).await {
         tracing::error!(%error, "failed to load the last accepted configuration");
     }
     serve(&worker, admin, common.drain_timeout, signals, None).await
 }
 
-/// `scalwsd --config FILE`.
-///
-/// # Errors
-/// When it cannot start, or the file is unusable.
+/// Serves a standalone configuration file.
 pub(super) async fn run_standalone(file: &Path, common: &Common) -> anyhow::Result<()> {
-    // Before anything is served: whoever sees it serve may ask for a reload, or for its end.
+    // Install the signal handlers before serving, or an early signal would kill the process.
     let signals = ShutdownSignals::new(false)?;
     let hangup = signal(SignalKind::hangup())?;
     let telemetry = open_telemetry(common, Destination::Stdout)?;
@@ -159,7 +153,7 @@ async fn serve(
                 break;
             }
             _ = hangup.recv(), if hangup_reloads => {
-                // The loader says what is wrong.
+                // The loader logs errors.
                 if let Ok(response) = worker.loader.reload(&ReloadRequest::default()).await {
                     tracing::info!(changed = response.changed, root = %response.root.short(), "configuration file reloaded");
                 }
@@ -170,7 +164,7 @@ async fn serve(
         tracing::warn!(open = worker.proxy.connections.count(), "drain timeout expired with connections still open");
     }
     if let Some(path) = admin {
-        // Whoever starts next replaces it anyway.
+        // The next start replaces a stale socket file.
         let _gone = std::fs::remove_file(path);
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The action of a route that forwards, built.
+//! Builds the runtime form of a route's forward action.
 
 use std::sync::LazyLock;
 
@@ -13,7 +13,7 @@ use super::mirror::Mirror;
 use crate::protocol::headers::{Changes, as_host};
 use crate::upstream::{Pool, Pools, SendError, Timeouts};
 
-/// Forwarding.
+/// The runtime form of a [`ForwardAction`].
 #[derive(Debug)]
 pub struct Forward {
     pub(super) shares: Shares,
@@ -27,7 +27,7 @@ pub struct Forward {
     options: Option<Box<Options>>,
 }
 
-/// What few routes have of [`ForwardOptions`]. A canary, a mirror or error pages whose pool is not live are left out.
+/// Rarely used [`ForwardOptions`]. A canary, mirror or error backend is omitted if its pool is not live.
 #[derive(Debug, Default)]
 pub(super) struct Options {
     query: Option<Template>,
@@ -47,10 +47,10 @@ pub(super) struct Options {
 }
 
 impl Forward {
-    /// Builds it. `pools` has those that are live.
+    /// Builds the action from the live `pools`.
     ///
     /// # Errors
-    /// A sentence when something of it cannot be built.
+    /// Fails if a header, status or canary rule is invalid.
     pub fn build(action: &ForwardAction, pools: &Pools) -> Result<Forward, String> {
         let host = action.host.as_deref().map(HeaderValue::from_str).transpose();
         let ForwardOptions { body_bytes, stream_request, .. } = *action.options;
@@ -74,20 +74,21 @@ impl Forward {
         self.options.as_deref().unwrap_or(&DEFAULT)
     }
 
-    /// Path and query for the upstream; none: as the client wrote them. `covered` is what a prefix match covered, in bytes.
+    /// Returns the rewritten path and query, or `None` if unchanged. `covered` is the byte length of the matched
+    /// prefix.
     ///
     /// # Errors
-    /// 400 when the request makes a path that cannot be sent.
+    /// Fails with status 400 if the result is invalid.
     pub fn target(&self, info: &RequestInfo<'_>, covered: usize) -> Result<Option<PathAndQuery>, SendError> {
         let target = router::upstream_target(self.path.as_deref(), self.options().query.as_ref(), info, covered);
         let target = target.ok().and_then(|changed| changed.map(PathAndQuery::try_from).transpose().ok());
         target.ok_or_else(|| SendError::new(StatusCode::BAD_REQUEST, "the rewritten path is invalid"))
     }
 
-    /// The Host for the upstream; none: the client's. No request goes without one, so a template that comes out empty says nothing.
+    /// Returns the upstream `Host`, or `None` to keep the client's. A template that expands to nothing is ignored.
     ///
     /// # Errors
-    /// 400 when the request makes one that is no host.
+    /// Fails with status 400 if the result is not a valid host.
     pub fn host(&self, info: &RequestInfo<'_>) -> Result<Option<HeaderValue>, SendError> {
         match self.options().host.as_ref().map(|host| info.text(host)).filter(|host| !host.is_empty()) {
             Some(host) => as_host(host).map(Some).ok_or_else(SendError::invalid_request),
@@ -124,7 +125,7 @@ impl Options {
 }
 
 impl Forward {
-    /// The pool of a share that is drawn by weight; none if that share answers by itself.
+    /// Picks a pool by weight, ignoring the canary. Returns `None` for a share with a fixed status.
     pub fn main_pool(&self) -> Option<&Pool> {
         self.shares.pick().ok()
     }

@@ -1,6 +1,6 @@
-//! Session affinity without state: the cookie holds a key on the ring of the members, which every proxy has.
+//! Implements stateless cookie affinity: the cookie holds a key on the hash ring, which is the same on every proxy.
 //!
-//! A random key moves when a new member comes closer to it. A point of a member never does: that is a persistent session.
+//! A random key can move to a new member. A persistent session uses one of its member's own points, which never moves.
 
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
@@ -16,9 +16,9 @@ use crate::upstream::ring;
 #[derive(Debug)]
 pub(super) struct Affinity {
     cookie: config::Affinity,
-    /// What values begin with. It tells them from those of a canary, or of another route with a cookie of the same name.
+    /// Distinguishes this Service's cookie from a canary's or another route's cookie of the same name.
     prefix: String,
-    /// Hides keys from who does not know the name of the Service.
+    /// Obscures the key from clients that do not know the Service name.
     mask: u64,
 }
 
@@ -26,19 +26,19 @@ pub(super) struct Affinity {
 pub(super) struct Session<'a> {
     affinity: &'a Affinity,
     pub(super) key: u64,
-    /// The client has no cookie that counts.
+    /// The client sent no valid cookie.
     new: bool,
     https: bool,
 }
 
 impl Affinity {
     pub(super) fn new(cookie: &config::Affinity, pool: &PoolName) -> Affinity {
-        // Without the variant: sessions outlive a change of protocol or TLS.
+        // The variant is excluded, so that sessions survive a protocol or TLS change.
         let derived = |what: &str| ring::key_of(&format!("{what} {}/{}:{}", pool.namespace, pool.service, pool.port));
         Affinity { cookie: cookie.clone(), prefix: format!("{:016x}", derived("mark")), mask: derived("mask") }
     }
 
-    /// The keys in those cookies of a request that are for this Service.
+    /// Returns the keys in the request's cookies for this Service.
     pub(super) fn keys(&self, info: &RequestInfo<'_>) -> impl Iterator<Item = u64> {
         let digits = info.cookies(&self.cookie.name).filter_map(|value| value.strip_prefix(&self.prefix));
         digits.filter_map(|digits| Some(u64::from_str_radix(digits, 16).ok()? ^ self.mask))
@@ -49,7 +49,7 @@ impl Affinity {
         Session { affinity: self, key: key.unwrap_or_else(rand::random), new: key.is_none(), https: info.https }
     }
 
-    /// The value of `Set-Cookie` (RFC 6265 section 4.1.1).
+    /// Returns the `Set-Cookie` value (RFC 6265 section 4.1.1).
     fn line(&self, key: u64, https: bool) -> String {
         let cookie = &self.cookie;
         let date = |seconds: u32| httpdate::fmt_http_date(SystemTime::now() + Duration::from_secs(seconds.into()));
@@ -69,7 +69,7 @@ impl Affinity {
 }
 
 impl Session<'_> {
-    /// The cookie to set now that this member has answered, if the client needs one.
+    /// Returns the cookie that binds the client to `responder`, if a new one is needed.
     pub(super) fn cookie(&self, responder: SocketAddr, members: &MemberList) -> Option<HeaderValue> {
         let cookie = &self.affinity.cookie;
         let failed_over = || members.by_key(self.key, |_| true).is_none_or(|member| member.address != responder);
@@ -77,7 +77,7 @@ impl Session<'_> {
             return None;
         }
         let key = if cookie.persistent || failed_over() {
-            // Any of its points, so that its sessions scatter while it fails.
+            // A random point spreads the member's sessions over the others if it fails.
             ring::points_of(responder).nth(rand::random_range(0..ring::POINTS))?
         } else {
             self.key

@@ -1,4 +1,4 @@
-//! Where a request goes: to the canary, a share, or the backend that stands in; and how a member is chosen there.
+//! Selects the pool for a request by canary rule or weight, and the load balancing strategy within it.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -11,23 +11,23 @@ use super::affinity::{Affinity, Session};
 use crate::protocol::final_status;
 use crate::upstream::{Pool, Pools, SendError, Strategy, ring};
 
-/// Where one request goes.
+/// The destination of one request.
 pub(super) struct Destination<'a> {
-    /// Or the status that its share answers by itself.
+    /// `Err` is the fixed status of a share without a live pool.
     pub(super) pool: Result<&'a Pool, StatusCode>,
     pub(super) strategy: Strategy<'a>,
     pub(super) session: Option<Session<'a>>,
-    /// The pool is that of the error pages, because the share has no member.
+    /// The pool is the error backend, because the selected share has no members.
     pub(super) is_fallback: bool,
 }
 
-/// Pools and fixed answers, with their weights.
+/// Weighted pools and fixed statuses.
 #[derive(Debug)]
 pub(super) struct Shares(Box<[(u32, Target)]>);
 
 type Target = Result<Arc<Pool>, StatusCode>;
 
-/// A [`Balancing`], built.
+/// The runtime form of [`Balancing`].
 #[derive(Debug, Default)]
 pub(super) enum Balancer {
     #[default]
@@ -37,7 +37,7 @@ pub(super) enum Balancer {
     Cookie(Box<Affinity>),
 }
 
-/// A [`config::Canary`], built.
+/// The runtime form of [`config::Canary`].
 #[derive(Debug)]
 pub(super) struct Canary {
     pub(super) pool: Arc<Pool>,
@@ -51,7 +51,7 @@ impl<'a> Destination<'a> {
         Destination { pool, strategy: Strategy::LeastLoaded, session: None, is_fallback: false }
     }
 
-    /// What the client is answered. When the backend that stands in fails too, the first status counts.
+    /// Returns the status for the client. If the fallback also fails, this is the original 503.
     pub(super) fn status_of(&self, error: &SendError) -> StatusCode {
         if self.is_fallback && error.status().is_server_error() {
             StatusCode::SERVICE_UNAVAILABLE
@@ -62,7 +62,7 @@ impl<'a> Destination<'a> {
 }
 
 impl Shares {
-    /// A share of a pool that is not live answers 503.
+    /// A share whose pool is not live returns 503.
     pub(super) fn build(shares: &[Share], pools: &Pools) -> Result<Shares, String> {
         let build = |share: &Share| match share {
             Share::Status { status, weight } => Ok((*weight, Err(final_status(*status)?))),
@@ -78,7 +78,7 @@ impl Shares {
         self.at(if self.0.len() > 1 && total > 0 { rand::random_range(0..total) } else { 0 })
     }
 
-    /// If all weigh 0 the answer is 500 (Gateway API, HTTPBackendRef.weight).
+    /// Returns 500 if all weights are 0 (Gateway API, HTTPBackendRef.weight).
     fn at(&self, mut point: u64) -> Result<&Pool, StatusCode> {
         for (weight, target) in &self.0 {
             match point.checked_sub(u64::from(*weight)) {
@@ -102,7 +102,7 @@ impl Balancer {
     fn new(balancing: &Balancing, pool: &PoolName) -> Balancer {
         match balancing {
             Balancing::LeastLoaded => Balancer::LeastLoaded,
-            // Not all proxies and routes begin with the same member.
+            // A random offset keeps proxies and routes from all starting with the same member.
             Balancing::RoundRobin => Balancer::RoundRobin(AtomicUsize::new(rand::random::<u16>().into())),
             Balancing::Hash(key) => Balancer::Hash(key.clone()),
             Balancing::Cookie(cookie) => Balancer::Cookie(Box::new(Affinity::new(cookie, pool))),
@@ -114,7 +114,7 @@ impl Balancer {
             Balancer::LeastLoaded => (Strategy::LeastLoaded, None),
             Balancer::RoundRobin(counter) => (Strategy::RoundRobin(counter), None),
             Balancer::Hash(key) => match info.text(key).as_str() {
-                // Or one member would get all who lack the header or cookie.
+                // Otherwise one member would get every request that lacks the header or cookie.
                 "" => (Strategy::LeastLoaded, None),
                 text => (Strategy::Key(ring::key_of(text)), None),
             },
@@ -132,11 +132,11 @@ impl Balancer {
 }
 
 impl Canary {
-    /// `main` is the balancing of the shares.
+    /// `main` is the balancing of the primary backend.
     pub(super) fn build(canary: &config::Canary, pool: Arc<Pool>, main: &Balancing) -> Result<Canary, String> {
         let sticky = !canary.rule.ignore_affinity;
         let balancing = match (main, &canary.balancing) {
-            // Without a cookie here, every client would end up at the shares.
+            // Without its own cookie, the canary would eventually lose every client to the primary.
             (Balancing::Cookie(_), Balancing::LeastLoaded) if sticky => main,
             (_, own) => own,
         };

@@ -1,4 +1,4 @@
-//! Error pages: another backend answers when a member or the way to it fails. What a policy answers never comes here.
+//! Fetches custom error pages from an error backend. Policy denials are never replaced.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,17 +18,17 @@ use crate::protocol::headers::{Changes, remove_all_spellings};
 use crate::telemetry::RequestRecord;
 use crate::upstream::{Pool, UpstreamResponse};
 
-/// How long a page may take to begin, and from one part to the next, in milliseconds.
+/// The timeout for the response head and between body frames.
 const TIMEOUT_MS: u64 = 10_000;
 
 const CODE: &str = "x-code";
 const FORMAT: &str = "x-format";
 const ORIGINAL_URI: &str = "x-original-uri";
-/// What backends for errors take for the word of the proxy.
+/// Error backends trust these headers, so client-supplied values are removed.
 const RESERVED_HEADERS: [&str; 7] =
     [CODE, FORMAT, ORIGINAL_URI, "x-namespace", "x-ingress-name", "x-service-name", "x-service-port"];
 
-/// [`config::ErrorPages`], built.
+/// The runtime form of [`config::ErrorPages`].
 #[derive(Debug)]
 pub(super) struct ErrorPages {
     pool: Arc<Pool>,
@@ -45,22 +45,22 @@ impl ErrorPages {
         Ok(ErrorPages { pool, statuses: pages.statuses.as_slice().into(), only_own, when_empty, headers })
     }
 
-    /// The pool that gets the requests of a share without members.
+    /// Returns the pool that receives requests when the selected share has no members.
     pub(super) fn fallback_pool(&self) -> Option<&Pool> {
         self.when_empty.then_some(&self.pool)
     }
 
-    /// Whether there is a page for this status of the proxy's.
+    /// Returns whether a proxy-generated status has an error page.
     pub(super) fn has(&self, status: StatusCode) -> bool {
         self.statuses.contains(&status.as_u16())
     }
 
-    /// Whether there is one for this status of a member's.
+    /// Returns whether an upstream status has an error page.
     pub(super) fn intercepts(&self, status: StatusCode) -> bool {
         !self.only_own && self.has(status)
     }
 
-    /// Says in a request why the backend for errors gets it.
+    /// Marks a request that goes to the error backend because its pool is empty.
     pub(super) fn set_fallback_headers(&self, original: &Parts, headers: &mut HeaderMap) {
         self.set_error_headers(original, headers);
         headers.insert(CODE, HeaderValue::from_static("503"));
@@ -79,7 +79,7 @@ impl ErrorPages {
         }
     }
 
-    /// The request for a page, from prepared headers; none if no status has one.
+    /// Builds the error page request from the prepared headers. Returns `None` if no status has a page.
     pub(super) fn request(
         &self,
         original: &Parts,
@@ -87,7 +87,7 @@ impl ErrorPages {
         admission: &Admission<'_>,
     ) -> Option<Box<Request<Bytes>>> {
         self.statuses.first()?;
-        // These are about another body and another resource: a page is never 304 or 206.
+        // These headers describe the original resource. An error page must not be 304 or 206.
         let about_another = |name: &str| name == "range" || name.starts_with("if-") || name.starts_with("content-");
         let kept = headers.iter().filter(|(name, _)| !about_another(name.as_str()));
         let mut request = Box::new(Request::new(Bytes::new()));
@@ -98,7 +98,7 @@ impl ErrorPages {
         Some(request)
     }
 
-    /// The page for the answer of a member, whose body no client sees.
+    /// Discards an upstream response and returns the error page for its status.
     pub(super) async fn replace(
         &self,
         upstream: UpstreamResponse,
@@ -111,14 +111,14 @@ impl ErrorPages {
         }
         record.set_reason(format!("upstream status {} was replaced with an error page", head.status.as_u16()));
         let mut response = self.page(head.status, request, record).await;
-        // Without it nobody could log in (RFC 9110 section 11.6.1).
+        // Clients need the challenge to authenticate (RFC 9110 section 11.6.1).
         for challenge in head.headers.get_all(WWW_AUTHENTICATE) {
             response.headers_mut().append(WWW_AUTHENTICATE, challenge.clone());
         }
         response
     }
 
-    /// What the backend answers for a status, or that status if it does not.
+    /// Returns the error page for `status`, or a plain response if the error backend fails.
     pub(super) async fn page(
         &self,
         status: StatusCode,

@@ -4,16 +4,14 @@ use crate::protocol::body::BodyObserver;
 use crate::telemetry::RequestRecord;
 use crate::upstream::Lease;
 
-/// What a request holds until its answer is over.
+/// The resources that a request holds until its response ends.
 #[derive(Debug)]
 pub(super) struct InFlight {
-    /// Its trace.
     pub record: RequestRecord,
-    /// Its member and its connection.
     pub lease: Lease,
 }
 
-/// A connection whose request is still being written cannot take another one.
+/// A connection cannot be reused while its request body is still being written.
 pub(super) fn is_request_sent(record: &RequestRecord) -> bool {
     record.progress.as_ref().is_none_or(|progress| progress.is_done())
 }

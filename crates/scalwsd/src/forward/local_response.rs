@@ -7,7 +7,7 @@ use http::{Response, StatusCode};
 use crate::protocol::body::ResponseBody;
 use crate::telemetry::RequestRecord;
 
-/// An answer of the proxy's own: its status, and its reason as text.
+/// Returns a response whose body is the status code and reason phrase, and finishes `record`.
 pub fn local_response(mut record: RequestRecord, status: StatusCode) -> Response<ResponseBody> {
     record.set_status(status);
     let bodiless = status == StatusCode::NO_CONTENT || status == StatusCode::NOT_MODIFIED;

@@ -1,4 +1,4 @@
-//! Mirrors: a copy of each request goes its own way, and is dropped when too many are under way.
+//! Mirrors requests in the background, dropping copies when too many are in flight.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -14,19 +14,18 @@ use crate::protocol::body::RequestBody;
 use crate::protocol::headers::{as_host, has_token};
 use crate::upstream::Pool;
 
-/// How long a copy may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How many copies of one route are under way at most.
+/// The maximum mirror requests in flight per route.
 const MAX_PER_ROUTE: usize = 128;
-/// And of all routes.
+/// Limits the mirror requests in flight across all routes.
 static GLOBAL_SLOTS: Semaphore = Semaphore::const_new(512);
 
 /// Lists the proxies that have copied a request (RFC 8586 section 2).
 const CDN_LOOP: HeaderName = HeaderName::from_static("cdn-loop");
-/// This process in that list. A fixed name would let any client switch the mirror off.
+/// This process's `CDN-Loop` entry. A fixed name would let any client disable mirroring.
 static PSEUDONYM: LazyLock<String> = LazyLock::new(|| format!("scalws-{:016x}", rand::random::<u64>()));
 
-/// A [`config::Mirror`], built.
+/// The runtime form of [`config::Mirror`].
 #[derive(Debug)]
 pub(super) struct Mirror {
     pool: Arc<Pool>,
@@ -34,11 +33,11 @@ pub(super) struct Mirror {
     slots: Arc<Semaphore>,
 }
 
-/// Where the copy of one request goes.
+/// A mirror request that has not been sent yet.
 pub(super) struct MirrorRequest<'a> {
     mirror: &'a Mirror,
     target: PathAndQuery,
-    /// Those that differ from the original's.
+    /// The headers that differ from the original request.
     headers: HeaderMap,
 }
 
@@ -47,7 +46,7 @@ impl Mirror {
         Mirror { pool, config: config.clone(), slots: Arc::new(Semaphore::new(MAX_PER_ROUTE)) }
     }
 
-    /// None for a copy of ours that has come back, and for one that cannot be written.
+    /// Returns `None` if the request is a looped copy or the mirror request would be invalid.
     pub(super) fn prepare(&self, info: &RequestInfo<'_>) -> Option<MirrorRequest<'_>> {
         if has_token(info.headers, &CDN_LOOP, &PSEUDONYM) {
             return None;
@@ -60,7 +59,7 @@ impl Mirror {
 }
 
 impl MirrorRequest<'_> {
-    /// Sends the copy as soon as the original's body has passed.
+    /// Sends the copy once the original body has been read.
     pub(super) fn send_after(self, original: &mut Request<RequestBody>) {
         let mut copy = Request::new(());
         *copy.method_mut() = original.method().clone();

@@ -1,4 +1,4 @@
-//! Forwarding: where a request goes, the request as the upstream gets it, and the answer on its way back.
+//! Forwards a request: selects its destination, rewrites it, and relays the response.
 
 mod action;
 mod affinity;
@@ -33,33 +33,33 @@ use destination::Destination;
 pub use local_response::local_response;
 use response_rewrite::Replacements;
 
-/// The route that a request takes, and what matching it showed.
+/// The matched route of a request that is about to be forwarded.
 #[derive(Debug)]
 pub struct ForwardContext<'a> {
     /// The route's action.
     pub forward: &'a Forward,
-    /// The path in normal form.
+    /// The normalized path.
     pub path: &'a str,
-    /// How many bytes of it a prefix match covered, as the router says.
+    /// The byte length of the matched path prefix.
     pub covered: usize,
-    /// The groups of the expression that matched.
+    /// The capture groups of a regular expression match.
     pub captures: Option<&'a router::Captures>,
-    /// What the policies made of the request.
+    /// The result of the route's policies.
     pub admission: &'a Admission<'a>,
 }
 
-/// What is settled while the request is still there, for when it is gone.
+/// Values derived from the request that are needed after it has been sent.
 struct Plan<'a> {
     destination: Destination<'a>,
     deadline: Option<Instant>,
     websocket: Option<websocket::UpgradeRequest>,
     replacements: Option<Box<Replacements<'a>>>,
-    /// The request for an error page, but for its status.
+    /// The error page request, still without `X-Code`.
     page: Option<Box<Request<Bytes>>>,
 }
 
 impl<'a> ForwardContext<'a> {
-    /// Forwards a request and gives the answer.
+    /// Forwards the request and returns the response.
     pub async fn run(
         self,
         mut record: RequestRecord,
@@ -113,7 +113,7 @@ impl<'a> ForwardContext<'a> {
         }
     }
 
-    /// Moves the client's head into the request for the upstream, and sends the mirror its copy.
+    /// Moves the client's head into the upstream request and schedules the mirror request.
     fn prepare(
         &self,
         head: &mut Parts,
@@ -123,7 +123,7 @@ impl<'a> ForwardContext<'a> {
         record: &mut RequestRecord,
     ) -> Result<(), SendError> {
         let (forward, options) = (self.forward, self.forward.options());
-        // Templates see the request as it came, so all are filled before it changes.
+        // Templates refer to the original request, so expand them before modifying it.
         let info = origin.request_info(head, self.path, self.captures);
         let target = forward.target(&info, self.covered)?.or_else(|| head.uri.path_and_query().cloned());
         let host = forward.host(&info)?;
@@ -195,7 +195,7 @@ impl<'a> ForwardContext<'a> {
             .map_err(|status| SendError::new(status, "the selected backend is unavailable or has a fixed status"))?;
         let progress = record.progress.clone();
         let (progress, deadline) = (progress.as_deref(), plan.deadline);
-        // A gRPC client may wait for an answer before it ends its stream.
+        // HTTP/2 pools always stream: a gRPC client may wait for a response before ending its request.
         if progress.is_some() && !stream_request && pool.protocol != UpstreamProtocol::H2 {
             timeouts
                 .wait(pin!(request.body_mut().buffer()), progress, deadline)
@@ -212,7 +212,7 @@ impl<'a> ForwardContext<'a> {
     }
 }
 
-/// Each header with its value, if it has one.
+/// Expands header templates. An empty or invalid value becomes `None`.
 fn computed_headers<'a>(
     templates: &'a [(HeaderName, config::Template)],
     info: &RequestInfo<'_>,

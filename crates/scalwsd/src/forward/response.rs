@@ -1,4 +1,4 @@
-//! The answer of a member on its way to the client.
+//! Converts an upstream response into the response to the client.
 
 use http::header::SET_COOKIE;
 use http::{Response, StatusCode};
@@ -50,7 +50,7 @@ impl ForwardContext<'_> {
     }
 }
 
-/// An answer without what belongs to the member's connection.
+/// Keeps only the status, the end-to-end headers and the body.
 pub(super) fn without_hop_by_hop(response: Response<Incoming>) -> Response<Incoming> {
     let (mut head, body) = response.into_parts();
     headers::remove_hop_by_hop(&mut head.headers);

@@ -1,4 +1,4 @@
-//! What a backend says of its own address, put as clients see it: `Location`, `Refresh`, and the scope of cookies.
+//! Rewrites backend addresses in `Location`, `Refresh` and `Set-Cookie` response headers.
 
 use config::Replace;
 use http::header::{Entry, LOCATION, REFRESH, SET_COOKIE};
@@ -7,10 +7,10 @@ use router::RequestInfo;
 
 use super::action::Options;
 
-/// What is there, and what is put in its place.
+/// The text to find and its replacement.
 type Pair<'a> = Option<(&'a str, String)>;
 
-/// The replacements of a route, filled from one request.
+/// A route's replacements, expanded for one request.
 pub(super) struct Replacements<'a> {
     location: Pair<'a>,
     domain: Pair<'a>,
@@ -18,7 +18,7 @@ pub(super) struct Replacements<'a> {
 }
 
 impl<'a> Replacements<'a> {
-    /// None if the route has none.
+    /// Returns `None` if the route has no replacements.
     pub(super) fn of(options: &'a Options, info: &RequestInfo<'_>) -> Option<Box<Replacements<'a>>> {
         let all = [&options.location, &options.cookie_domain, &options.cookie_path].map(Option::as_deref);
         all.iter().any(Option::is_some).then(|| {
@@ -44,24 +44,24 @@ impl<'a> Replacements<'a> {
     fn url(&self, url: &str) -> Option<String> {
         let (from, to) = self.location.as_ref()?;
         let new = format!("{to}{}", url.strip_prefix(from)?);
-        // A path stays a path: `//name` would be another server (RFC 3986 section 4.2).
+        // Prevent an open redirect: `//name` refers to another host (RFC 3986 section 4.2).
         let path = new.starts_with('/') && !from.starts_with("//");
         Some(if path { format!("/{}", new.trim_start_matches(['/', '\\'])) } else { new })
     }
 
-    /// An attribute of a cookie (RFC 6265 section 5.2), if it changes.
+    /// Returns the rewritten cookie attribute (RFC 6265 section 5.2), or `None` if unchanged.
     fn attribute(&self, attribute: &str) -> Option<String> {
         let (name, value) = attribute.split_once('=')?;
         let (dot, to, rest) = match (name.trim().to_ascii_lowercase().as_str(), &self.domain, &self.path) {
             ("domain", Some((from, to)), _) => {
                 let same = value.trim().trim_start_matches('.').eq_ignore_ascii_case(from.trim_start_matches('.'));
-                // As in nginx, a leading dot is the backend's to choose.
+                // As in nginx, the backend's leading dot is preserved.
                 (if value.trim().starts_with('.') { "." } else { "" }, to.trim_start_matches('.'), same.then_some("")?)
             }
             ("path", _, Some((from, to))) => ("", to.as_str(), value.trim().strip_prefix(from)?),
             _ => return None,
         };
-        // What a client chose adds no attribute.
+        // Client-influenced text must not inject an attribute.
         Some(format!("{name}={dot}{}{rest}", to.replace(';', "%3B")))
     }
 }

@@ -1,4 +1,4 @@
-//! WebSocket over HTTP/1.1 (RFC 6455): the handshake is forwarded and checked, then bytes are piped both ways.
+//! Proxies WebSocket over HTTP/1.1 (RFC 6455): validates the handshake, then relays bytes in both directions.
 
 use std::sync::Arc;
 
@@ -19,18 +19,17 @@ use crate::protocol::body::ResponseBody;
 use crate::protocol::headers::has_token;
 use crate::protocol::pipe::{PipeOutcome, pipe};
 
-/// What RFC 6455 section 1.3 appends to the key.
+/// The key suffix from RFC 6455 section 1.3.
 const GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
-/// A client asks for WebSocket.
+/// A valid WebSocket upgrade request.
 #[derive(Debug)]
 pub(super) struct UpgradeRequest {
-    /// What the member must answer.
+    /// The expected `Sec-WebSocket-Accept`.
     accept: String,
 }
 
-/// Whether a request asks for WebSocket. Every other `Upgrade` is ignored, as RFC 9110 section 7.8 allows: a protocol that
-/// is not known here would lead around every route.
+/// Parses a WebSocket upgrade. Other upgrades are ignored (RFC 9110 section 7.8), because they could bypass routing.
 pub(super) fn parse_upgrade(head: &Parts) -> Option<UpgradeRequest> {
     let mut keys = head.headers.get_all(SEC_WEBSOCKET_KEY).iter();
     let key = keys.next()?;
@@ -45,7 +44,7 @@ pub(super) fn parse_upgrade(head: &Parts) -> Option<UpgradeRequest> {
 }
 
 fn accept_of(key: &[u8]) -> String {
-    // SHA-1 is what the RFC asks for; nothing secret depends on it.
+    // The RFC requires SHA-1. It is not used for security.
     let mut hash = ring::digest::Context::new(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY);
     hash.update(key);
     hash.update(GUID.as_bytes());
@@ -53,14 +52,13 @@ fn accept_of(key: &[u8]) -> String {
 }
 
 impl UpgradeRequest {
-    /// Asks the member.
     pub(super) fn set_headers(&self, headers: &mut HeaderMap) {
         headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
         headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
     }
 }
 
-/// Answers 101 and pipes, if the member's answer is the right one.
+/// Validates the member's handshake, then returns 101 and starts the tunnel.
 pub(super) fn open(
     requested: UpgradeRequest,
     mut in_flight: InFlight,
@@ -78,7 +76,6 @@ pub(super) fn open(
     }
     let member = hyper::upgrade::on(&mut response);
     in_flight.record.set_status(StatusCode::SWITCHING_PROTOCOLS);
-    // From here on there are no request heads on this connection any more.
     in_flight.record.peer.mark_upgraded();
     let mut to_client = Response::new(ResponseBody::fixed(""));
     *to_client.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
@@ -97,7 +94,7 @@ pub(super) fn open(
         if let Some(why) = outcome.why {
             in_flight.record.set_reason(why);
         }
-        // The connection to the member is used up.
+        // An upgraded connection is never reused.
         drop(in_flight);
     });
     to_client
@@ -134,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_whole_websocket_handshake_is_one() {
+    fn an_upgrade_requires_all_websocket_headers() {
         assert!(requested(&[]));
         for change in [
             ("connection", Some("keep-alive")),

@@ -1,4 +1,4 @@
-//! Reading a ClientHello, in however many pieces it comes, and keeping its bytes for a member that may get them.
+//! Reads a possibly fragmented ClientHello and keeps its bytes for TLS passthrough.
 
 use std::io::{self, ErrorKind, Read};
 
@@ -6,10 +6,9 @@ use rustls::server::{Accepted, Acceptor};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-/// The most bytes that are read for one.
 const BYTES_MAX: usize = 64 * 1024;
 
-/// The ClientHello, and all bytes that were taken from the stream. Nothing is written, but the alert for one that is none.
+/// Returns the ClientHello and all bytes consumed. Writes nothing except an alert for an invalid message.
 pub(super) async fn read(stream: &mut TcpStream) -> io::Result<(Accepted, Vec<u8>)> {
     let (mut acceptor, mut taken) = (Acceptor::default(), Vec::new());
     while taken.len() < BYTES_MAX {
@@ -34,7 +33,7 @@ pub(super) async fn read(stream: &mut TcpStream) -> io::Result<(Accepted, Vec<u8
     Err(io::Error::other("the ClientHello is too long"))
 }
 
-/// Reads what is there, and keeps a copy.
+/// Reads without blocking and keeps a copy.
 struct TeeReader<'a> {
     stream: &'a TcpStream,
     taken: &'a mut Vec<u8>,

@@ -1,4 +1,4 @@
-//! One client connection: which HTTP it speaks, its limits, and its orderly end.
+//! Serves HTTP/1 or HTTP/2 on a client connection, with limits and graceful shutdown.
 
 use std::convert::Infallible;
 use std::io;
@@ -26,40 +26,38 @@ use crate::protocol::head_guard::Scanner;
 use crate::snapshot::Listener;
 use crate::tls::client_auth::ClientAuthResult;
 
-/// How long a client may take for a request head; an idle kept connection is closed after it, too.
+/// The timeout for reading a request head. It also closes idle keep-alive connections.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a kept connection may go on to bring requests once it is to end. A client may be sending its next one at this moment: it is
-/// answered, and told that it was the last (RFC 9112 section 9.6). HTTP/2 has a frame for that.
+/// How long a draining HTTP/1 connection still accepts a request. One may already be in transit; it is served with
+/// `Connection: close` (RFC 9112 section 9.6). HTTP/2 uses GOAWAY instead.
 const KEEP_ALIVE_GRACE: Duration = Duration::from_secs(2);
-/// How long a client may take no byte of what is written to it.
+/// The timeout for a write that makes no progress.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The most bytes of one HTTP/1 request head, and of one HTTP/2 header list.
+/// The maximum size of an HTTP/1 request head or an HTTP/2 header list.
 const HEAD_BYTES: usize = 64 * 1024;
-/// How many requests of one HTTP/2 connection run at the same time.
+/// The maximum concurrent streams per HTTP/2 connection.
 const MAX_STREAMS: u32 = 128;
-/// What an HTTP/2 client sends first (RFC 9113 section 3.4).
+/// The HTTP/2 connection preface (RFC 9113 section 3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// What is known about a connection before it speaks HTTP.
+/// The metadata of an accepted connection.
 #[derive(Debug)]
 pub(super) struct Accepted {
     /// The client's address.
     pub client: SocketAddr,
-    /// The listener it came to.
+    /// The listener that accepted the connection.
     pub listener: ListenerName,
-    /// That listener as it was then.
+    /// The listener's configuration at accept time.
     pub accepted_by: Arc<Listener>,
-    /// The port that the client connected to, if the PROXY protocol says it.
+    /// The destination port from the PROXY protocol header.
     pub proxy_protocol_port: Option<u16>,
-    /// What came of asking for its certificate, if it was asked.
+    /// The result of client certificate verification, if a certificate was requested.
     pub client_auth: Option<Box<ClientAuthResult>>,
-    /// Counts it.
     pub open: ConnectionGuard,
-    /// Becomes true when the connection should end in order.
+    /// Becomes `true` to request a graceful shutdown.
     pub stop: watch::Receiver<bool>,
 }
 
-/// Which HTTP a connection speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Version {
     /// HTTP/1.1 or 1.0.
@@ -73,14 +71,14 @@ pub(super) async fn serve_plain(proxy: Arc<Proxy>, mut io: tokio::net::TcpStream
     let mut stop = accepted.stop.clone();
     let first = tokio::select! {
         first = tokio::time::timeout(HEAD_TIMEOUT, detect_version(&mut io)) => first,
-        // Nothing was asked on it yet: it can be closed at once.
+        // No request has arrived, so the connection can close immediately.
         () = stopped(&mut stop) => return,
     };
     let Ok(Ok((first, version))) = first else { return };
     serve(proxy, ClientStream::new(first, io, version), accepted, version, false).await;
 }
 
-/// Serves a connection inside TLS.
+/// Serves a connection after its TLS handshake.
 pub(super) async fn serve_tls<IO>(proxy: Arc<Proxy>, io: IO, accepted: Accepted, version: Version)
 where
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -88,13 +86,13 @@ where
     serve(proxy, ClientStream::new(Bytes::new(), io, version), accepted, version, true).await;
 }
 
-/// Waits until the connection should end in order. When nobody can say so any more, it should.
+/// Waits until shutdown is requested or the sender is dropped.
 pub(super) async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // The result holds a lock, which must not live across a wait.
+    // The result holds a lock, which must not be held across an await.
     let _stopped = stop.wait_for(|stop| *stop).await.is_ok();
 }
 
-/// Reads until it is clear whether the preface of HTTP/2 comes.
+/// Reads enough bytes to detect the HTTP/2 preface, and returns them.
 async fn detect_version(io: &mut (impl AsyncRead + Unpin)) -> io::Result<(Bytes, Version)> {
     let mut first = BytesMut::with_capacity(4096);
     loop {
@@ -166,7 +164,7 @@ where
                 .max_send_buf_size(256 * 1024)
                 .initial_stream_window_size(256 * 1024)
                 .initial_connection_window_size(1024 * 1024)
-                // A client that is gone without a word is noticed.
+                // PINGs detect clients that vanish without closing.
                 .keep_alive_interval(Duration::from_secs(30))
                 .keep_alive_timeout(Duration::from_secs(20));
             let mut connection = pin!(builder.serve_connection(io, service));
@@ -185,8 +183,8 @@ where
     }
 }
 
-/// A stream that gives bytes which were read already first, shows HTTP/1 bytes to the scanner, and breaks when the client
-/// takes nothing for too long: a body that waits for such a client would hold the member's connection for ever.
+/// Replays the bytes read for version detection, feeds HTTP/1 bytes to the scanner, and enforces the write timeout.
+/// Without that timeout, a stalled client would occupy an upstream connection forever.
 #[derive(Debug)]
 struct ClientStream<IO> {
     first: Bytes,
@@ -202,7 +200,7 @@ impl<IO> ClientStream<IO> {
         ClientStream { first, io, scanner, write_timeout: WRITE_TIMEOUT, stalled: None }
     }
 
-    /// Limits how long a write may stand still.
+    /// Applies the write timeout to a pending write.
     fn limit<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if written.is_ready() {
             self.stalled = None;
@@ -270,13 +268,13 @@ mod tests {
     use tokio::io::AsyncWriteExt;
 
     #[tokio::test]
-    async fn a_client_that_takes_nothing_is_given_up_and_a_slow_one_is_not() {
+    async fn a_stalled_write_times_out() {
         let (near, mut far) = tokio::io::duplex(4);
         let mut stream = ClientStream::new(Bytes::new(), near, Version::Http1);
         stream.write_timeout = Duration::from_millis(200);
         let writing = tokio::spawn(async move {
             stream.write_all(b"12345678").await?;
-            // Half of it was taken; nobody takes the rest.
+            // The client reads only the first four bytes.
             stream.write_all(b"more").await
         });
         let mut half = [0; 4];
@@ -286,7 +284,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_first_bytes_tell_http_2_from_http_1() {
+    async fn the_preface_selects_http_2() {
         for (bytes, wanted) in [
             (&b"GET / HTTP/1.1\r\n"[..], Version::Http1),
             (b"PRI / HTTP/1.1\r\n", Version::Http1),

@@ -1,4 +1,4 @@
-//! TLS handshakes: the name in the ClientHello decides who serves, before anything is answered.
+//! Terminates, passes through or rejects a TLS connection based on its SNI.
 
 use std::io;
 use std::sync::Arc;
@@ -18,32 +18,30 @@ use crate::handler::Proxy;
 use crate::snapshot::{Handshake, Host, Passthrough, Protocol, Snapshot};
 use crate::tls::client_auth::{ClientAuth, ClientAuthResult};
 
-/// How long a handshake may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A fatal alert `unrecognized_name` as a TLS record (RFC 8446 sections 5.1 and 6.2, RFC 6066 section 3).
 const UNRECOGNIZED_NAME: [u8; 7] = [21, 3, 3, 0, 2, 2, 112];
 
-/// Who makes a handshake.
 enum Decision {
     Terminate(Arc<ServerConfig>, Option<Arc<ClientAuth>>),
     Passthrough(Arc<Passthrough>),
 }
 
-/// What a connection is when this proxy has done its part of the handshake.
+/// A connection after the proxy's part of the handshake.
 enum Established {
     Terminated(Box<TlsStream<TcpStream>>, Option<Box<ClientAuthResult>>),
     Passthrough(Arc<Passthrough>, PeekedStream),
 }
 
-/// Nothing if the handshake is refused. Without a name it is that of the catch-all host.
+/// Returns `None` to reject the handshake. Without SNI, the catch-all host applies.
 fn decide(snapshot: &Snapshot, listener: ListenerName, name: &str) -> Option<Decision> {
     let Protocol::Tls(termination, unknown) = &snapshot.listeners.get(&listener)?.protocol else { return None };
     let handshake = match snapshot.router.find_host(listener, name.strip_suffix('.').unwrap_or(name)) {
         None => unknown,
         Some(table) => match &**table.host()? {
             Host::Live(Some(handshake)) => handshake,
-            // Not live, or it says nothing about TLS: nothing else steps in.
+            // Never fall back to another host.
             Host::Live(None) | Host::NotLive => return None,
         },
     };
@@ -57,13 +55,13 @@ fn decide(snapshot: &Snapshot, listener: ListenerName, name: &str) -> Option<Dec
     }
 }
 
-/// Does the handshake and serves the connection.
+/// Performs the handshake and serves the connection.
 pub(super) async fn serve(proxy: Arc<Proxy>, stream: TcpStream, accepted: Accepted) {
     let mut stop = accepted.stop.clone();
     let established = tokio::select! {
-        // Boxed, so that its memory is not held for as long as the connection.
+        // Boxed, so that the memory is freed after the handshake.
         established = tokio::time::timeout(TIMEOUT, Box::pin(handshake(&proxy, stream, accepted.listener))) => established,
-        // Nothing was asked on it yet: it can be closed at once.
+        // No request has arrived, so the connection can close immediately.
         () = stopped(&mut stop) => return,
     };
     match established {

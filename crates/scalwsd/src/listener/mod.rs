@@ -1,4 +1,4 @@
-//! Listeners: opened and closed as the configuration says, each with its accept loop.
+//! Opens and closes listeners to match the configuration, and runs their accept loops.
 
 mod client_hello;
 mod connection;
@@ -24,16 +24,16 @@ use crate::resource::{Fault, Faults};
 use crate::snapshot::{Protocol, Snapshot};
 use connection::Accepted;
 
-/// Where sockets come from.
+/// The source of listening sockets.
 #[derive(Debug)]
 pub enum Sockets {
-    /// From the keeper.
+    /// Obtained from the socket keeper.
     Keeper(process::sockets::Client),
-    /// Opened here.
+    /// Bound by this process.
     Own,
 }
 
-/// All open listeners. One task owns it.
+/// The open listeners.
 #[derive(Debug)]
 pub struct Listeners {
     proxy: Arc<Proxy>,
@@ -49,12 +49,12 @@ struct Running {
 }
 
 impl Listeners {
-    /// None yet.
+    /// Creates an empty set.
     pub fn new(proxy: Arc<Proxy>, sockets: Sockets) -> Listeners {
         Listeners { proxy, sockets, running: BTreeMap::new(), faults: BTreeMap::new() }
     }
 
-    /// Closes the listeners that a snapshot does not have. Their connections end in order.
+    /// Closes the listeners that are not in `snapshot` and drains their connections.
     pub async fn close_missing(&mut self, snapshot: &Snapshot) {
         self.faults.retain(|name, _| snapshot.listeners.contains_key(name));
         let gone: Vec<ListenerName> =
@@ -64,7 +64,7 @@ impl Listeners {
         }
     }
 
-    /// Opens the listeners of a snapshot that are not open. What cannot be opened is a fault of the environment.
+    /// Opens the new listeners in `snapshot`. Failures are reported by [`Listeners::faults`].
     pub async fn open_missing(&mut self, snapshot: &Snapshot) {
         for name in snapshot.listeners.keys() {
             if self.running.contains_key(name) {
@@ -78,7 +78,7 @@ impl Listeners {
                 }
                 Err(error) => {
                     tracing::warn!(listener = %name, %error, repeats = true, "failed to open the listener; retrying");
-                    // Whatever keeps a port from being opened, no object is to blame.
+                    // Any bind failure is an environment fault, not the fault of an object.
                     self.faults.insert(*name, Fault { code: codes::PORT_TAKEN, message: error.message });
                 }
             }
@@ -104,7 +104,7 @@ impl Listeners {
     async fn close(&mut self, name: ListenerName) {
         let Some(running) = self.running.remove(&name) else { return };
         running.stop.send_replace(true);
-        // It ends at once: it waits for nothing but this and new connections.
+        // The accept loop exits promptly on the stop signal.
         if let Err(error) = running.accepting.await {
             tracing::error!(listener = %name, %error, "accept loop failed");
         }
@@ -117,21 +117,21 @@ impl Listeners {
         }
     }
 
-    /// Stops accepting everywhere. Connections end in order.
+    /// Stops all accept loops and shuts connections down gracefully.
     pub async fn drain(&mut self) {
         for (_, running) in std::mem::take(&mut self.running) {
             running.stop.send_replace(true);
-            // The result only says whether the loop had panicked before.
+            // An error only means that the loop panicked earlier.
             let _ended = running.accepting.await;
         }
     }
 
-    /// What could not be opened, by `kind/name`.
+    /// Returns the listeners that failed to open, by `kind/name`.
     pub fn faults(&self) -> Faults {
         self.faults.iter().map(|(name, fault)| (format!("listener/{name}"), fault.clone())).collect()
     }
 
-    /// Those that accept connections, such as `tcp/443`.
+    /// Returns the names of the listeners that accept connections, such as `tcp/443`.
     pub fn listening(&self) -> Vec<String> {
         self.running.iter().filter(|(_, r)| !r.accepting.is_finished()).map(|(name, _)| name.to_string()).collect()
     }
@@ -150,7 +150,7 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
             Ok((stream, client)) => {
                 backoff = BACKOFF_MIN;
                 if stream.set_nodelay(true).is_err() {
-                    // The client is gone already.
+                    // The client has already disconnected.
                     continue;
                 }
                 let Some(accepted_by) = proxy.snapshot.load().listeners.get(&name).cloned() else { continue };
@@ -173,7 +173,7 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
             }
             Err(error) if is_connection_error(&error) => {}
             Err(error) => {
-                // Descriptors or memory ran out: what is open goes on, and others wait in the queue.
+                // Out of file descriptors or memory. New connections wait in the backlog.
                 tracing::warn!(listener = %name, %error, repeats = true, "failed to accept connections; backing off");
                 proxy.metrics().accept_pauses.inc();
                 tokio::time::sleep(backoff).await;
@@ -190,7 +190,7 @@ fn serve(proxy: Arc<Proxy>, stream: TcpStream, accepted: Accepted) {
     };
 }
 
-/// Serves a connection that must begin with a header of the PROXY protocol.
+/// Serves a connection that must start with a PROXY protocol header.
 async fn serve_proxy_protocol(proxy: Arc<Proxy>, mut stream: TcpStream, mut accepted: Accepted) {
     let header = tokio::select! {
         header = proxy_protocol::read(&mut stream) => header,
@@ -201,7 +201,7 @@ async fn serve_proxy_protocol(proxy: Arc<Proxy>, mut stream: TcpStream, mut acce
             serve(proxy, stream, Accepted { client, proxy_protocol_port: Some(port), ..accepted })
         }
         Ok(None) => serve(proxy, stream, accepted),
-        // Health checks connect and leave.
+        // Health checks disconnect without sending anything.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof || is_connection_error(&error) => {}
         Err(error) => {
             let listener = accepted.listener;
@@ -213,7 +213,7 @@ async fn serve_proxy_protocol(proxy: Arc<Proxy>, mut stream: TcpStream, mut acce
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
-/// Errors that concern the one connection which would have been accepted (accept(2)).
+/// Returns whether an accept(2) error affects only one connection.
 fn is_connection_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),

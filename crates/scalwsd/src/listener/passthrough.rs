@@ -1,4 +1,4 @@
-//! TLS that is passed through: a member gets the client's bytes as they are, from the first on.
+//! Relays a TLS connection to a member without terminating it.
 
 use std::time::{Instant, SystemTime};
 
@@ -12,22 +12,21 @@ use crate::protocol::pipe::pipe;
 use crate::snapshot::Passthrough;
 use crate::telemetry::access_log::{Line, Time, milliseconds};
 
-/// Milliseconds to a connection with a member.
 const CONNECT_MS: u64 = 5_000;
-/// Milliseconds without a byte in either direction. Long, because nothing is known of what is spoken inside.
+/// The idle timeout is long because the inner protocol is unknown.
 const IDLE_MS: u64 = 3_600_000;
 
 /// A connection whose ClientHello was read.
 pub(super) struct PeekedStream {
     pub(super) stream: TcpStream,
-    /// The name in it.
+    /// The SNI.
     pub(super) name: String,
-    /// What was taken from the stream.
+    /// The bytes already consumed from the stream.
     pub(super) taken: Vec<u8>,
 }
 
 impl Passthrough {
-    /// Serves a connection to its end and logs it. A drain waits for it: there is no way to ask for an orderly end.
+    /// Relays and logs a connection. A drain waits for it, because it cannot be shut down gracefully.
     pub(super) async fn serve(&self, proxy: &Proxy, mut peeked: PeekedStream, accepted: Accepted) {
         let (started, name) = (Instant::now(), std::mem::take(&mut peeked.name));
         let mut line = Line {
@@ -50,7 +49,7 @@ impl Passthrough {
         proxy.telemetry.access_log.log(&line, accepted.accepted_by.options.access_log);
     }
 
-    /// Gives the status that a request would have had, and what went wrong.
+    /// Returns the equivalent HTTP status and the error, if any.
     async fn splice(&self, proxy: &Proxy, peeked: PeekedStream, line: &mut Line<'_>) -> (StatusCode, Option<String>) {
         let (member, load) = match self.pool.stream(CONNECT_MS).await {
             Ok(connected) => connected,

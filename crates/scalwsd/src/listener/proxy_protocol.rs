@@ -1,4 +1,4 @@
-//! The PROXY protocol, versions 1 and 2: a load balancer says whose connection it passes on.
+//! Reads PROXY protocol headers (versions 1 and 2), in which a load balancer reports the client address.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,26 +8,21 @@ use ppp::{v1, v2};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-/// How long a header may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The most bytes of a header of version 1 (section 2.1 of the protocol).
+/// The maximum size of a version 1 header (section 2.1 of the specification).
 const TEXT_BYTES_MAX: usize = 107;
-/// The most bytes of addresses and extensions in a header of version 2.
+/// The maximum size of the addresses and TLVs in a version 2 header.
 const BINARY_BYTES_MAX: u16 = 4096;
 
-/// The connection that the client made.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ProxyHeader {
-    /// Its source.
+    /// The original source address.
     pub client: SocketAddr,
-    /// The port that it was made to.
+    /// The original destination port.
     pub port: u16,
 }
 
-/// Reads a header and not a byte more. Nothing if it names no client, as that of a health check does.
-///
-/// # Errors
-/// When anything else comes, or it takes too long.
+/// Reads exactly one header. Returns `None` if it has no client address, as for health checks.
 pub(super) async fn read(stream: &mut TcpStream) -> io::Result<Option<ProxyHeader>> {
     let reading = async {
         // Shorter than any header; in version 2 the length follows.
@@ -51,7 +46,7 @@ async fn read_text(stream: &mut TcpStream, mut header: Vec<u8>) -> io::Result<Op
         }
         let mut ahead = [0; TEXT_BYTES_MAX];
         let available = stream.peek(&mut ahead).await?;
-        // At least one, so that the end of the stream is noticed.
+        // Read at least one byte to detect EOF.
         let wanted = ahead.iter().position(|byte| *byte == b'\n').map_or(available.max(1), |at| at + 1);
         read_more(stream, &mut header, wanted).await?;
     }

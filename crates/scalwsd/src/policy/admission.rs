@@ -1,4 +1,4 @@
-//! One request's way through the policies of its route, and what they leave on the request and on its answer.
+//! Evaluates a route's policies for one request, and applies their header changes.
 
 use std::sync::Arc;
 
@@ -13,37 +13,37 @@ use super::{AdmissionRequest, Denial, Policy, Reason, Slot};
 use crate::clock;
 use crate::protocol::headers::{self, X_REQUEST_ID};
 
-/// How a request that is not denied goes on.
+/// The next step for an allowed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admitted {
-    /// To the action of its route.
+    /// Run the route's action.
     Request,
-    /// Nowhere: it is a CORS preflight, and the answer is 204.
+    /// Respond to the CORS preflight with 204.
     Preflight,
 }
 
-/// What the policies of a route make of one request.
+/// The policy state of one request.
 #[derive(Debug)]
 pub struct Admission<'a> {
     policies: &'a [Arc<Policy>],
-    /// The first policy with CORS speaks for all, with the origin that it allows.
+    /// The first CORS policy, and the origin that it allows.
     cors: Option<(&'a Cors, Option<HeaderValue>)>,
     auth_output: AuthOutput,
 }
 
 impl<'a> Admission<'a> {
-    /// Nothing is decided yet about a request with these headers.
+    /// Prepares to evaluate `policies` for a request with these headers.
     pub fn new(policies: &'a [Arc<Policy>], headers: &HeaderMap) -> Admission<'a> {
         let cors = policies.iter().find_map(|policy| policy.cors.as_deref());
         let cors = cors.map(|cors| (cors, router::cors::allowed_origin(&cors.origins, headers)));
         Admission { policies, cors, auth_output: AuthOutput::default() }
     }
 
-    /// Takes each step for all policies before the next, the cheap ones first. What comes into `slots` is to be kept until the answer
-    /// is over.
+    /// Checks deny lists, limits, CORS preflight and then access controls, each across all policies. The caller must
+    /// keep `slots` until the response ends.
     ///
     /// # Errors
-    /// When the request is not let in.
+    /// Fails if the request is denied.
     pub async fn decide(&mut self, incoming: &AdmissionRequest<'_>, slots: &mut Vec<Slot>) -> Result<Admitted, Denial> {
         let RequestInfo { client, method, headers, .. } = incoming.info;
         if self.policies.iter().any(|policy| policy.deny.contains(client)) {
@@ -52,7 +52,7 @@ impl<'a> Admission<'a> {
         for limits in self.policies.iter().filter_map(|policy| policy.limits.as_ref()) {
             slots.extend(limits.take(client, clock::now_ns())?);
         }
-        // Browsers send no credentials with it.
+        // Preflight requests carry no credentials.
         if self.cors.as_ref().is_some_and(|(cors, _)| router::cors::is_preflight(&cors.origins, method, headers)) {
             return Ok(Admitted::Preflight);
         }
@@ -62,7 +62,7 @@ impl<'a> Admission<'a> {
         Ok(Admitted::Request)
     }
 
-    /// Asks the access controls of a policy until the outcome is certain.
+    /// Evaluates a policy's access controls, stopping once `satisfy` determines the result.
     async fn satisfy(&mut self, policy: &Policy, incoming: &AdmissionRequest<'_>) -> Result<(), Denial> {
         let mut denied = None;
         let mut conclude = |vote: Result<(), Denial>| match (policy.satisfy, vote) {
@@ -84,7 +84,7 @@ impl<'a> Admission<'a> {
         {
             return outcome;
         }
-        // Boxed, or every request would carry the room for a second one.
+        // Boxed to keep the future small for requests without external authentication.
         if let Some(external) = &policy.external
             && let Some(outcome) = conclude(Box::pin(external.check(incoming, &mut self.auth_output)).await)
         {
@@ -93,7 +93,7 @@ impl<'a> Admission<'a> {
         denied.map_or(Ok(()), Err)
     }
 
-    /// Takes from a request that was let in, by whichever control, its password and all that only a service may say of it.
+    /// Removes Basic credentials and spoofed identity headers, whichever control allowed the request.
     pub fn redact(&self, headers: &mut HeaderMap) {
         if self.policies.iter().any(|policy| policy.basic.is_some()) {
             headers.remove(AUTHORIZATION);
@@ -104,17 +104,17 @@ impl<'a> Admission<'a> {
         }
     }
 
-    /// The headers that a backend gets from an authentication service or not at all.
+    /// Returns the headers that only an authentication service may set.
     pub fn reserved(&self) -> impl Iterator<Item = &HeaderName> {
         self.policies.iter().flat_map(|policy| &policy.external).flat_map(|external| &external.response_headers)
     }
 
-    /// The id under which authentication services saw the request, if any was asked.
+    /// Returns the request ID sent to authentication services, if any were called.
     pub fn request_id(&self) -> Option<HeaderValue> {
         self.auth_output.id.clone()
     }
 
-    /// Puts what authentication services say of the client into a request that is otherwise ready, so that nothing takes it away.
+    /// Sets the identity headers from authentication services. Call this last, so that they are not overwritten.
     pub fn set_identity(&self, headers: &mut HeaderMap) {
         for (name, _) in &self.auth_output.identity {
             headers.remove(name);
@@ -124,7 +124,7 @@ impl<'a> Admission<'a> {
         }
     }
 
-    /// Adds to an answer, whoever made it, what the policies have for the client.
+    /// Adds CORS headers and authentication cookies to a response.
     pub fn decorate<B>(self, response: &mut Response<B>) {
         if let Some((cors, allowed)) = self.cors {
             cors.decorate(allowed, response.headers_mut());

@@ -1,4 +1,4 @@
-//! The headers of cross-origin resource sharing on an answer (WHATWG Fetch, "CORS protocol").
+//! Sets CORS response headers (WHATWG Fetch, "CORS protocol").
 
 use http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
@@ -9,11 +9,11 @@ use http::header::{
 use crate::protocol::headers::has_token;
 use crate::resource::Fault;
 
-/// [`config::Cors`], built.
+/// The runtime form of [`config::Cors`].
 #[derive(Debug)]
 pub(super) struct Cors {
     pub(super) origins: Box<[String]>,
-    /// What an allowed origin is told.
+    /// The headers sent to allowed origins.
     granted: Box<[(HeaderName, HeaderValue)]>,
 }
 
@@ -32,7 +32,7 @@ impl Cors {
         Ok(Cors { origins: cors.origins.as_slice().into(), granted })
     }
 
-    /// Writes the headers for the origin that was allowed, if one was. A backend can grant no other origin, and no credentials.
+    /// Sets the headers for the `allowed` origin. A backend cannot allow other origins or credentials.
     pub(super) fn decorate(&self, allowed: Option<HeaderValue>, headers: &mut HeaderMap) {
         headers.remove(ACCESS_CONTROL_ALLOW_ORIGIN);
         headers.remove(ACCESS_CONTROL_ALLOW_CREDENTIALS);
@@ -42,7 +42,7 @@ impl Cors {
                 headers.insert(name, value.clone());
             }
         }
-        // Also without a grant: a cache must not give that answer to an origin that has one.
+        // Needed for disallowed origins too, or a cache could serve this response to an allowed one.
         if !router::cors::is_any(&self.origins) && !has_token(headers, &VARY, "origin") {
             headers.append(VARY, HeaderValue::from_static("Origin"));
         }

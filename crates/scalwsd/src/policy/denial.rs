@@ -1,49 +1,49 @@
-//! Why a request is not let in, and the answer that says so.
+//! Describes why a request was denied.
 
 use std::borrow::Cow;
 
 use http::{HeaderName, HeaderValue, StatusCode};
 
-/// What denied a request.
+/// The check that denied a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
-    /// A route for TLS alone.
+    /// The route requires TLS.
     TlsOnly,
-    /// A list of networks.
+    /// An IP allow list or deny list.
     Address,
-    /// A rate.
+    /// A rate limit.
     Rate,
-    /// The limit of requests under way.
+    /// The concurrent request limit.
     Concurrent,
-    /// No password, or a wrong one.
+    /// Missing or invalid Basic credentials.
     Basic,
-    /// Too many passwords wait to be checked.
+    /// The password verification queue is full.
     BasicBusy,
-    /// The authentication service said no.
+    /// The authentication service returned 401 or 403.
     External,
-    /// The authentication service said neither yes nor no.
+    /// The authentication service failed or returned an unexpected status.
     ExternalError,
 }
 
 impl Reason {
-    /// The label of each in metrics, in their order.
+    /// The metric labels, in variant order.
     pub const LABELS: [&str; 8] =
         ["tls_only", "address", "rate", "concurrent", "basic", "basic_busy", "external", "external_error"];
 }
 
-/// A request that is not let in.
+/// The reason and the response for a denied request.
 #[derive(Debug)]
 pub struct Denial {
     pub(crate) reason: Reason,
     pub(crate) status: StatusCode,
     /// For the access log.
     pub(crate) why: Cow<'static, str>,
-    /// A challenge, or a location.
+    /// `WWW-Authenticate` or `Location`.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
 }
 
 impl Denial {
-    /// A denial whose answer has no headers of its own. `why` goes to the access log, never to the client.
+    /// Creates a denial. `why` goes to the access log, never to the client.
     pub fn new(reason: Reason, status: StatusCode, why: impl Into<Cow<'static, str>>) -> Denial {
         Denial { reason, status, why: why.into(), headers: Vec::new() }
     }
@@ -53,7 +53,7 @@ impl Denial {
         self
     }
 
-    /// The answer when this control or an earlier one would have been enough: rather a way in than 403, and every challenge.
+    /// Combines denials for `satisfy: any`: keeps all challenges and prefers any other status to 403.
     pub(super) fn after(mut self, earlier: Option<Denial>) -> Denial {
         match earlier {
             Some(earlier) if earlier.status == self.status => drop(self.headers.splice(..0, earlier.headers)),

@@ -1,4 +1,4 @@
-//! External authentication: a service is asked about each request, and nothing but its 2xx lets the client in.
+//! Implements external authentication: a request is allowed only if a subrequest returns 2xx.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -17,18 +17,18 @@ use crate::protocol::headers::{self, X_FORWARDED_PROTO, X_REQUEST_ID};
 use crate::resource::Fault;
 use crate::upstream::{Pool, Pools};
 
-/// How long the service may take, with all tries.
+/// Includes retries.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// What services read the request from when other proxies ask them. Even a trusted peer may have these from the client.
+/// Services built for other proxies trust these headers. Even a trusted peer may relay them from the client.
 const FORWARD_AUTH_HEADERS: [&str; 3] = ["x-forwarded-method", "x-forwarded-uri", "x-forwarded-url"];
 
-/// [`ExternalAuth`], built.
+/// The runtime form of [`ExternalAuth`].
 #[derive(Debug)]
 pub(super) struct External {
     service: Service,
     target: Template,
     method: Method,
-    /// The proxy's own, then those of the policy. The last of a name counts; an empty one is not sent.
+    /// The defaults, then the policy's headers. The last value for a name wins, and empty values are omitted.
     request_headers: Box<[(HeaderName, Template)]>,
     pub(super) response_headers: Box<[HeaderName]>,
     signin: Option<UrlTemplate>,
@@ -43,14 +43,14 @@ enum Service {
     OwnHost,
 }
 
-/// What stays of asking services about a request.
+/// The data collected from authentication responses.
 #[derive(Debug, Default)]
 pub(super) struct AuthOutput {
-    /// The id of the request, which the backend and the log get too.
+    /// The request ID, shared with the backend and the access log.
     pub(super) id: Option<HeaderValue>,
     /// Headers for the backend.
     pub(super) identity: Vec<(HeaderName, HeaderValue)>,
-    /// `Set-Cookie` for the client, and whether with every status.
+    /// `Set-Cookie` values for the client, and whether each is also sent with error responses.
     pub(super) cookies: Vec<(HeaderValue, bool)>,
 }
 
@@ -81,7 +81,7 @@ impl External {
         })
     }
 
-    /// Asks the service.
+    /// Sends the subrequest and evaluates its response.
     pub(super) async fn check(
         &self,
         incoming: &AdmissionRequest<'_>,
@@ -119,7 +119,7 @@ impl External {
         id: &mut Option<HeaderValue>,
     ) -> Result<(&'a Pool, Request<Bytes>), Denial> {
         let sanitized = sanitized_headers(incoming, id);
-        // The service judges what the backend would get: `/public/../admin` is `/admin` to both.
+        // The service must see the same path as the backend: `/public/../admin` is `/admin` for both.
         let resolved = router::upstream_target(None, None, &incoming.info, 0).map_err(failed)?;
         let info = RequestInfo {
             target: resolved.as_deref().unwrap_or(incoming.info.target),
@@ -159,13 +159,13 @@ impl External {
     }
 }
 
-/// What services that were set up for ingress-nginx expect to be told.
+/// Returns the headers that ingress-nginx sends to authentication services.
 fn default_headers(auth: &ExternalAuth) -> [(&str, Template); 7] {
     let mut url = Template::own_origin();
     url.push(Piece::Target);
     [
         ("host", auth.host.as_ref().map_or_else(|| Template(vec![Piece::Host, Piece::Port]), Template::text)),
-        // As it was routed: a rule of the service for `a.example` must not miss `A.example.`.
+        // Normalized, so that `A.example.` cannot bypass the service's rule for `a.example`.
         ("x-forwarded-host", Template(vec![Piece::Host, Piece::Port])),
         ("x-original-url", url),
         ("x-original-uri", Template(vec![Piece::Target])),
@@ -175,7 +175,7 @@ fn default_headers(auth: &ExternalAuth) -> [(&str, Template); 7] {
     ]
 }
 
-/// The client's headers as a backend would get them, without any that a service could take for a description of the request.
+/// Returns the headers that a backend would receive, without those that could spoof the original URL or method.
 fn sanitized_headers(incoming: &AdmissionRequest<'_>, id: &mut Option<HeaderValue>) -> HeaderMap {
     let mut headers = incoming.info.headers.clone();
     headers::remove_where(&mut headers, |name| {

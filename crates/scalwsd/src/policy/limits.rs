@@ -1,4 +1,4 @@
-//! Limits for each client address: rates by the generic cell rate algorithm (ITU-T I.371), and requests under way.
+//! Limits the request rate (GCRA, ITU-T I.371) and the concurrent requests of each client address.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -15,15 +15,14 @@ use router::Networks;
 use super::{Denial, Reason};
 use crate::resource::Fault;
 
-/// Parts of the counters, each with its own lock.
 const SHARDS: usize = 64;
-/// The most counters of rates in a shard: what a hash table of 4,096 places holds. All shards together take 11 MB when full.
+/// The maximum rate counters per shard: the capacity of a 4,096-slot table. All shards use 11 MB when full.
 const SHARD_MAX: usize = 3_584;
 
-/// What is counted, as a keyed hash of its name, and for whom. A policy that is built anew finds its counters by that.
+/// A keyed hash that identifies the limit, and the client address. It is stable across policy rebuilds.
 type Key = (u64, IpAddr);
 
-/// The counters of all policies. One table, so that its bound does not grow with their number.
+/// One table for all policies, so that the memory bound does not depend on their number.
 #[derive(Debug)]
 pub(super) struct Counters {
     hasher: RandomState,
@@ -32,13 +31,13 @@ pub(super) struct Counters {
 
 #[derive(Debug, Default)]
 struct Shard {
-    /// When the client has its whole burst again, in nanoseconds. A time that has passed says as much as none.
+    /// When the client's burst is fully replenished, in nanoseconds. A past time is equivalent to no entry.
     due: HashMap<Key, u64>,
-    /// Requests under way; never 0, so there are no more entries than requests.
+    /// Entries are removed at 0, which bounds the map.
     in_flight: HashMap<Key, u32>,
 }
 
-/// [`config::Limits`], built.
+/// The runtime form of [`config::Limits`].
 #[derive(Debug)]
 pub(super) struct Limits {
     id: u64,
@@ -52,13 +51,13 @@ pub(super) struct Limits {
 #[derive(Debug)]
 struct Rate {
     id: u64,
-    /// What one request costs.
+    /// The GCRA emission interval.
     interval_ns: u64,
     /// How far a client may be ahead of the rate.
     tolerance_ns: u64,
 }
 
-/// A request counts as under way until this is dropped.
+/// Counts a request against a concurrency limit until dropped.
 #[derive(Debug)]
 pub struct Slot {
     counters: Arc<Counters>,
@@ -78,8 +77,8 @@ impl Counters {
 }
 
 impl Shard {
-    /// Frees a quarter at least. What has run out goes first; then the rates with the most clients lose those that owe the least.
-    /// So a flood of addresses frees neither the clients of another policy nor the heavy ones of its own.
+    /// Frees at least a quarter of the shard: expired entries first, then the lightest clients of the rates with the
+    /// most clients. An address flood therefore resets neither heavy clients nor other policies.
     fn evict(&mut self, now_ns: u64) {
         let mut owing: Vec<(Key, u64)> = self.due.drain().filter(|(_, due)| *due > now_ns).collect();
         owing.sort_unstable_by_key(|((rate, _), due)| (*rate, Reverse(*due)));
@@ -95,7 +94,7 @@ impl Limits {
         let rate = |rate: &config::Rate| {
             let interval_ns = u64::from(rate.seconds) * 1_000_000_000 / u64::from(rate.requests.max(1));
             let tolerance_ns = interval_ns.saturating_mul(rate.burst.into());
-            // A rate that changes starts afresh: what is owed at a slow one would bar a client from a fast one for long.
+            // A changed rate gets new counters. Debt from a slow rate would block clients long after it is raised.
             let id = counters.hasher.hash_one((name, rate.requests, rate.seconds, rate.burst));
             Rate { id, interval_ns, tolerance_ns }
         };
@@ -113,7 +112,7 @@ impl Limits {
         })
     }
 
-    /// Counts a request against all limits, or against none if it is above one.
+    /// Counts a request against all limits, or against none if it exceeds one.
     pub(super) fn take(&self, client: IpAddr, now_ns: u64) -> Result<Option<Slot>, Denial> {
         if self.exempt.contains(client) {
             return Ok(None);
@@ -170,7 +169,7 @@ mod tests {
         Ipv4Addr::from_bits(number as u32).into()
     }
 
-    /// How many of 100 requests at this time pass.
+    /// Returns how many of 100 simultaneous requests are allowed.
     fn passing(limits: &Limits, ms: u64) -> usize {
         (0..100).filter(|_| limits.take(address(0), ms * 1_000_000).is_ok()).count()
     }
@@ -182,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn all_rates_hold_and_what_one_denies_costs_nothing_at_another() {
+    fn a_denied_request_consumes_no_rate() {
         let limits = limits(&[(1, 1, 1), (1, 60, 4), (1, 1, 1)]);
         assert_eq!([0, 2_000, 4_000, 6_000, 60_000].map(|ms| passing(&limits, ms)), [2, 2, 1, 0, 1]);
     }

@@ -1,4 +1,4 @@
-//! Policies, built: who may use a route, how often, and from which origins. [`Admission`] takes a request through them.
+//! Builds access control, rate limit and CORS policies. [`Admission`] evaluates them for a request.
 
 mod admission;
 mod basic;
@@ -27,7 +27,7 @@ use crate::protocol::headers::Origin;
 use crate::resource::{Fault, Keys};
 use crate::upstream::{Pool, Pools};
 
-/// A policy that is live.
+/// A live policy.
 #[derive(Debug)]
 pub struct Policy {
     deny: Networks,
@@ -40,7 +40,7 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Whether a connection of which only the address is known may pass. A policy that asks for credentials lets none in.
+    /// Returns whether `client` is allowed by address alone. Always `false` if the policy uses authentication.
     pub fn admits_address(&self, client: IpAddr) -> bool {
         let needs_credentials = self.basic.is_some() || self.external.is_some();
         !needs_credentials
@@ -49,7 +49,7 @@ impl Policy {
     }
 }
 
-/// The policies that are live, and what outlives their being built anew.
+/// The live policies, and the state that survives their rebuilds.
 #[derive(Debug, Default)]
 pub struct Policies {
     live: BTreeMap<Name, Arc<Policy>>,
@@ -58,12 +58,12 @@ pub struct Policies {
 }
 
 impl Policies {
-    /// All of these, or nothing if one is not live: none is ever skipped.
+    /// Returns the named policies, or `None` if any is not live, so that callers fail closed.
     pub fn all(&self, names: &[PolicyName]) -> Option<Box<[Arc<Policy>]>> {
         names.iter().map(|name| self.live.get(&name.to_name()).cloned()).collect()
     }
 
-    /// Builds a policy in the place of the one of this name, which is gone even if that fails.
+    /// Builds or replaces a policy. The old one is removed even if the build fails.
     pub(crate) fn build(
         &mut self,
         name: &PolicyName,
@@ -71,7 +71,7 @@ impl Policies {
         pools: &Pools,
         keys: &Keys,
     ) -> Result<(), Fault> {
-        // It keeps the logins to its file until the new one has them.
+        // Keeps the login cache alive until the new policy references it.
         let _before = self.live.remove(&name.to_name());
         let basic = body.basic.as_ref().map(|basic| Basic::build(&name.namespace, basic, keys, &mut self.verifiers));
         let external = body.external.as_ref().map(|external| External::build(external, pools));
@@ -94,13 +94,13 @@ impl Policies {
     }
 }
 
-/// A request that asks to be let in.
+/// The input to policy evaluation.
 pub struct AdmissionRequest<'a> {
-    /// What is believed of it.
+    /// The request, with the trusted client address and scheme.
     pub info: RequestInfo<'a>,
-    /// Where it came from.
+    /// The origin of the request.
     pub origin: &'a Origin<'a>,
-    /// The routes of its host, one of which may lead to its authentication service.
+    /// The host's routes, used when the authentication service is on the same host.
     pub host: &'a dyn SubrequestRouter,
 }
 

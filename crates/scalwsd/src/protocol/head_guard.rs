@@ -1,26 +1,25 @@
-//! A second, strict look at HTTP/1 requests as they are read, for what the HTTP library takes away without a word.
+//! Scans raw HTTP/1 requests for signs of request smuggling that hyper hides.
 //!
-//! hyper drops `Content-Length` when `Transfer-Encoding` is there too, and a `#` with all behind it from the target.
-//! Both are signs of request smuggling (RFC 9112 sections 3.2 and 6.1), so the bytes are followed here from head to
-//! head, one by one and without keeping them, so that no line is too long. What is not understood to the last byte is a
-//! fault: then nothing on the connection is served from there on, whatever hyper makes of it.
+//! hyper silently drops `Content-Length` when `Transfer-Encoding` is present, and strips `#fragment` from the target
+//! (RFC 9112 sections 3.2 and 6.1). The scanner tracks message framing without buffering, so padding cannot evade it.
+//! After any byte it does not understand, all further requests on the connection are rejected.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
-/// Why a request is refused.
+/// A reason to reject a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Violation {
     /// `Content-Length` and `Transfer-Encoding` together.
     TwoLengths,
     /// A `#` in the request line.
     Fragment,
-    /// Its head, or the body in front of it, is not spelled as RFC 9112 has it, so that its bounds are not certain.
+    /// The head or the preceding body violates RFC 9112, so the message boundaries are uncertain.
     AmbiguousFraming,
 }
 
 impl Violation {
-    /// A sentence for the access log and the answer.
+    /// Returns the reason for the access log.
     pub fn message(self) -> &'static str {
         match self {
             Violation::TwoLengths => "both Content-Length and Transfer-Encoding are present",
@@ -30,20 +29,20 @@ impl Violation {
     }
 }
 
-/// What the scanner found, seen from the service: requests are numbered from 0 as they come on the connection.
+/// The scanner's results, shared with the handler. Requests on a connection are numbered from 0.
 #[derive(Clone, Debug, Default)]
 pub struct Violations(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// Number of the first refused request, plus 1.
+    /// The number of the first rejected request plus 1, or 0 if there is none.
     first: AtomicU64,
     kind: AtomicU8,
     upgraded: AtomicBool,
 }
 
 impl Violations {
-    /// Why the request of this number must be refused. Every one after the first refused one is, too.
+    /// Returns the violation in request `number` or in any earlier request.
     pub fn violation(&self, number: u64) -> Option<Violation> {
         let first = self.0.first.load(Ordering::Acquire);
         if first == 0 || number + 1 < first {
@@ -56,7 +55,7 @@ impl Violations {
         })
     }
 
-    /// The connection speaks something else from here on: stop looking.
+    /// Stops scanning after a protocol upgrade.
     pub fn stop(&self) {
         self.0.upgraded.store(true, Ordering::Release);
     }
@@ -72,31 +71,31 @@ impl Violations {
     }
 }
 
-/// The two names that say where a body ends. Nothing else in a head does (RFC 9112 section 6).
+/// Only these two headers determine the body length (RFC 9112 section 6).
 const CONTENT_LENGTH: &[u8] = b"content-length";
 const TRANSFER_ENCODING: &[u8] = b"transfer-encoding";
-/// The one coding that is served.
+/// The only supported transfer coding.
 const CHUNKED: &[u8] = b"chunked";
 
-/// Follows the bytes of one connection.
+/// Scans the bytes of one connection.
 #[derive(Debug, Default)]
 pub struct Scanner {
     violations: Violations,
     state: State,
-    /// Heads that are over.
+    /// The number of complete heads.
     heads: u64,
     hash: bool,
     length: Option<u64>,
     encoding: Encoding,
-    /// The name of the header at hand, as long as it may be one of the two, in lower case.
+    /// The lowercase prefix of the current header name.
     name: [u8; TRANSFER_ENCODING.len()],
-    /// How long that name is, also when it is longer than what is kept.
+    /// The full length of that name, which may exceed the stored prefix.
     name_length: usize,
-    /// The length or the size of a chunk, as far as it was read.
+    /// The content length or chunk size parsed so far.
     number: u64,
 }
 
-/// What comes next. Each arm of [`Scanner::step`] says which bytes may.
+/// The expected input. [`Scanner::step`] lists the bytes that each state allows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
     /// A request, or an empty line in front of it (RFC 9112 section 2.2).
@@ -108,7 +107,7 @@ enum State {
     /// A header, or the end of the head.
     LineStart,
     Name,
-    /// The value of a header that says nothing of lengths.
+    /// The value of a header that does not affect framing.
     Value,
     Length(Part),
     /// How much of `chunked` was read.
@@ -131,11 +130,10 @@ enum State {
     TrailerLf,
     /// The end of a chunked body.
     BodyLf,
-    /// Nothing is looked at any more.
     Stopped,
 }
 
-/// Where in a value: white space may stand before and after it (RFC 9112 section 5).
+/// The position in a header value, which may be surrounded by whitespace (RFC 9112 section 5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Part {
     Before,
@@ -152,17 +150,17 @@ enum Encoding {
 }
 
 impl Scanner {
-    /// What it finds.
+    /// Returns a handle to the results.
     pub fn violations(&self) -> Violations {
         self.violations.clone()
     }
 
-    /// How many heads have ended in what was read.
+    /// Returns the number of complete request heads.
     pub fn heads(&self) -> u64 {
         self.heads
     }
 
-    /// Takes the next bytes that were read.
+    /// Scans the next bytes of the connection.
     pub fn feed(&mut self, mut bytes: &[u8]) {
         if self.state != State::Stopped && self.violations.0.upgraded.load(Ordering::Acquire) {
             self.state = State::Stopped;
@@ -232,8 +230,7 @@ impl Scanner {
             (State::DataLf, b'\n') => State::ChunkStart,
             (State::TrailerStart, b'\r') => State::BodyLf,
             (State::Trailer, b'\r') => State::TrailerLf,
-            // Where one server sees the end of a line in a bare LF and another does not, one ends the body and the other
-            // does not.
+            // Servers disagree on whether a bare LF ends a trailer line, and thus on where the body ends.
             (State::TrailerStart | State::Trailer, _) if byte != b'\n' => State::Trailer,
             (State::TrailerLf, b'\n') => State::TrailerStart,
             (State::BodyLf, b'\n') => State::Start,
@@ -241,7 +238,7 @@ impl Scanner {
         }
     }
 
-    /// Whatever comes next is refused: the head at hand, or the first one behind the body at hand.
+    /// Rejects the current head, or the next one if a body is being read.
     fn ambiguous(&mut self) -> State {
         self.violations.record(self.heads, Violation::AmbiguousFraming);
         State::Stopped
@@ -323,14 +320,14 @@ impl Scanner {
         }
         match (length, encoding) {
             (_, Encoding::Chunked) => State::ChunkStart,
-            // hyper or the edge refuses it by a status of its own. Where its body ends is not known.
+            // hyper or `validate` rejects this request with a specific status. The end of its body is unknown.
             (_, Encoding::Other) => self.ambiguous(),
             (Some(length @ 1..), Encoding::None) => State::Sized(length),
             (_, Encoding::None) => State::Start,
         }
     }
 
-    /// The size in front of a chunk (RFC 9112 section 7.1).
+    /// Parses a digit of a chunk size (RFC 9112 section 7.1).
     fn chunk_size_byte(&mut self, byte: u8) -> State {
         let digit = char::from(byte).to_digit(16).map(u64::from);
         match digit.and_then(|digit| self.number.checked_mul(16)?.checked_add(digit)) {
@@ -347,7 +344,7 @@ fn end_line(byte: u8) -> State {
     if byte == b'\r' { State::LineLf } else { State::LineStart }
 }
 
-/// A character of a header's name (RFC 9110 section 5.6.2).
+/// Returns whether `byte` is valid in a header name (RFC 9110 section 5.6.2).
 fn is_token(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte)
 }
@@ -356,7 +353,7 @@ fn is_token(byte: u8) -> bool {
 mod tests {
     use super::*;
 
-    /// The first fault in a stream of bytes and its number, the same whatever pieces they come in.
+    /// Returns the first violation and its request number, asserting that read sizes do not matter.
     fn violation(stream: &str) -> Option<(u64, Violation)> {
         let results: Vec<_> = [1, 2, 7, 4096]
             .into_iter()
@@ -385,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_counts_for_its_own_request_only() {
+    fn a_violation_does_not_affect_earlier_requests() {
         let good = "GET /a HTTP/1.1\r\nHost: a\r\n\r\n";
         let sized = "POST / HTTP/1.1\r\nContent-Length: 5\r\n\r\nab\ncd";
         let chunked = "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n\
@@ -397,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn text_in_a_body_is_no_head() {
+    fn bodies_are_not_scanned_as_heads() {
         let inner = "POST / HTTP/1.1\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n";
         let outer = format!("POST / HTTP/1.1\r\nContent-Length: {}\r\n\r\n{inner}GET / HTTP/1.1\r\n\r\n", inner.len());
         assert_eq!(violation(&outer), None);
@@ -474,7 +471,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_served_behind_a_body_that_is_not_understood() {
+    fn requests_after_a_malformed_body_are_rejected() {
         for coding in
             ["gzip", "chunked, chunked", "xchunked", "chunkedx", "chunk", "", "chunked\r\nTransfer-Encoding: chunked"]
         {
@@ -507,7 +504,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_looked_at_after_the_connection_was_handed_over() {
+    fn scanning_stops_after_an_upgrade() {
         let mut scanner = Scanner::default();
         scanner.feed(b"GET / HTTP/1.1\r\nUpgrade: websocket\r\n\r\n");
         scanner.violations().stop();

@@ -1,4 +1,4 @@
-//! Bytes between a client and a member, both ways; each way ends by itself.
+//! Copies bytes between a client and a member in both directions, with half-close support.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,21 +8,20 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::clock;
 
-/// Bytes that are in transit in one direction.
+/// The buffer size per direction.
 const BUFFER: usize = 16 * 1024;
 
-/// How a pipe ended.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct PipeOutcome {
-    /// Bytes for the client.
+    /// Bytes sent to the client.
     pub(crate) sent: u64,
     /// Bytes from the client.
     pub(crate) received: u64,
-    /// Why, if it did not end by itself.
+    /// The error or timeout, if the pipe did not close normally.
     pub(crate) why: Option<String>,
 }
 
-/// Pipes until both sides are done, one breaks, or nothing came for `idle_ms`.
+/// Copies until both directions close, an error occurs, or the pipe is idle for `idle_ms` (0 disables this).
 pub(crate) async fn pipe(
     client: impl AsyncRead + AsyncWrite,
     member: impl AsyncRead + AsyncWrite,
@@ -101,7 +100,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_pipe_that_stands_still_ends() {
+    async fn an_idle_pipe_times_out() {
         let ((_client, near), (far, _member)) = (tokio::io::duplex(64), tokio::io::duplex(64));
         let PipeOutcome { sent, why, .. } = pipe(near, far, 20).await;
         assert_eq!((sent, why.as_deref()), (0, Some("idle timeout after 20 ms")));

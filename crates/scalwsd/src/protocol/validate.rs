@@ -1,4 +1,4 @@
-//! What an ambiguous request looks like, and that it is refused (RFC 9112 sections 3.2 and 6.1, RFC 9113 section 8.3).
+//! Rejects malformed and ambiguous requests (RFC 9112 sections 3.2 and 6.1, RFC 9113 section 8.3).
 
 use http::header::{HOST, TRANSFER_ENCODING};
 use http::request::Parts;
@@ -7,21 +7,21 @@ use http::{Method, StatusCode, Version};
 
 use super::head_guard::Violation;
 
-/// The authority that a request is for; one value for routing, logging and forwarding.
+/// The HTTP authority of a request. Routing, logging and forwarding all use this value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authority {
-    /// As the client wrote it, with its port.
+    /// The value as received, including the port.
     pub written: String,
     /// Lower case, without port and trailing dot. An IPv6 address keeps its brackets.
     pub host: String,
 }
 
-/// A request that is not served.
+/// The reason why a request is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
-    /// The status that it is answered with.
+    /// The response status.
     pub status: StatusCode,
-    /// A sentence for people.
+    /// The reason for the access log.
     pub why: &'static str,
 }
 
@@ -29,12 +29,12 @@ fn bad(why: &'static str) -> Rejection {
     Rejection { status: StatusCode::BAD_REQUEST, why }
 }
 
-/// Checks the head of a request and gives what it is addressed to.
+/// Validates a request head and returns its HTTP authority.
 ///
-/// `fault` is what [`crate::protocol::head_guard`] found in its bytes; `tls` says what the connection really is.
+/// `violation` comes from [`super::head_guard`], and `tls` describes the actual connection.
 ///
 /// # Errors
-/// The answer for requests that could mean two things. The connection closes after it.
+/// Fails if the request is malformed or ambiguous. An HTTP/1 connection must then be closed.
 pub fn check(head: &Parts, violation: Option<Violation>, tls: bool) -> Result<Authority, Rejection> {
     if let Some(violation) = violation {
         return Err(bad(violation.message()));
@@ -54,7 +54,7 @@ fn authority_h1(head: &Parts, tls: bool) -> Result<Authority, Rejection> {
     if let Some(encoding) = encodings.next()
         && (encodings.next().is_some() || !encoding.as_bytes().eq_ignore_ascii_case(b"chunked"))
     {
-        // RFC 9112 section 6.1: a coding that is not understood is answered 501.
+        // An unknown transfer coding gets 501 (RFC 9112 section 6.1).
         return Err(Rejection { status: StatusCode::NOT_IMPLEMENTED, why: "unsupported Transfer-Encoding" });
     }
     let mut hosts = head.headers.get_all(HOST).iter();
@@ -64,7 +64,7 @@ fn authority_h1(head: &Parts, tls: bool) -> Result<Authority, Rejection> {
     }
     let host = parse(host.as_bytes()).ok_or_else(|| bad("invalid Host header"))?;
     if let Some(target) = head.uri.authority() {
-        // Absolute form (RFC 9112 section 3.2.2): it must say what Host and the connection say.
+        // An absolute-form target must agree with Host and the connection (RFC 9112 section 3.2.2).
         let scheme = if tls { Scheme::HTTPS } else { Scheme::HTTP };
         if head.uri.scheme() != Some(&scheme) {
             return Err(bad("the scheme of the request target does not match the connection"));
@@ -99,7 +99,7 @@ fn authority_h2(head: &Parts) -> Result<Authority, Rejection> {
     }
 }
 
-/// Reads `host[:port]` strictly.
+/// Parses `host[:port]` strictly.
 fn parse(text: &[u8]) -> Option<Authority> {
     let written = std::str::from_utf8(text).ok()?;
     let (host, _) = router::authority(written).ok()?;
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_that_could_mean_two_things_are_refused() {
+    fn ambiguous_hosts_are_rejected() {
         for host in [
             "", ".", "a b", "a/b", "user@a", "a:b", "a:80:80", "a:123456", "a%2eb", "a,b", "[::1", "[x]", "[::1]x",
             "a?b", "a#b", "a\\b", "*.a",
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn connect_and_faults_in_the_bytes_are_refused() {
+    fn connect_and_framing_violations_are_rejected() {
         let (head, ()) = Request::builder().method("CONNECT").uri("a:80").body(()).unwrap().into_parts();
         assert_eq!(check(&head, None, false).unwrap_err().status, 405);
         let (head, ()) = Request::builder().header("host", "a").body(()).unwrap().into_parts();

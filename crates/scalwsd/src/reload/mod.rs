@@ -1,4 +1,4 @@
-//! Loading: from the volume's journal or a file to what requests see, one swap per reload.
+//! Loads the configuration from the journal or a file and activates it with one atomic swap.
 
 // A workspace build enables the features of the tests, so the feature alone would not keep this out of a release.
 #[cfg(all(feature = "poison", debug_assertions))]
@@ -30,18 +30,18 @@ use standalone::ConfigFile;
 use state::{Bodies, Builder, Change, State};
 use watchdog::{AbortOnPanic, Watchdog};
 
-/// Faults of the environment are tried again after so long, at first and at most.
+/// The initial and maximum backoff for retrying environment faults.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 
 /// Where the configuration comes from.
 pub enum Source {
     /// The journal on a volume.
     Volume(Box<JournalReader>),
-    /// A hand-written file.
+    /// A standalone `scalws.yaml`.
     File(ConfigFile),
 }
 
-/// Loads, and knows what is loaded. All loading goes through its one lock; whoever asks what runs needs none.
+/// Serializes reloads and reports the active configuration. Status queries never wait for a reload.
 pub struct Loader {
     inner: Mutex<Inner>,
     status: ArcSwap<Status>,
@@ -74,7 +74,7 @@ impl Loaded {
     }
 }
 
-/// What requests see, as it is said to who asks.
+/// The state reported by `GET /v1/config`.
 #[derive(Debug, Default)]
 struct Status {
     loaded: Loaded,
@@ -82,7 +82,7 @@ struct Status {
     listening: Vec<String>,
 }
 
-/// The whole is unusable; what ran before runs on.
+/// The reasons why a whole configuration was rejected. The previous one stays active.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0.join("; "))]
 pub struct ReloadError(pub Vec<String>);
@@ -103,7 +103,7 @@ impl Bodies for Source {
 }
 
 impl Loader {
-    /// Nothing is loaded yet.
+    /// Creates a loader with an empty configuration.
     pub fn new(source: Source, builder: Builder, listeners: Listeners, proxy: Arc<Proxy>) -> Loader {
         let inner = Inner {
             source,
@@ -119,10 +119,10 @@ impl Loader {
         Loader { inner: Mutex::new(inner), status, proxy, start, draining: AtomicBool::new(false) }
     }
 
-    /// Loads the accepted state and the member sets of a volume.
+    /// Loads the last accepted configuration and the member sets of a volume.
     ///
     /// # Errors
-    /// When the journal cannot be read. A volume without one is empty, and no error.
+    /// Fails if a journal cannot be read or an envelope is invalid. A missing journal is not an error.
     pub async fn load_volume(&self, accepted: Option<Head>, members: Option<PathBuf>) -> Result<(), ReloadError> {
         let mut inner = self.inner.lock().await;
         if let Some(path) = members {
@@ -147,15 +147,14 @@ impl Loader {
         Ok(())
     }
 
-    /// Loads up to a commit of the journal, or the file anew. Goes on to its end even when nobody waits for it any
-    /// more, so that what was loaded is published too.
+    /// Loads a journal commit or rereads the file. The reload completes even if this future is dropped.
     ///
     /// # Errors
-    /// When the whole is unusable. Nothing changed.
+    /// Fails without changing anything if the configuration is rejected as a whole.
     pub async fn reload(self: &Arc<Self>, request: &ReloadRequest) -> Result<ReloadResponse, ReloadError> {
         let (loader, request) = (Arc::clone(self), request.clone());
         let reloading = tokio::spawn(async move { loader.run_reload(&request).await });
-        // A panic ended the process; what is left is the end of the runtime.
+        // A panic aborts the process, so a join error means that the runtime is shutting down.
         reloading.await.unwrap_or_else(|why| Err(why.to_string().into()))
     }
 
@@ -183,7 +182,7 @@ impl Loader {
         Ok(ReloadResponse { root: inner.loaded.root(), changed, not_live })
     }
 
-    /// What really runs. Waits for no load that is under way.
+    /// Returns the status of the active configuration.
     pub fn config(&self) -> ConfigResponse {
         let status = self.status.load();
         ConfigResponse {
@@ -198,7 +197,7 @@ impl Loader {
         }
     }
 
-    /// One swap: what was loaded is what requests see from here on, and what is said to run.
+    /// Activates the loaded state and updates the status.
     async fn publish(&self, inner: &mut Inner) {
         inner.publish(&self.proxy, self.is_draining()).await;
         self.update_status(inner);
@@ -209,17 +208,17 @@ impl Loader {
         self.status.store(Arc::new(Status { loaded, not_live, listening: inner.listeners.listening() }));
     }
 
-    /// Whether it serves something accepted, and every listener in it is open or reported.
+    /// Returns whether a configuration is active and the proxy is not draining.
     pub fn is_ready(&self) -> bool {
         !self.is_draining() && self.status.load().loaded.root.is_some()
     }
 
-    /// Whether draining has begun.
+    /// Returns whether draining has started.
     pub fn is_draining(&self) -> bool {
         self.draining.load(Ordering::Acquire)
     }
 
-    /// Stops accepting; connections end in order.
+    /// Stops accepting and shuts connections down gracefully.
     pub async fn drain(&self) {
         self.draining.store(true, Ordering::Release);
         let mut inner = self.inner.lock().await;
@@ -227,7 +226,7 @@ impl Loader {
         self.update_status(&inner);
     }
 
-    /// Tries again, after 1 to 30 s, what the environment kept from being live; and closes idle connections.
+    /// Retries environment faults with a backoff of 1 to 30 s, and closes idle upstream connections.
     pub async fn maintain(self: Arc<Self>) {
         let mut backoff = RETRY.0;
         loop {
@@ -237,7 +236,7 @@ impl Loader {
             }
             let mut inner = self.inner.lock().await;
             inner.builder.members.sweep();
-            // A listener may have ended by itself.
+            // An accept loop may have failed.
             self.update_status(&inner);
             let faulty = |inner: &Inner| inner.not_live().iter().filter(|n| codes::is_environment(&n.code)).count();
             let before = faulty(&inner);
@@ -256,10 +255,9 @@ impl Loader {
     }
 }
 
-/// What is said of a resource that only newer versions know.
 const UNKNOWN_KIND: &str = "this version of scalwsd does not support the resource kind";
 
-/// Does long work; others work on meanwhile, however many threads there are and however long it takes.
+/// Runs blocking work without stalling the other tasks of a multi-threaded runtime.
 fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     let multi = tokio::runtime::Handle::try_current()
         .is_ok_and(|r| r.runtime_flavor() == tokio::runtime::RuntimeFlavor::MultiThread);
@@ -289,7 +287,7 @@ impl Inner {
         let read = file.read().map_err(ReloadError)?;
         let changes = file.changes(&read);
         let changed = changes.len();
-        // The file is tried on a state of its own first: without an agent there is no partial load.
+        // Standalone mode has no partial loads, so validate the file on a scratch state first.
         let trial = Builder {
             tls: Arc::clone(&self.builder.tls),
             members: Arc::default(),
@@ -297,7 +295,7 @@ impl Inner {
             keys: Keys::Memory(read.keys.clone()),
         };
         let mut state = State::default();
-        // It is thrown away, whatever a panic left of it. Nothing runs that would start from the file before.
+        // A panic only affects the scratch state. Aborting would lose the previous configuration for good.
         catch_unwind(AssertUnwindSafe(|| state.apply(read.changes(), &trial, &read)))
             .map_err(|_| "panicked while loading the file; this is a bug in scalwsd".to_owned())?
             .map_err(ReloadError)?;
@@ -317,14 +315,14 @@ impl Inner {
                         Ok(())
                     }
                 };
-                // The addresses were read before anything was loaded.
+                // The addresses were validated when the file was parsed.
                 result.map_err(|e| e.to_string())?;
             }
         }
         Ok(changed)
     }
 
-    /// Loads what the source has into the empty state.
+    /// Performs the initial load.
     fn fill(&mut self, keys: &[Key], proxy: &Proxy) -> Result<(), ReloadError> {
         let Inner { source, state, builder, unknown_kinds, watchdog, .. } = self;
         let mut known = Vec::with_capacity(keys.len());
@@ -374,9 +372,8 @@ impl Inner {
         Ok(())
     }
 
-    /// Builds once more what the environment kept from being live. Says whether that worked: after a panic everything is
-    /// as not live as before, and nothing of it is published. Ending the process would not help, since the next one
-    /// would come to the same.
+    /// Rebuilds resources with environment faults. On a panic, restores the faults and returns `false`. Aborting would
+    /// not help, because the next process would panic the same way.
     fn retry(&mut self) -> bool {
         let Inner { source, state, builder, .. } = self;
         let faults = state.faults().clone();
@@ -390,7 +387,7 @@ impl Inner {
 
     async fn publish(&mut self, proxy: &Proxy, draining: bool) {
         let snapshot = Arc::new(self.state.snapshot());
-        // No connection is accepted on a port that is not configured any more, and none before its port is.
+        // This order ensures that a port accepts connections only while it is in the snapshot.
         self.listeners.close_missing(&snapshot).await;
         proxy.snapshot.store(Arc::clone(&snapshot));
         if !draining {

@@ -1,17 +1,16 @@
-//! Bodies that are refused, and bodies that end or stop the process while they load: for tests of what follows then.
+//! This test hook makes a resource fail, crash or hang while it loads.
 
 use config::{Action, FragmentBody, Share};
 
-/// The answer header whose value is the trigger: `refuse`, `abort`, `panic` or `hang`.
+/// The response header whose value is the trigger: `refuse`, `abort`, `panic` or `hang`.
 pub const TRIGGER: &str = "x-scalws-test-poison";
-/// What the name of a Service begins with whose end is the trigger. Manifests can say that, which cannot set a header.
+/// A Service name prefix followed by the trigger, for manifests that cannot set a header.
 pub const SERVICE: &str = "scalws-test-";
 
-/// Acts on a trigger.
+/// Aborts, panics or hangs if `body` contains the matching trigger.
 ///
 /// # Errors
-/// When the trigger is `refuse`. When it is `abort` the process ends, when it is `panic` this panics, and when it is
-/// `hang` it does not return.
+/// Fails for the trigger `refuse`.
 pub fn trigger(body: &FragmentBody) -> Result<(), String> {
     for action in &body.actions {
         let set = action.response_headers.set.iter();
@@ -39,7 +38,7 @@ pub fn trigger(body: &FragmentBody) -> Result<(), String> {
     Ok(())
 }
 
-/// How long a load may take in a test that sets `SCALWS_TEST_LOAD_LIMIT_MS`.
+/// Returns the watchdog timeout set by `SCALWS_TEST_LOAD_LIMIT_MS`.
 pub fn load_limit() -> Option<std::time::Duration> {
     let limit = std::env::var("SCALWS_TEST_LOAD_LIMIT_MS").ok()?;
     limit.parse().ok().map(std::time::Duration::from_millis)

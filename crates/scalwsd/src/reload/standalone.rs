@@ -1,4 +1,4 @@
-//! Standing alone: a hand-written `scalws.yaml`, the files it names, and what changed since it was read last.
+//! Reads a standalone `scalws.yaml` and the files it references, and diffs it against the last version.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,10 +11,10 @@ use zeroize::Zeroizing;
 
 use super::state::{Bodies, Change};
 
-/// The largest file that is read, in bytes.
+/// The maximum file size in bytes.
 const FILE_MAX: u64 = 64 << 20;
 
-/// A configuration that was read.
+/// A parsed configuration file.
 pub struct Parsed {
     resources: BTreeMap<ResourceId, Bytes>,
     members: BTreeMap<String, Vec<Arc<str>>>,
@@ -24,7 +24,7 @@ pub struct Parsed {
     pub root: Digest,
 }
 
-/// The file, and what was loaded from it last.
+/// A configuration file and its last loaded content.
 pub struct ConfigFile {
     path: PathBuf,
     resources: BTreeMap<ResourceId, Bytes>,
@@ -32,7 +32,7 @@ pub struct ConfigFile {
 }
 
 impl Parsed {
-    /// Everything, as changes of nothing.
+    /// Returns all resources as additions.
     pub fn changes(&self) -> Vec<Change> {
         self.resources.iter().map(|(id, bytes)| Change { id: id.clone(), bytes: Some(bytes.clone()) }).collect()
     }
@@ -51,15 +51,15 @@ impl Bodies for ConfigFile {
 }
 
 impl ConfigFile {
-    /// A file that was not read yet.
+    /// Creates a handle without reading the file.
     pub fn new(path: &Path) -> ConfigFile {
         ConfigFile { path: path.to_owned(), resources: BTreeMap::new(), members: BTreeMap::new() }
     }
 
-    /// Reads the file, and the certificates and keys that it names.
+    /// Reads the file and the certificates and keys it references.
     ///
     /// # Errors
-    /// Sentences that name the file and the place in it.
+    /// Returns one message per problem, with the file and the field.
     pub fn read(&self) -> Result<Parsed, Vec<String>> {
         let of_file = |error: String| format!("{}: {error}", self.path.display());
         let text = read_text(&self.path).map_err(|e| vec![of_file(e)])?;
@@ -80,14 +80,14 @@ impl ConfigFile {
         Ok(Parsed { resources, members, keys: files.keys, root: tree.root() })
     }
 
-    /// What differs from what was kept last.
+    /// Returns the resources that differ from the last loaded version.
     pub fn changes(&self, read: &Parsed) -> Vec<(Key, Option<Bytes>)> {
         let gone = self.resources.keys().filter(|id| !read.resources.contains_key(id)).map(|id| (key(id), None));
         let new = read.resources.iter().filter(|(id, bytes)| self.resources.get(id) != Some(bytes));
         gone.chain(new.map(|(id, bytes)| (key(id), Some(bytes.clone())))).collect()
     }
 
-    /// What was read is loaded. Gives the member sets that the file changed: others hold what was set at run time.
+    /// Records `read` as loaded and returns the member sets it changed. Other sets keep their admin API updates.
     pub fn keep(&mut self, read: Parsed) -> Vec<(String, Option<Vec<Arc<str>>>)> {
         let gone = self.members.keys().filter(|set| !read.members.contains_key(*set)).map(|set| (set.clone(), None));
         let new = read.members.iter().filter(|(set, members)| self.members.get(*set) != Some(members));
@@ -102,7 +102,7 @@ fn key(id: &ResourceId) -> Key {
     Key::new(id.kind.as_str(), id.name.as_str())
 }
 
-/// Files by their path, seen from the folder of the configuration.
+/// Resolves paths relative to the directory of the configuration file.
 struct RelativeFiles<'a> {
     dir: &'a Path,
     keys: BTreeMap<SecretDigest, Zeroizing<Vec<u8>>>,

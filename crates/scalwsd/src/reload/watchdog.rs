@@ -1,29 +1,27 @@
-//! Ends the process when a load panics or does not end, so that both look from outside like any other death.
+//! Aborts the process when a reload panics or hangs, so that the agent handles both as a crash.
 //!
-//! What such a load left behind cannot be trusted, and whoever loads next would wait for it. A new process starts from
-//! what was accepted, the keeper holds the sockets meanwhile, and the agent finds the resource (volume.md, "A death
-//! during a reload"). A panic elsewhere costs its own connection only, so unwinding stays as it is.
+//! Such a reload leaves inconsistent state and blocks later reloads. The socket keeper holds the sockets while a new
+//! process loads the last accepted configuration and the agent quarantines the resource (`docs/reference/volume.md`).
+//! Panics elsewhere unwind normally and affect only one connection.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-/// How long a load may take, however little it loads.
 const MIN_TIMEOUT: Duration = Duration::from_secs(20);
-/// How much more it may take for each resource that changes.
 const PER_RESOURCE: Duration = Duration::from_millis(1);
-/// How long it may take at most. The agent gives a reload up after 120 s.
+/// Must stay below the agent's reload timeout of 120 s.
 const MAX_TIMEOUT: Duration = Duration::from_secs(100);
-/// How long `scalwsd check` may take for one resource. It gets 30 s from the agent.
+/// The timeout per resource in `scalwsd check`. The agent allows the check 30 s.
 pub const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time that a load of so many changes may take.
+/// Returns the timeout for a reload of `changes` resources.
 pub fn limit(changes: usize) -> Duration {
     (MIN_TIMEOUT + PER_RESOURCE.saturating_mul(u32::try_from(changes).unwrap_or(u32::MAX))).min(MAX_TIMEOUT)
 }
 
-/// A thread that looks at the clock while something is loaded. Each owner watches one load at a time.
+/// A background thread that enforces the deadline of one reload at a time.
 #[derive(Clone, Debug, Default)]
 pub struct Watchdog(Arc<Shared>);
 
@@ -35,16 +33,15 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct State {
-    /// When the load under way must have ended.
     deadline: Option<Instant>,
-    /// The thread runs.
+    /// Whether the thread was spawned.
     started: bool,
-    /// It waits for a load. Otherwise it wakes by itself: a load that follows another need not wake it.
+    /// Whether the thread needs a notification. Otherwise it wakes at the previous deadline.
     idle: bool,
 }
 
 impl Watchdog {
-    /// Watches until the value is dropped. In a test that asks for it the limit is another one.
+    /// Aborts the process unless the returned guard is dropped within `limit`.
     pub fn arm(&self, limit: Duration) -> ArmedGuard<'_> {
         #[cfg(all(feature = "poison", debug_assertions))]
         let limit = crate::reload::poison::load_limit().unwrap_or(limit);
@@ -81,7 +78,7 @@ impl Shared {
     }
 }
 
-/// A load under way.
+/// Disarms the watchdog on drop.
 #[derive(Debug)]
 pub struct ArmedGuard<'a>(&'a Watchdog);
 
@@ -91,7 +88,7 @@ impl Drop for ArmedGuard<'_> {
     }
 }
 
-/// While it is held, a panic of this thread ends the process.
+/// Aborts the process if it is dropped during a panic.
 #[derive(Debug)]
 pub struct AbortOnPanic;
 
@@ -121,11 +118,11 @@ mod tests {
     }
 
     #[test]
-    fn a_load_that_ends_is_not_watched_any_more_and_the_next_one_is() {
+    fn dropping_the_guard_disarms_the_watchdog() {
         let watchdog = Watchdog::default();
         for _ in 0..3 {
             drop(watchdog.arm(Duration::from_millis(20)));
-            // sleep: longer than the limit; a watch that goes on would end this process.
+            // sleep: longer than the timeout, so a watchdog that is still armed would abort the test.
             std::thread::sleep(Duration::from_millis(40));
             let state = watchdog.0.state.lock();
             assert!(state.started && state.idle && state.deadline.is_none(), "{state:?}");

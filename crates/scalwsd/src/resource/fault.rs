@@ -1,4 +1,4 @@
-//! What is loaded and not live, and why.
+//! Describes why a loaded resource is not live.
 
 use std::collections::BTreeMap;
 
@@ -9,22 +9,22 @@ use proxy_api::admin::{NotLive, codes};
 pub struct Fault {
     /// One of [`codes`].
     pub code: &'static str,
-    /// A sentence for people.
+    /// A human-readable description.
     pub message: String,
 }
 
 impl Fault {
-    /// The body could not be read or built.
+    /// Reports a body that cannot be parsed or built.
     pub fn invalid(message: impl Into<String>) -> Fault {
         Fault { code: codes::INVALID, message: message.into() }
     }
 
-    /// Something that this version has not built yet.
+    /// Reports a feature that this version does not implement.
     pub fn unsupported(message: impl Into<String>) -> Fault {
         Fault { code: codes::UNSUPPORTED, message: message.into() }
     }
 
-    /// Something that it names is missing.
+    /// Reports a missing referenced resource.
     pub fn missing(message: impl Into<String>) -> Fault {
         Fault { code: codes::MISSING, message: message.into() }
     }
@@ -33,7 +33,7 @@ impl Fault {
 /// Every resource that is not live, by `kind/name`.
 pub type Faults = BTreeMap<String, Fault>;
 
-/// The list as the admin API gives it.
+/// Converts faults to their admin API representation.
 pub fn list<'a>(faults: impl IntoIterator<Item = (&'a String, &'a Fault)>) -> Vec<NotLive> {
     let entry = |(resource, fault): (&String, &Fault)| NotLive {
         resource: resource.clone(),

@@ -1,4 +1,4 @@
-//! Secret files by the digest of their bytes: from the volume, or held in memory without one.
+//! Reads secret files by content digest, from the volume or from memory.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,14 +10,14 @@ use config::SecretDigest;
 use proxy_api::Digest;
 use zeroize::Zeroizing;
 
-/// The largest secret file that is read, in bytes.
+/// The maximum size of a secret file in bytes.
 const SECRET_MAX: u64 = 1 << 20;
 
-/// Where secrets come from.
+/// A source of secret files.
 pub enum Keys {
     /// Files in the volume's `keys/`, read only while loading.
     Directory(PathBuf),
-    /// Held in memory, because the hand-written configuration named them by path.
+    /// Files referenced by a standalone configuration.
     Memory(BTreeMap<SecretDigest, Zeroizing<Vec<u8>>>),
 }
 
@@ -31,12 +31,12 @@ impl fmt::Debug for Keys {
 }
 
 impl Keys {
-    /// Reads a secret and checks that its bytes have this digest.
+    /// Reads a secret and verifies its digest.
     ///
     /// # Errors
-    /// A sentence that never holds any of the bytes.
+    /// Fails if the file is unreadable, too large or modified. The message never includes its content.
     pub fn read(&self, digest: &SecretDigest) -> Result<Zeroizing<Vec<u8>>, String> {
-        // Only the form of a digest may become a file name.
+        // Prevents path traversal.
         if !digest.is_well_formed() {
             return Err("the file name is not a digest".to_owned());
         }
@@ -47,7 +47,7 @@ impl Keys {
                 if size > SECRET_MAX {
                     return Err(format!("the file has {size} bytes; the limit is {SECRET_MAX}"));
                 }
-                // Sized at once: a buffer that grows would leave copies behind.
+                // Allocate once: reallocating would leave copies of the secret in memory.
                 let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(size).unwrap_or(0) + 1));
                 (&mut file).take(SECRET_MAX).read_to_end(&mut bytes).map_err(|e| e.to_string())?;
                 bytes
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_no_digest_never_becomes_a_path() {
+    fn an_invalid_digest_is_never_used_as_a_path() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("outside"), b"x").unwrap();
         std::fs::create_dir(dir.path().join("keys")).unwrap();

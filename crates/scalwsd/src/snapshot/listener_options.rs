@@ -1,4 +1,4 @@
-//! The options of a listener, built: whom it believes, what it adds, and what it records.
+//! Builds a listener's options for trusted proxies, headers and telemetry.
 
 use std::sync::Arc;
 
@@ -11,26 +11,26 @@ use crate::protocol::headers::{Changes, ForwardingOptions};
 use crate::telemetry::collector::Collector;
 use crate::upstream::Pools;
 
-/// What holds for everything on a listener.
+/// The runtime form of [`config::ListenerOptions`].
 #[derive(Debug, Default)]
 pub struct ListenerOptions {
-    /// Peers that begin with a header of the PROXY protocol.
+    /// The peers that must send a PROXY protocol header.
     pub proxy_protocol: Networks,
     /// Trusted proxies and request header changes.
     pub forwarding: ForwardingOptions,
     response_headers: Changes,
     hsts: Option<HeaderValue>,
-    /// The form of its access log lines.
+    /// The access log format.
     pub access_log: AccessLogFormat,
-    /// Where the spans of traced routes go.
+    /// The collector for the spans of traced routes.
     pub collector: Option<Arc<Collector>>,
 }
 
 impl ListenerOptions {
-    /// Builds the options; `pools` has those that are live.
+    /// Builds the options from the live `pools`.
     ///
     /// # Errors
-    /// Names what is no header name or value.
+    /// Fails if a header name or value is invalid.
     pub fn build(options: &config::ListenerOptions, pools: &Pools) -> Result<ListenerOptions, String> {
         let hsts = options.hsts.as_deref().map(HeaderValue::from_str).transpose();
         let collector = |traces: &Traces| Arc::new(Collector::new(traces, pools.get(&traces.pool.to_name()).cloned()));
@@ -50,7 +50,7 @@ impl ListenerOptions {
         })
     }
 
-    /// Changes the headers of an answer. HSTS is never sent to a client without TLS (RFC 6797 section 7.2).
+    /// Applies the response header changes. HSTS is sent only over HTTPS (RFC 6797 section 7.2).
     pub fn decorate<B>(&self, mut response: Response<B>, https: bool) -> Response<B> {
         let headers = response.headers_mut();
         self.response_headers.apply(headers);

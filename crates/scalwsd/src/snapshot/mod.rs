@@ -1,4 +1,4 @@
-//! What requests see: one immutable picture of the whole configuration. A request keeps the one it started with.
+//! Defines the immutable configuration snapshot. A request uses the snapshot that it started with.
 
 mod listener_options;
 pub mod route;
@@ -16,12 +16,12 @@ use crate::upstream::Pool;
 pub use listener_options::ListenerOptions;
 use route::Routes;
 
-/// Beside each host in the router.
+/// The state of a host in the router.
 #[derive(Clone, Debug)]
 pub enum Host {
-    /// It is served. What its handshakes get, if it says something about TLS.
+    /// The host is served, with its TLS handling if it has any.
     Live(Option<Handshake>),
-    /// Its handshakes are refused, its plain requests answer 503, and nothing else steps in.
+    /// Handshakes are rejected and plain requests get 503, without falling back to a wildcard host.
     NotLive,
 }
 
@@ -31,25 +31,25 @@ pub type Router = router::Router<Routes, Host>;
 /// The routes of one host.
 pub type HostTable = router::HostTable<Routes, Host>;
 
-/// A listener that is live.
+/// A live listener.
 #[derive(Debug)]
 pub struct Listener {
-    /// What speaks on it.
+    /// The listener's protocol.
     pub protocol: Protocol,
-    /// Its options.
+    /// The listener's options.
     pub options: ListenerOptions,
 }
 
-/// What speaks on a port.
+/// The protocol of a listener.
 #[derive(Debug)]
 pub enum Protocol {
     /// HTTP without TLS.
     Http,
-    /// TLS, which each host ends or passes through.
+    /// TLS, with the listener's settings and the handshake for unknown server names.
     Tls(Box<Termination>, Handshake),
 }
 
-/// The whole configuration at one time.
+/// One version of the whole configuration.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
     /// Hosts and routes.
@@ -58,27 +58,27 @@ pub struct Snapshot {
     pub listeners: BTreeMap<ListenerName, Arc<Listener>>,
 }
 
-/// What a host's handshakes get.
+/// How a host handles TLS handshakes.
 #[derive(Clone, Debug)]
 pub enum Handshake {
-    /// TLS ends here; HTTP follows.
+    /// The proxy terminates TLS and serves HTTP.
     Terminate {
-        /// Its own certificates; without, the listener's default.
+        /// The host's certificates, or `None` for the listener's default.
         certificates: Option<Arc<Candidates>>,
-        /// Client certificates, if they are asked for.
+        /// The client certificate requirements.
         client_auth: Option<Arc<ClientAuth>>,
     },
-    /// A member makes the handshake.
+    /// A member terminates TLS.
     Passthrough(Arc<Passthrough>),
-    /// Nothing (alert `unrecognized_name`).
+    /// The handshake fails with `unrecognized_name`.
     Refuse,
 }
 
-/// Where the connections of a host go.
+/// The destination of a TLS passthrough host.
 #[derive(Debug)]
 pub struct Passthrough {
-    /// Its members make the handshakes.
+    /// The pool whose members terminate TLS.
     pub pool: Arc<Pool>,
-    /// What the client's address must pass.
+    /// The policies that the client address must pass.
     pub policies: Box<[Arc<Policy>]>,
 }

@@ -1,4 +1,4 @@
-//! Routes, built: what happens to a request that a match won.
+//! Builds routes, which hold the policies and the action of a match.
 
 use std::sync::Arc;
 
@@ -15,69 +15,67 @@ use crate::protocol::final_status;
 use crate::protocol::headers::Changes;
 use crate::upstream::{Pool, Pools};
 
-/// The actions of a fragment, by number of the match; or nothing, and every match answers 503. Matches of one action share it.
+/// A fragment's routes by match index. With `None`, every match returns 503.
 pub type Routes = Option<Box<[Arc<Route>]>>;
 
-/// One route.
+/// The runtime form of a [`RouteAction`].
 #[derive(Debug)]
 pub struct Route {
-    /// On a connection without TLS: redirect to https first.
+    /// Redirects plain HTTP requests to HTTPS, before any policy.
     pub to_https: Option<ToHttps>,
-    /// On a connection without TLS: 403.
+    /// Whether connections without TLS get 403.
     pub tls_only: bool,
-    /// What a request must pass.
+    /// The policies that a request must pass.
     pub policies: Box<[Arc<Policy>]>,
-    /// The main thing.
+    /// The action for allowed requests.
     pub action: Action,
-    /// Changes to the answer's headers.
+    /// Changes to the response headers.
     pub response_headers: Changes,
-    /// What is recorded of a request, if not a line in the access log alone.
+    /// Non-default access log and tracing settings.
     pub recording: Option<Box<config::Recording>>,
 }
 
 /// The redirect from http to https.
 #[derive(Clone, Copy, Debug)]
 pub struct ToHttps {
-    /// Its status.
+    /// The redirect status.
     pub status: StatusCode,
     /// The port of the https listener.
     pub port: u16,
-    /// The path loses a `/` at its end.
+    /// Whether to remove a trailing `/` from the path.
     pub trim_slash: bool,
 }
 
 /// What a route does.
 #[derive(Debug)]
 pub enum Action {
-    /// Forward.
+    /// Forwards the request to a pool.
     Forward(Box<Forward>),
-    /// Redirect.
+    /// Redirects to a modified request URL.
     Redirect {
-        /// What changes.
+        /// The URL parts to replace.
         redirect: Box<Redirect>,
-        /// Its status.
+        /// The redirect status.
         status: StatusCode,
     },
-    /// Redirect to a URL.
+    /// Redirects to a URL template.
     RedirectTo(StatusCode, Box<UrlTemplate>),
-    /// A fixed answer.
+    /// Returns a fixed status.
     Respond(StatusCode),
-    /// 503: something it needs is not live.
+    /// Returns 503, because a policy is not live.
     Unavailable,
 }
 
-/// The route of a match that won, if it is live.
+/// Returns the route of a match, or `None` if it is not live.
 pub fn of<'t>(found: &router::Found<'t, Routes>) -> Option<&'t Route> {
     let routes = found.fragment.payload().as_ref().filter(|_| found.built)?;
     routes.get(found.claim).map(|route| &**route)
 }
 
-/// Builds the routes of a fragment.
-///
-/// `pools` has those that are live; a share of another pool answers 503. So does a route with a policy that is not live.
+/// Builds a fragment's routes. A route returns 503 if its pool or one of its policies is not live.
 ///
 /// # Errors
-/// A sentence when the body cannot be built.
+/// Fails if an action is invalid or the numbers of matches and actions differ.
 pub fn build(
     claims: &config::Claims,
     body: &FragmentBody,
@@ -89,7 +87,7 @@ pub fn build(
     }
     let mut routes: Vec<Arc<Route>> = Vec::with_capacity(body.actions.len());
     for (number, action) in body.actions.iter().enumerate() {
-        // Mostly all paths of an object lead to the same.
+        // Consecutive paths usually have the same action.
         let before = number.checked_sub(1).and_then(|before| Some((body.actions.get(before)?, routes.get(before)?)));
         let route = match before {
             Some((same, route)) if same == action => Arc::clone(route),

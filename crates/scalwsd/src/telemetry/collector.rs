@@ -1,4 +1,4 @@
-//! Spans on their way to a collector (OTLP/HTTP): one batch at a time, and lost rather than waited for.
+//! Exports spans over OTLP/HTTP, one batch at a time, and drops them if the collector falls behind.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,17 +14,15 @@ use tokio::runtime::Handle;
 use super::Metrics;
 use crate::upstream::Pool;
 
-/// The most bytes of the spans that wait, and so of a batch.
+/// Limits both the queue and a batch.
 const BATCH_BYTES_MAX: usize = 2 << 20;
-/// How long spans are gathered for a batch.
 const BATCH_DELAY: Duration = Duration::from_millis(100);
-/// How long a collector may take for one.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Where the spans of a listener go.
+/// The span exporter of a listener.
 #[derive(Debug)]
 pub struct Collector {
-    /// While it is not live, spans are lost; traces go on to backends all the same.
+    /// `None` if the pool is not live. Spans are then dropped, but trace context still propagates.
     pool: Option<Arc<Pool>>,
     resource: Value,
     sampled_per_million: u32,
@@ -33,31 +31,31 @@ pub struct Collector {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// Each in JSON.
+    /// JSON-encoded spans.
     spans: Vec<String>,
     bytes: usize,
-    /// A task sends them. There is none while nothing waits.
+    /// Whether the export task is running. It exits when the queue is empty.
     exporting: bool,
 }
 
-/// An attribute whose value is a text.
+/// Returns an OTLP string attribute.
 pub(super) fn text_attribute(key: &str, text: &str) -> Value {
     json!({"key": key, "value": {"stringValue": text}})
 }
 
 impl Collector {
-    /// As a listener says it, with its pool if that is live.
+    /// Creates an exporter. `pool` is `None` if the collector's pool is not live.
     pub fn new(traces: &Traces, pool: Option<Arc<Pool>>) -> Collector {
         let resource = json!({"attributes": [text_attribute("service.name", &traces.service_name)]});
         Collector { pool, resource, sampled_per_million: traces.sampled_per_million, queue: Mutex::default() }
     }
 
-    /// Draws whether a trace that begins here is recorded.
+    /// Makes the sampling decision for a new trace.
     pub(super) fn samples(&self) -> bool {
         rand::random_range(0..1_000_000) < self.sampled_per_million
     }
 
-    /// Takes a span in JSON, or counts it as lost.
+    /// Queues a JSON-encoded span, or drops it if the queue is full.
     pub(super) fn enqueue(self: &Arc<Self>, span: String, metrics: &Arc<Metrics>) {
         let mut queue = self.queue();
         if queue.bytes + span.len() > BATCH_BYTES_MAX {
@@ -66,7 +64,7 @@ impl Collector {
         }
         queue.bytes += span.len();
         queue.spans.push(span);
-        // Requests also end when the runtime does.
+        // Requests are also dropped during runtime shutdown.
         if !queue.exporting
             && let Ok(runtime) = Handle::try_current()
         {
@@ -118,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn while_a_batch_is_under_way_only_one_more_waits_and_the_rest_is_counted() {
+    fn spans_beyond_one_queued_batch_are_dropped() {
         let queue = Mutex::new(Queue { exporting: true, ..Queue::default() });
         let collector = Arc::new(Collector { pool: None, resource: Value::Null, sampled_per_million: 0, queue });
         let metrics = Arc::new(Metrics::new());

@@ -1,4 +1,4 @@
-//! What the proxy counts about itself. No series per host, route or pool: their number would be the tenants' to choose.
+//! Defines the proxy's metrics. There are no host, route or pool labels, so tenants cannot raise the cardinality.
 
 use std::fmt::Write;
 use std::sync::atomic::AtomicU64;
@@ -28,39 +28,39 @@ struct Denied {
     reason: &'static str,
 }
 
-/// All handles are taken out of their families once: counting a request takes no lock.
+/// The metric handles. Labels are resolved up front, so incrementing a counter takes no lock.
 #[derive(Debug)]
 pub struct Metrics {
     registry: Registry,
     by_class: [Counter; 5],
     by_reason: [Counter; Reason::LABELS.len()],
-    /// Seconds from a request's head to the end of its answer.
+    /// Seconds from the request head to the end of the response.
     pub duration: Histogram,
-    /// Requests under way.
+    /// Requests in flight.
     pub requests_active: Gauge,
-    /// Connections that were accepted.
+    /// Accepted client connections.
     pub connections: Counter,
-    /// Connections that are open.
+    /// Open client connections.
     pub connections_active: Gauge,
-    /// Handshakes that did not end in a connection.
+    /// Failed TLS handshakes.
     pub handshakes_failed: Counter,
     /// Times that accepting had to pause, because descriptors or memory ran out.
     pub accept_pauses: Counter,
-    /// Requests that were refused because they could mean two things.
+    /// Requests rejected as malformed or ambiguous.
     pub rejected: Counter,
-    /// Tries beyond the first.
+    /// Upstream retries.
     pub retries: Counter,
-    /// Connections to members that could not be made.
+    /// Failed upstream connection attempts.
     pub connect_errors: Counter,
-    /// Answers that members began and did not end.
+    /// Upstream responses aborted before their end.
     pub responses_aborted: Counter,
-    /// Lines of the access log that were lost because its reader was too slow.
+    /// Dropped access log lines.
     pub log_lines_dropped: Counter,
-    /// Spans that were lost because their collector was too slow or took none.
+    /// Dropped spans.
     pub spans_dropped: Counter,
-    /// Reloads that were done.
+    /// Successful reloads.
     pub reloads: Counter,
-    /// Reloads that were refused as a whole.
+    /// Rejected reloads.
     pub reloads_refused: Counter,
     /// Seconds that a reload took.
     pub reload_duration: Histogram,
@@ -68,13 +68,13 @@ pub struct Metrics {
     pub resources: Gauge,
     /// Resources that are loaded and not live.
     pub not_live: Gauge,
-    /// Changes of member sets.
+    /// Member set updates.
     pub member_updates: Counter,
-    /// Open connections of WebSocket and of TLS passthrough.
+    /// Open WebSocket and TLS passthrough connections.
     pub tunnels_active: Gauge,
-    /// Bytes of answers.
+    /// Response body bytes.
     pub bytes_sent: Counter,
-    /// Bytes of request bodies.
+    /// Request body bytes.
     pub bytes_received: Counter,
 }
 
@@ -87,7 +87,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Everything at 0.
+    /// Registers all metrics.
     pub fn new() -> Metrics {
         let mut registry = Registry::with_prefix("scalwsd");
         let requests = Family::<Class, Counter>::default();
@@ -163,7 +163,7 @@ impl Metrics {
         }
     }
 
-    /// Counts an answer.
+    /// Counts a response by status class.
     pub fn count_response(&self, status: http::StatusCode) {
         let class = usize::from(status.as_u16() / 100).clamp(1, 5) - 1;
         if let Some(counter) = self.by_class.get(class) {
@@ -171,14 +171,14 @@ impl Metrics {
         }
     }
 
-    /// Counts a request that was not let in.
+    /// Counts a denied request.
     pub fn count_denial(&self, reason: Reason) {
         if let Some(counter) = self.by_reason.get(reason as usize) {
             counter.inc();
         }
     }
 
-    /// The OpenMetrics text.
+    /// Returns the metrics in OpenMetrics text format.
     pub fn text(&self) -> String {
         let mut out = String::new();
         if encode(&mut out, &self.registry).is_err() {
@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_counted_by_class_and_written_as_openmetrics() {
+    fn responses_are_counted_by_status_class() {
         let metrics = Metrics::new();
         metrics.count_response(http::StatusCode::OK);
         metrics.count_response(http::StatusCode::BAD_GATEWAY);

@@ -1,4 +1,4 @@
-//! What is remembered of a request until it is over: then it is counted and recorded, whatever ended it.
+//! Collects data about a request and emits its metrics, access log line and span when it ends.
 
 use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
@@ -20,16 +20,16 @@ use crate::protocol::body::Progress;
 use crate::protocol::validate::Authority;
 use crate::upstream::AttemptObserver;
 
-/// The status in the log for a client that left before its answer (nginx's number).
+/// The status that nginx logs when the client disconnects before the response.
 const CLIENT_CLOSED_REQUEST: u16 = 499;
 
-/// One request. When it is dropped the request is over.
+/// The telemetry of one request, emitted on drop.
 #[derive(Debug)]
 pub struct RequestRecord {
     telemetry: Arc<Telemetry>,
-    /// Its places among the requests that its client may have under way.
+    /// The concurrency limit slots, released when the request ends.
     pub slots: Vec<Slot>,
-    /// Who asks.
+    /// The client connection.
     pub peer: Arc<Peer>,
     time: SystemTime,
     started: Instant,
@@ -41,17 +41,17 @@ pub struct RequestRecord {
     format: AccessLogFormat,
     nginx_fields: Option<Box<NginxFields>>,
     span: Option<Box<Span>>,
-    /// What it is addressed to.
+    /// The HTTP authority.
     pub authority: Option<Authority>,
-    /// The id that the upstream sees.
+    /// The `X-Request-ID` sent upstream.
     pub id: Option<HeaderValue>,
-    /// The fragment whose route it took.
+    /// The fragment of the matched route.
     pub fragment: Option<Name>,
-    /// The member that was tried last.
+    /// The member of the last attempt.
     pub member: Option<SocketAddr>,
-    /// How often members were tried.
+    /// The number of attempts.
     pub tries: u32,
-    /// How far its body is.
+    /// The progress of the request body.
     pub progress: Option<Arc<Progress>>,
     why: Option<String>,
     status: Option<StatusCode>,
@@ -59,7 +59,7 @@ pub struct RequestRecord {
     complete: bool,
 }
 
-/// What only the line of ingress-nginx says of a request.
+/// Fields used only by the ingress-nginx log format.
 #[derive(Debug)]
 struct NginxFields {
     referer: Option<HeaderValue>,
@@ -76,7 +76,7 @@ impl NginxFields {
 }
 
 impl RequestRecord {
-    /// A request that begins.
+    /// Starts recording a request.
     pub fn new(
         telemetry: Arc<Telemetry>,
         peer: Arc<Peer>,
@@ -114,7 +114,7 @@ impl RequestRecord {
         }
     }
 
-    /// Records as the route of this fragment says. A span puts its `traceparent` into the request's headers.
+    /// Applies a route's logging and tracing settings. Tracing sets `traceparent` in `headers`.
     pub fn configure(
         &mut self,
         recording: &Recording,
@@ -127,39 +127,39 @@ impl RequestRecord {
         }
         if let Some((wanted, collector)) = recording.span.as_ref().zip(collector) {
             self.span = Span::begin(wanted, collector, headers).map(Box::new);
-            // Without an access log nobody has kept these.
+            // These are not set yet if the access log is disabled.
             self.fragment = Some(fragment.clone());
             self.agent = headers.get(USER_AGENT).cloned();
         }
     }
 
-    /// What all connections share.
+    /// Returns the telemetry outputs.
     pub fn telemetry(&self) -> &Arc<Telemetry> {
         &self.telemetry
     }
 
-    /// The method.
+    /// Returns the request method.
     pub fn method(&self) -> &Method {
         &self.method
     }
 
-    /// The answer has this status.
+    /// Records the response status.
     pub fn set_status(&mut self, status: StatusCode) {
         self.status = Some(status);
     }
 
-    /// Why the proxy itself answers, or what went wrong. The last one counts.
+    /// Records the reason for a local response or an error, replacing any earlier one.
     pub fn set_reason(&mut self, why: impl Into<String>) {
         self.why = Some(why.into());
     }
 
-    /// How the answer's body ended.
+    /// Records the response body size and whether it was sent completely.
     pub fn set_sent(&mut self, bytes: u64, complete: bool) {
         self.bytes = bytes;
         self.complete = complete;
     }
 
-    /// Writes the line and the span of a request that is over.
+    /// Emits the access log line and the span.
     fn write(&self, duration: Duration, received: u64) {
         let (id, agent) = (text(self.id.as_ref()), text(self.agent.as_ref()));
         let referer = text(self.nginx_fields.as_ref().and_then(|more| more.referer.as_ref()));

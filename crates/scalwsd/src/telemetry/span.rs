@@ -1,4 +1,4 @@
-//! The span of a request: its place in a trace (W3C Trace Context), and its form for a collector (OTLP, JSON encoding).
+//! Propagates W3C Trace Context and encodes request spans as OTLP JSON.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -16,7 +16,7 @@ const KIND_SERVER: u8 = 2;
 const STATUS_UNSET: u8 = 0;
 const STATUS_ERROR: u8 = 2;
 
-/// What `traceparent` says.
+/// A parsed `traceparent` header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Context {
     trace: u128,
@@ -25,7 +25,7 @@ struct Context {
 }
 
 impl Context {
-    /// Nothing unless there is exactly one header, and a valid one (Trace Context section 3.2).
+    /// Returns `None` unless there is exactly one valid header (Trace Context section 3.2).
     fn read(headers: &HeaderMap) -> Option<Context> {
         let mut lines = headers.get_all(TRACEPARENT).iter();
         let mut fields = lines.next()?.to_str().ok()?.split('-');
@@ -42,7 +42,7 @@ impl Context {
     }
 }
 
-/// A span that is recorded.
+/// A sampled span.
 #[derive(Debug)]
 pub(super) struct Span {
     collector: Arc<Collector>,
@@ -52,14 +52,14 @@ pub(super) struct Span {
 }
 
 impl Span {
-    /// Joins the client's trace or begins one, and names itself in the headers as the parent. Nothing if it is not sampled.
+    /// Joins or starts a trace and sets `traceparent` for the upstream. Returns `None` if it is not sampled.
     pub(super) fn begin(wanted: &config::Span, collector: &Arc<Collector>, headers: &mut HeaderMap) -> Option<Span> {
         let parent = Context::read(headers).filter(|_| !wanted.ignore_incoming);
         let span = rand::random::<u64>().max(1);
         let context = match parent {
             Some(parent) => Context { span, ..parent },
             None => {
-                // It is about another trace.
+                // The state belongs to another trace.
                 headers.remove(TRACESTATE);
                 Context { trace: rand::random::<u128>().max(1), span, sampled: collector.samples() }
             }
@@ -70,7 +70,7 @@ impl Span {
         context.sampled.then(|| Span { collector: Arc::clone(collector), context, parent, name: wanted.name.clone() })
     }
 
-    /// Hands it to its collector. The query is left out: it may hold secrets.
+    /// Queues the span for export. The query is omitted because it may contain secrets.
     pub(super) fn end(&self, line: &Line<'_>, duration: Duration, metrics: &Arc<Metrics>) {
         let start = line.time.0.duration_since(UNIX_EPOCH).unwrap_or_default();
         let client = line.client.map(|client| client.address.to_string()).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Certificate authorities with their revocation lists, and the path from a certificate to one of them (RFC 5280 section 6).
+//! Verifies certificate chains against a CA bundle and its CRLs (RFC 5280 section 6).
 
 use std::ops::RangeInclusive;
 
@@ -10,30 +10,30 @@ use webpki::{
     CertRevocationList, EndEntityCert, Error, ExpirationPolicy, KeyUsage, RevocationOptionsBuilder, VerifiedPath,
 };
 
-/// How many of the certificates that a client sends beside its own are looked at.
+/// The maximum number of peer-supplied intermediates that are considered.
 const SENT_MAX: usize = 8;
-/// The most bytes of names that clients are told; the message that holds them ends at 64 KiB (RFC 8446 section 4.2.4).
+/// The size limit for advertised CA names. Their TLS extension holds at most 64 KiB (RFC 8446 section 4.2.4).
 const NAME_BYTES_MAX: usize = 32 * 1024;
 
-/// One PEM file of authorities.
+/// A parsed PEM file of CA certificates and CRLs.
 #[derive(Debug)]
 pub struct CaBundle {
     anchors: Vec<TrustAnchor<'static>>,
-    /// When each anchor is valid, in seconds since 1970.
+    /// The validity period of each anchor, in Unix seconds.
     validities: Vec<RangeInclusive<i64>>,
-    /// Those whose issuer is in the file too. As anchors, their issuer could not revoke them.
+    /// Certificates whose issuer is also in the bundle. As trust anchors they could not be revoked.
     intermediates: Vec<CertificateDer<'static>>,
     revocations: Vec<CertRevocationList<'static>>,
-    /// What clients choose their certificate by; empty if that would be too long.
+    /// The CA names advertised to clients; empty if they exceed the size limit.
     pub(super) names: Vec<DistinguishedName>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl CaBundle {
-    /// Reads certificates and revocation lists.
+    /// Parses certificates and CRLs.
     ///
     /// # Errors
-    /// When there is no authority, or anything cannot be read. The sentence quotes nothing of the file.
+    /// Fails if the bundle is malformed or has no CA. The message never includes its content.
     pub fn read(pem: &[u8], provider: &CryptoProvider) -> Result<CaBundle, String> {
         let ParsedCaBundle { anchors, validities, intermediates, revocations, subjects } =
             ParsedCaBundle::from_pem(pem).map_err(|error| error.to_string())?;
@@ -43,12 +43,12 @@ impl CaBundle {
         Ok(CaBundle { anchors, validities, intermediates, revocations, names, algorithms })
     }
 
-    /// Checks a chain, leaf first, with at most `depth` certificates between the leaf and an authority.
+    /// Verifies a chain, leaf first, with at most `depth` intermediates.
     ///
-    /// If there is any revocation list, each issuer on the path must have one that is current.
+    /// If the bundle has any CRL, every issuer on the path needs a current one.
     ///
     /// # Errors
-    /// Why there is no such path.
+    /// Fails if there is no valid path.
     pub fn verify(&self, chain: &[CertificateDer<'_>], usage: KeyUsage, depth: u8, now: UnixTime) -> Result<(), Error> {
         let (leaf, sent) = chain.split_first().ok_or(Error::BadDer)?;
         let leaf = EndEntityCert::try_from(leaf)?;

@@ -1,4 +1,4 @@
-//! Certificates: a chain and its key, read, checked against each other, and chosen by what a client can use.
+//! Loads server certificates and selects one that the client supports.
 
 use std::sync::Arc;
 
@@ -11,10 +11,11 @@ use rustls_pki_types::PrivateKeyDer;
 
 use crate::resource::{Fault, Keys};
 
-/// Reads a certificate resource.
+/// Loads a certificate and its private key.
 ///
 /// # Errors
-/// `key_missing` when the key file is not there or is another; `invalid` when chain and key cannot be used.
+/// Returns `key_missing` if the key file cannot be read, and `invalid` if the chain and key are invalid or do not
+/// match.
 pub fn load(body: &CertificateBody, keys: &Keys) -> Result<Arc<CertifiedKey>, Fault> {
     let pem = keys.read(&body.key).map_err(|why| Fault {
         code: codes::KEY_MISSING,
@@ -34,10 +35,10 @@ impl ResolvesServerCert for Candidates {
     }
 }
 
-/// A certificate for names that have none, made anew by each process and never written anywhere.
+/// Generates the self-signed default certificate, which exists only in this process's memory.
 ///
 /// # Errors
-/// When there is no randomness.
+/// Fails if key generation fails.
 pub fn self_signed(provider: &CryptoProvider) -> Result<Arc<CertifiedKey>, String> {
     let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|e| e.to_string())?;
     let mut params =

@@ -1,4 +1,5 @@
-//! Client certificates: the handshake proves the key, the chain is judged after it, and requests get the verdict.
+//! Verifies client certificates. The handshake only proves possession of the key; the chain is verified afterward, so
+//! that a failure produces an HTTP response.
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ use super::distinguished_name::rfc4514;
 use crate::protocol::headers::CertificateHeaders;
 use crate::protocol::validate::Rejection;
 
-/// What a host asks of clients.
+/// A host's client certificate requirements.
 #[derive(Debug)]
 pub struct ClientAuth {
     config: config::ClientAuth,
@@ -27,20 +28,21 @@ pub struct ClientAuth {
     subject: Option<Pattern>,
 }
 
-/// What came of asking for a certificate on one connection.
+/// The result of client certificate verification for one connection.
 #[derive(Debug)]
 pub struct ClientAuthResult {
-    /// What was asked. It names the authorities by digest, so it is equal exactly as long as nothing in it changes.
+    /// The settings at handshake time. They include the CA bundle's digest, so any change makes them unequal.
     config: config::ClientAuth,
     reject: Option<Rejection>,
-    /// What upstreams are told.
+    /// The headers for the upstream.
     pub headers: CertificateHeaders,
 }
 
-/// Whether a connection may bring requests for a host that asks for this now.
+/// Checks a connection against a host's current requirements.
 ///
 /// # Errors
-/// 421 if its handshake asked for anything else (RFC 9110 section 15.5.20), 400 without a good certificate, 403 for its subject.
+/// Returns 421 if the handshake used other settings (RFC 9110 section 15.5.20), 400 without a valid certificate, and
+/// 403 if the subject does not match.
 pub fn admit(required: Option<&ClientAuth>, result: Option<&ClientAuthResult>) -> Result<(), Rejection> {
     if required.map(|auth| &auth.config) != result.map(|result| &result.config) {
         let why = "the connection was established with different client certificate settings";
@@ -50,16 +52,16 @@ pub fn admit(required: Option<&ClientAuth>, result: Option<&ClientAuthResult>) -
 }
 
 impl ClientAuth {
-    /// Builds it over the authorities that it names.
+    /// Builds the requirements.
     ///
     /// # Errors
-    /// When the expression for subjects cannot be built.
+    /// Fails if the subject pattern is invalid.
     pub fn build(config: &config::ClientAuth, ca_bundle: Arc<CaBundle>) -> Result<ClientAuth, String> {
         let subject = config.subject.as_deref().map(Pattern::anywhere).transpose()?;
         Ok(ClientAuth { config: config.clone(), ca_bundle, subject })
     }
 
-    /// Judges the chain of a client that has proven to hold the key of its first certificate.
+    /// Verifies the chain of a client that has proven possession of the leaf's key.
     pub(crate) fn verify_chain(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> ClientAuthResult {
         let depth = self.config.depth.unwrap_or(1);
         let checked = chain.first().map(|_| self.ca_bundle.verify(chain, webpki::KeyUsage::client_auth(), depth, now));
@@ -115,7 +117,7 @@ fn headers(leaf: Option<&CertificateDer<'_>>, checked: Option<Result<(), &str>>)
     }
 }
 
-/// PEM (RFC 7468 section 2), percent-encoded.
+/// Encodes a certificate as percent-encoded PEM (RFC 7468 section 2).
 fn escaped_pem(der: &[u8]) -> String {
     let mut out = "-----BEGIN%20CERTIFICATE-----%0A".to_owned();
     for line in STANDARD.encode(der).as_bytes().chunks(64) {
@@ -125,7 +127,7 @@ fn escaped_pem(der: &[u8]) -> String {
     out + "-----END%20CERTIFICATE-----%0A"
 }
 
-/// The key of a certificate, also of one that can never be verified: its client is to get an answer that is logged.
+/// Extracts the public key even from an unverifiable certificate, so that its client gets a logged HTTP error.
 fn public_key(certificate: &CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'static>, CertificateError> {
     if let Ok(verifiable) = webpki::EndEntityCert::try_from(certificate) {
         return Ok(verifiable.subject_public_key_info());
@@ -134,7 +136,7 @@ fn public_key(certificate: &CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDe
     Ok(parsed.public_key().raw.to_vec().into())
 }
 
-/// Takes any chain and checks only that the client holds its key; `judge` does the rest.
+/// Accepts any chain and checks only possession of the key. `verify_chain` does the rest.
 impl ClientCertVerifier for ClientAuth {
     fn client_auth_mandatory(&self) -> bool {
         false

@@ -1,4 +1,4 @@
-//! Distinguished names as text (RFC 4514), in which no value can pass for another attribute.
+//! Formats distinguished names (RFC 4514), escaping values so that they cannot spoof other attributes.
 
 use x509_parser::asn1_rs::{Any, Tag, ToDer};
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
@@ -26,7 +26,7 @@ const TYPES: [(&str, &str); 19] = [
     ("1.2.840.113549.1.9.1", "emailAddress"),
 ];
 
-/// A name in printable ASCII, its last attribute first (RFC 4514 section 2.1).
+/// Formats a name as printable ASCII in reverse order (RFC 4514 section 2.1).
 pub(super) fn rfc4514(name: &X509Name<'_>) -> String {
     last_first(name.iter().map(|relative| last_first(relative.iter().map(attribute), "+")), ",")
 }
@@ -62,13 +62,14 @@ fn text(value: &Any<'_>) -> Option<String> {
     }
 }
 
-/// RFC 4514 section 2.4. It leaves `=` to choice; unescaped, a search for `CN=admin` would find it in `O=CN=admin`.
+/// Escapes a value (RFC 4514 section 2.4). Escaping `=` is optional there, but keeps `CN=admin` from matching
+/// `O=CN=admin`.
 fn escaped(text: &str) -> String {
     let mut out = String::new();
     for (at, byte) in text.bytes().enumerate() {
         match byte {
             b'"' | b'+' | b',' | b';' | b'<' | b'=' | b'>' | b'\\' => out.extend(['\\', char::from(byte)]),
-            // A header loses a space at its end, escaped or not.
+            // Header parsers trim a trailing space, even after a backslash.
             b' ' if at + 1 == text.len() => out.push_str("\\20"),
             b' ' | b'#' if at == 0 => out.extend(['\\', char::from(byte)]),
             b' '..=b'~' => out.push(char::from(byte)),
@@ -85,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_written_last_first_and_no_value_reads_as_more_than_a_value() {
+    fn names_are_reversed_and_escaped() {
         let mut params = rcgen::CertificateParams::default();
         let name = &mut params.distinguished_name;
         name.push(DnType::CommonName, "#a\r\n\0ü ");

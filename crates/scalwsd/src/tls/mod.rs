@@ -1,4 +1,4 @@
-//! TLS towards clients: what a handshake for a name gets, and what all handshakes share.
+//! Configures TLS termination: protocol versions, certificates, session tickets and client authentication.
 
 pub mod ca_bundle;
 pub mod certificate;
@@ -16,44 +16,45 @@ use rustls::{ConfigBuilder, ServerConfig, WantsVerifier};
 use certificate::Candidates;
 use client_auth::ClientAuth;
 
-/// What all listeners share.
+/// The TLS state shared by all listeners.
 #[derive(Debug)]
 pub struct Tls {
     provider: Arc<CryptoProvider>,
-    /// For all hosts that ask for no client certificate. The others neither give nor take tickets.
+    /// Not used for hosts with client authentication.
     ticketer: Arc<dyn ProducesTickets>,
     self_signed: OnceLock<Result<Arc<Candidates>, String>>,
 }
 
-/// The listener's part of a handshake. It is joined with the host's for each connection, so no host holds a stale copy.
+/// A listener's TLS settings. They are combined with the host's per connection, so hosts need no rebuild when they
+/// change.
 #[derive(Debug)]
 pub struct Termination {
     versions: ConfigBuilder<ServerConfig, WantsVerifier>,
-    /// All but the certificates, for hosts that ask for no client certificate.
+    /// The configuration for hosts without client authentication, minus the certificates.
     template: ServerConfig,
     default: Option<Arc<Candidates>>,
 }
 
 impl Tls {
-    /// Settings with ring.
+    /// Creates the state with the ring provider.
     ///
     /// # Errors
-    /// When there is no randomness for the keys of session tickets.
+    /// Fails if session ticket keys cannot be generated.
     pub fn new() -> Result<Tls, rustls::Error> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let ticketer = rustls::crypto::ring::Ticketer::new()?;
         Ok(Tls { provider, ticketer, self_signed: OnceLock::new() })
     }
 
-    /// The cryptography in use.
+    /// Returns the cryptography provider.
     pub fn provider(&self) -> &CryptoProvider {
         &self.provider
     }
 
-    /// How a listener ends TLS. Without a `default`, names that have no certificate are refused.
+    /// Builds a listener's settings. Without a `default` certificate, names that have none are rejected.
     ///
     /// # Errors
-    /// When the provider lacks the protocol versions; it does not.
+    /// Fails if the provider does not support the protocol versions.
     pub fn termination(
         &self,
         body: &ListenerBody,
@@ -70,7 +71,7 @@ impl Tls {
             template.alpn_protocols.push(b"h2".to_vec());
         }
         template.alpn_protocols.push(b"http/1.1".to_vec());
-        // Sessions are kept by clients, in tickets, and take no memory here.
+        // Stateless tickets need no server memory.
         template.session_storage = Arc::new(NoServerSessionStorage {});
         template.ticketer = Arc::clone(&self.ticketer);
         template.send_tls13_tickets = 2;
@@ -79,10 +80,10 @@ impl Tls {
         Ok(Termination { versions, template, default })
     }
 
-    /// The certificate that this process made for itself.
+    /// Returns the self-signed default certificate, generating it on first use.
     ///
     /// # Errors
-    /// When there is no randomness.
+    /// Fails if key generation fails.
     pub fn self_signed(&self) -> Result<Arc<Candidates>, String> {
         self.self_signed
             .get_or_init(|| Ok(Arc::new(Candidates(vec![certificate::self_signed(&self.provider)?]))))
@@ -91,7 +92,7 @@ impl Tls {
 }
 
 impl Termination {
-    /// The configuration of one handshake; nothing if there is no certificate for it.
+    /// Returns the configuration for one handshake, or `None` if there is no certificate.
     pub(crate) fn server(
         &self,
         own: Option<&Arc<Candidates>>,
@@ -105,7 +106,7 @@ impl Termination {
         };
         let mut server = self.versions.clone().with_client_cert_verifier(client_auth).with_cert_resolver(certificates);
         server.alpn_protocols.clone_from(&self.template.alpn_protocols);
-        // No store and no ticketer: nothing is resumed, so every connection proves its key anew.
+        // Disable resumption, so that every connection proves possession of its key.
         server.session_storage = Arc::clone(&self.template.session_storage);
         server.send_tls13_tickets = 0;
         Some(server)

@@ -1,4 +1,4 @@
-//! Which member of a pool gets a try.
+//! Selects the member for an attempt.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,25 +8,25 @@ use super::Pool;
 use super::member::{self, Load, Member};
 use crate::clock;
 
-/// How the member for one request is chosen.
+/// The load balancing strategy for one request.
 #[derive(Clone, Copy, Debug)]
 pub enum Strategy<'a> {
-    /// The less loaded of two that are drawn at random.
+    /// The less loaded of two random members.
     LeastLoaded,
-    /// The next by this counter.
+    /// The next member according to this counter.
     RoundRobin(&'a AtomicUsize),
-    /// The one that this key leads to on the ring.
+    /// Consistent hashing of this key.
     Key(u64),
 }
 
 impl Pool {
-    /// Passes over members that were tried or refused a connection a moment ago, as long as there are others.
+    /// Selects a member. Members that were tried or are backing off are used only if there is no other.
     pub(super) fn choose(&self, strategy: Strategy<'_>, tried: &[SocketAddr]) -> Option<Load> {
         let (members, now_ms) = (self.targets.load(), clock::now_ms());
         let good = |member: &Arc<Member>| !tried.contains(&member.address) && !member.is_backing_off(now_ms);
         let chosen = match strategy {
             Strategy::LeastLoaded => None,
-            // Who is passed over uses up a turn, or its neighbour would get two.
+            // A skipped member advances the counter; otherwise its successor would get a double share.
             Strategy::RoundRobin(counter) => (0..members.len())
                 .filter_map(|_| members.get(counter.fetch_add(1, Ordering::Relaxed) % members.len()))
                 .find(|member| good(member)),

@@ -1,4 +1,4 @@
-//! Connections to one member: made, kept, and used again only on the terms on which they were made.
+//! Performs upstream HTTP handshakes and keeps a member's idle connections for reuse.
 
 use std::time::Duration;
 
@@ -14,14 +14,14 @@ use tokio::sync::oneshot;
 use crate::clock;
 use crate::protocol::body::RequestBody;
 
-/// How many idle HTTP/1.1 connections are kept to one member on the same terms.
+/// The maximum idle HTTP/1.1 connections per member and [`ConnectionKey`].
 const IDLE_MAX: usize = 128;
-/// How long a connection is kept that gets no request, in milliseconds.
+/// The idle connection timeout.
 const IDLE_MS: u64 = 60_000;
-/// How long a kept connection may take to finish the request before. A member may answer and never read the rest.
+/// How long to wait for a connection to finish its previous request. A member may respond without reading the body.
 const FINISH_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// What is fixed when a connection is made. Pools share members, but not whom they trust or as whom they come.
+/// The settings that must match to reuse a connection. Pools share members, but not CA bundles or client certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ConnectionKey {
     pub(super) http2: bool,
@@ -30,18 +30,14 @@ pub(super) struct ConnectionKey {
     pub(super) head_bytes: u32,
 }
 
-/// A connection.
+/// The sending half of an upstream connection.
 #[derive(Debug)]
 pub(super) enum Sender {
-    /// It is closed soon after `_held` is dropped.
-    Http1 {
-        sender: http1::SendRequest<RequestBody>,
-        _close_on_drop: oneshot::Sender<()>,
-    },
+    Http1 { sender: http1::SendRequest<RequestBody>, _close_on_drop: oneshot::Sender<()> },
     Http2(http2::SendRequest<RequestBody>),
 }
 
-/// The kept connections of one member, by their terms, the most recently used one last.
+/// A member's idle connections by key, most recently used last.
 #[derive(Debug, Default)]
 pub(crate) struct Connections(Mutex<Vec<(ConnectionKey, Vec<Idle>)>>);
 
@@ -77,7 +73,7 @@ impl Idle {
 }
 
 impl Connections {
-    /// A kept connection that can take a request. The member may have closed it all the same.
+    /// Returns a ready idle connection. The member may still have closed it concurrently.
     pub(super) async fn reuse(&self, key: ConnectionKey) -> Option<Sender> {
         loop {
             let mut sender = self.take(key)?;
@@ -103,7 +99,7 @@ impl Connections {
         let new = Idle { sender, used_ms: clock::now_ms() };
         let mut all = self.0.lock();
         match all.iter_mut().find(|(theirs, _)| *theirs == key) {
-            // Several requests may have connected at once; one connection is enough for those that come.
+            // Concurrent requests may each have connected, but one HTTP/2 connection is enough.
             Some((_, idle)) if key.http2 => *idle = vec![new],
             Some((_, idle)) if idle.len() < IDLE_MAX => idle.push(new),
             Some(_) => {}
@@ -111,7 +107,7 @@ impl Connections {
         }
     }
 
-    /// Lets go of those that got no request for too long. One of HTTP/2 closes when its last request is over.
+    /// Drops expired idle connections. An HTTP/2 connection closes after its last stream.
     pub(crate) fn sweep(&self) {
         let now_ms = clock::now_ms();
         self.0.lock().retain_mut(|(_, idle)| {
@@ -129,7 +125,7 @@ pub(super) async fn handshake(
     if !key.http2 {
         let (sender, connection) = http1::Builder::new().max_buf_size(key.head_bytes as usize).handshake(io).await?;
         let (close_on_drop, released) = oneshot::channel();
-        // hyper would wait for ever to write to a member that does not read, and keep the client's body and connection meanwhile.
+        // hyper would wait forever for a member that stops reading, holding the client's body and connection.
         let abandoned = released.then(|_| tokio::time::sleep(FINISH_TIMEOUT));
         let mut connection = connection.with_upgrades();
         drive(async move {
@@ -144,7 +140,7 @@ pub(super) async fn handshake(
     let (sender, connection) = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .adaptive_window(true)
-        // A member that is gone without a word must not hold requests for ever.
+        // PINGs detect members that vanish without closing.
         .keep_alive_interval(Duration::from_secs(20))
         .keep_alive_timeout(Duration::from_secs(10))
         .max_header_list_size(key.head_bytes)

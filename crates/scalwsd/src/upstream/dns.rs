@@ -1,4 +1,4 @@
-//! Names that pools resolve (ExternalName): looked up off the request path, and never an address that is ours.
+//! Resolves ExternalName hosts in the background and filters out local and cloud metadata addresses.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -10,38 +10,37 @@ use tokio::runtime::Handle;
 
 use super::member_sets::Targets;
 
-/// How long an answer is used. The system's resolver does not say how long it is valid.
+/// A fixed interval, because the system resolver does not expose TTLs.
 const REFRESH: Duration = Duration::from_secs(10);
-/// How soon a lookup that failed is tried again.
+/// The delay after a failed lookup.
 const RETRY: Duration = Duration::from_secs(2);
-/// How long a lookup may take.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-/// How many addresses of one name are used.
+/// The maximum addresses used per name.
 const ADDRESSES_MAX: usize = 64;
 
-/// Looks names up for as long as a pool uses them.
+/// Keeps DNS names resolved while a pool uses them.
 #[derive(Debug, Default)]
 pub struct Resolver {
     rules: AddressRules,
     names: Mutex<BTreeMap<(String, u16), Weak<Targets>>>,
 }
 
-/// Which addresses a name may lead to.
+/// Restricts the addresses that a name may resolve to, to prevent server-side request forgery.
 #[derive(Clone, Debug, Default)]
 pub struct AddressRules {
-    /// Lets names lead to this machine: only for trying things out.
+    /// Allows addresses of this machine. For local testing only.
     pub allow_loopback: bool,
     /// Addresses of this machine.
     pub own: Vec<IpAddr>,
 }
 
 impl AddressRules {
-    /// The rules for this machine: its own addresses are those of its interfaces' routes.
+    /// Creates rules from the addresses of the local interfaces.
     pub fn for_this_host(allow_loopback: bool) -> AddressRules {
         AddressRules { allow_loopback, own: own_addresses() }
     }
 
-    /// Whether a name may lead there. The metadata services of clouds are link-local or in the list of their own.
+    /// Returns whether `address` may be used as an upstream.
     pub fn allow(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
         if address.is_loopback() {
@@ -53,7 +52,7 @@ impl AddressRules {
         let special = match address {
             // 0.0.0.0/8 is "this network" (RFC 6890).
             IpAddr::V4(v4) => v4.is_link_local() || v4.is_broadcast() || v4.octets()[0] == 0,
-            // ::/96 (IPv4-compatible, RFC 4291) and 64:ff9b::/96 (NAT64, RFC 6052) lead to IPv4 addresses again.
+            // ::/96 (IPv4-compatible, RFC 4291) and 64:ff9b::/96 (NAT64, RFC 6052) embed IPv4 addresses.
             IpAddr::V6(v6) => {
                 v6.is_unicast_link_local()
                     || v6.segments().starts_with(&[0; 6])
@@ -67,10 +66,10 @@ impl AddressRules {
 /// Metadata services that are not link-local: AWS on IPv6, Alibaba Cloud, Oracle Cloud (old), Azure's host.
 const METADATA: [&str; 4] = ["fd00:ec2::254", "100.100.100.200", "192.0.0.192", "168.63.129.16"];
 
-/// The addresses of this machine's interfaces, as far as the kernel lists them.
+/// Returns the local interface addresses listed in `/proc`.
 fn own_addresses() -> Vec<IpAddr> {
     let mut own = Vec::new();
-    // Each local address stands before a line `/32 host LOCAL`.
+    // Each local address precedes a `/32 host LOCAL` line.
     let text = std::fs::read_to_string("/proc/net/fib_trie").unwrap_or_default();
     let mut last = None;
     for line in text.lines() {
@@ -94,13 +93,13 @@ fn own_addresses() -> Vec<IpAddr> {
 }
 
 impl Resolver {
-    /// A resolver with these rules.
+    /// Creates a resolver.
     pub fn new(rules: AddressRules) -> Resolver {
         Resolver { rules, names: Mutex::default() }
     }
 
-    /// The addresses of a name, with this port, kept up to date while somebody holds them. They are empty until the first
-    /// answer. Outside of a runtime (`scalwsd check`) nothing is looked up.
+    /// Returns the addresses of `host`, refreshed while they are referenced. They are empty until the first lookup
+    /// completes, and always empty without a Tokio runtime (`scalwsd check`).
     pub fn targets(self: &Arc<Self>, host: &str, port: u16) -> Arc<Targets> {
         let mut names = self.names.lock();
         names.retain(|_, targets| targets.strong_count() > 0);
@@ -131,7 +130,7 @@ async fn refresh_loop(rules: AddressRules, host: String, port: u16, targets: Wea
                 targets.set(allowed);
                 REFRESH
             }
-            // What was found before stays in use: a resolver that is away is no reason to stop.
+            // Keep the previous addresses during a DNS outage.
             Ok(Err(error)) => {
                 tracing::warn!(name = ?host, %error, repeats = true, "DNS lookup failed");
                 RETRY
@@ -154,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_may_not_lead_to_this_machine_its_links_or_metadata_services() {
+    fn local_and_metadata_addresses_are_denied() {
         let rules = AddressRules { allow_loopback: false, own: vec!["192.0.2.1".parse().unwrap()] };
         for denied in [
             "127.0.0.1",
@@ -187,19 +186,19 @@ mod tests {
     }
 
     #[test]
-    fn loopback_is_reached_only_when_that_was_asked_for() {
+    fn loopback_requires_opt_in() {
         let rules = AddressRules { allow_loopback: true, own: vec!["127.0.0.1".parse().unwrap()] };
         assert!(rules.allow("127.0.0.1".parse().unwrap()));
         assert!(!rules.allow("169.254.169.254".parse().unwrap()));
     }
 
     #[test]
-    fn this_machine_knows_its_own_addresses() {
+    fn interface_addresses_are_detected() {
         assert!(own_addresses().contains(&"127.0.0.1".parse().unwrap()));
     }
 
     #[tokio::test]
-    async fn a_name_is_looked_up_and_shared_by_those_who_use_it() {
+    async fn lookups_are_shared_between_pools() {
         let resolver = Arc::new(Resolver::new(AddressRules { allow_loopback: true, own: Vec::new() }));
         let targets = resolver.targets("localhost", 4242);
         assert!(Arc::ptr_eq(&targets, &resolver.targets("localhost", 4242)));

@@ -8,10 +8,10 @@ use super::member::{ConnectError, Load, Member};
 use super::member_stream::MemberStream;
 use crate::protocol::body::BodyObserver;
 
-/// The bytes of an answer's head that every route takes.
+/// The default and minimum size limit for a response head.
 const HEAD_BYTES: u32 = 64 * 1024;
 
-/// What a request holds of a member until its answer is over.
+/// A request's use of a member and a connection, until the response ends.
 #[derive(Debug)]
 pub struct Lease {
     pub(super) load: Load,
@@ -20,12 +20,12 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// The member.
+    /// Returns the member.
     pub fn member(&self) -> &Member {
         self.load.member()
     }
 
-    /// Keeps the connection: request and answer are complete.
+    /// Returns the connection for reuse. The request and the response must be complete.
     pub fn release(self) {
         if matches!(self.sender, Sender::Http1 { .. }) && !self.sender.is_closed() {
             self.load.member().connections().put(self.key, self.sender);
@@ -48,7 +48,7 @@ impl Pool {
         ConnectionKey { http2: self.protocol == UpstreamProtocol::H2, tls, head_bytes }
     }
 
-    /// A new connection. What fails after TCP may be this pool's fault, so it is not held against the member.
+    /// Opens a connection. Failures after the TCP handshake may be specific to this pool, so they cause no backoff.
     pub(super) async fn connect(
         &self,
         member: &Member,

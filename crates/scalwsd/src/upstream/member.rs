@@ -1,4 +1,4 @@
-//! One member of a member set: its load, its health, and its kept connections.
+//! Tracks the load, passive health and idle connections of one member.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
@@ -10,53 +10,53 @@ use tokio::net::TcpStream;
 use super::connections::Connections;
 use crate::clock;
 
-/// How long a member that refused a connection is passed over, in milliseconds: at first, and at most.
+/// The initial and maximum time that a member is skipped after a connection failure.
 const BACKOFF_MS: (u64, u64) = (500, 10_000);
 
-/// One address that requests go to.
+/// An upstream endpoint.
 #[derive(Debug)]
 pub struct Member {
-    /// Where it is.
+    /// The endpoint's address.
     pub address: SocketAddr,
     load: AtomicUsize,
     failures: AtomicU32,
     usable_from_ms: AtomicU64,
-    /// Made with the first connection: most members never have one.
+    /// Allocated lazily, because most members are never used.
     connections: OnceLock<Box<Connections>>,
 }
 
-/// Why there is no connection.
+/// An error while connecting to a member.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// It took too long.
+    /// The connect timeout expired.
     #[error("connecting to {address} timed out after {ms} ms")]
     TimedOut {
-        /// The member.
+        /// Returns the member.
         address: SocketAddr,
-        /// The limit.
+        /// The timeout in milliseconds.
         ms: u64,
     },
-    /// It was refused, or there is no way there.
+    /// The connection was refused or the member is unreachable.
     #[error("failed to connect to {address}: {why}")]
     Refused {
-        /// The member.
+        /// Returns the member.
         address: SocketAddr,
-        /// What the operating system or the peer says.
+        /// The underlying error.
         why: String,
     },
     /// The TLS handshake failed.
     #[error("TLS handshake with {address} (server name {name}) failed: {why}")]
     Tls {
-        /// The member.
+        /// Returns the member.
         address: SocketAddr,
         /// The name that its certificate must cover.
         name: String,
-        /// What is wrong.
+        /// The underlying error.
         why: String,
     },
 }
 
-/// Counts one request as load of its member for as long as it lives.
+/// Counts one in-flight request against a member until dropped.
 #[derive(Debug)]
 pub struct Load(Arc<Member>);
 
@@ -67,14 +67,14 @@ impl Drop for Load {
 }
 
 impl Load {
-    /// The member.
+    /// Returns the member.
     pub fn member(&self) -> &Arc<Member> {
         &self.0
     }
 }
 
 impl Member {
-    /// A member that nothing is known about.
+    /// Creates a healthy, idle member.
     pub fn new(address: SocketAddr) -> Member {
         Member {
             address,
@@ -85,18 +85,18 @@ impl Member {
         }
     }
 
-    /// Requests under way.
+    /// Returns the number of requests in flight.
     pub fn load(&self) -> usize {
         self.load.load(Ordering::Relaxed)
     }
 
-    /// Counts one request more.
+    /// Counts a request until the returned guard is dropped.
     pub fn start_request(self: &Arc<Self>) -> Load {
         self.load.fetch_add(1, Ordering::Relaxed);
         Load(Arc::clone(self))
     }
 
-    /// Whether it refused a connection a moment ago.
+    /// Returns whether the member is skipped after a recent connection failure.
     pub fn is_backing_off(&self, now_ms: u64) -> bool {
         self.usable_from_ms.load(Ordering::Relaxed) > now_ms
     }
@@ -107,9 +107,9 @@ impl Member {
         self.usable_from_ms.store(clock::now_ms() + pause, Ordering::Relaxed);
     }
 
-    /// It has answered.
+    /// Resets the backoff.
     pub(crate) fn record_success(&self) {
-        // Written only when it changes: every request comes by here.
+        // Avoid a shared write on every request.
         if self.failures.load(Ordering::Relaxed) > 0 {
             self.failures.store(0, Ordering::Relaxed);
             self.usable_from_ms.store(0, Ordering::Relaxed);
@@ -127,7 +127,7 @@ impl Member {
         self.connections.get_or_init(Box::default)
     }
 
-    /// A TCP connection within so many milliseconds; 0 is without limit. After a failure the member is passed over for a while.
+    /// Opens a TCP connection; a `connect_ms` of 0 disables the timeout. A failure starts the backoff.
     pub(crate) async fn connect(&self, connect_ms: u64) -> Result<TcpStream, ConnectError> {
         let connecting = TcpStream::connect(self.address);
         let result = match connect_ms {
@@ -151,10 +151,10 @@ impl Member {
     }
 }
 
-/// Chooses a member: the less loaded of two that are drawn at random, passing over those that were tried for this request
-/// and those that refused a connection a moment ago, as long as there are others.
+/// Selects the less loaded of two random members (power of two choices). Members that were tried or are backing off are
+/// used only if there is no other.
 ///
-/// `draw(n)` gives a number below `n`.
+/// `draw(n)` returns a random number below `n`.
 pub fn choose<'a>(
     members: &'a [Arc<Member>],
     tried: &[SocketAddr],
@@ -166,7 +166,7 @@ pub fn choose<'a>(
         return members.first();
     }
     let first = draw(count);
-    // A second one that differs from the first, all with the same chance.
+    // Uniform over the members other than the first.
     let second = (first + 1 + draw(count - 1)) % count;
     let good = |m: &Arc<Member>| !tried.contains(&m.address) && !m.is_backing_off(now_ms);
     let (a, b) = (members.get(first)?, members.get(second)?);
@@ -189,7 +189,7 @@ mod tests {
         (0..count).map(|n| Arc::new(Member::new(SocketAddr::from(([10, 0, 0, 1], 1000 + n))))).collect()
     }
 
-    /// Draws every pair of numbers once.
+    /// Returns the selection for every possible pair of random numbers.
     fn choices(members: &[Arc<Member>], tried: &[SocketAddr]) -> Vec<u16> {
         let mut chosen = Vec::new();
         for first in 0..members.len() {
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn members_that_were_tried_or_refused_a_connection_are_passed_over() {
+    fn tried_and_failing_members_are_skipped() {
         let members = members(4);
         members[3].record_failure();
         let tried = [members[0].address, members[1].address];
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_refused_is_used_rather_than_none_and_one_that_works_again_is_as_before() {
+    fn a_failing_member_is_the_last_resort_until_it_recovers() {
         let members = members(2);
         members.iter().for_each(|m| m.record_failure());
         assert!(choices(&members, &[members[0].address]).iter().all(|n| *n == 1));

@@ -1,4 +1,4 @@
-//! The member sets: set at run time, kept whether a pool names them or not, without touching the configuration.
+//! Stores member sets, which are updated without a reload and independently of the pools that use them.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,25 +13,25 @@ use tokio::sync::SetOnce;
 use super::member::Member;
 use super::ring::Ring;
 
-/// The addresses that requests to a pool go to now. Pools hold it; changes of the set are seen at once.
+/// The current members of a pool. Updates take effect immediately.
 #[derive(Debug)]
 pub struct Targets {
     members: ArcSwap<MemberList>,
     lookup: Option<Box<Lookup>>,
 }
 
-/// The name that addresses come from.
+/// The DNS name of an ExternalName pool.
 #[derive(Debug)]
 struct Lookup {
     authority: String,
     tried: SetOnce<()>,
 }
 
-/// The members at one time, in the order of their addresses.
+/// An immutable list of members, sorted by address.
 #[derive(Debug, Default)]
 pub struct MemberList {
     members: Box<[Arc<Member>]>,
-    /// Made for the first request that has a key.
+    /// Built on first use.
     ring: OnceLock<Box<Ring>>,
 }
 
@@ -48,49 +48,49 @@ impl MemberList {
         self.ring.get_or_init(|| Box::new(Ring::new(self.iter().map(|member| member.address))))
     }
 
-    /// The usable member that a key leads to.
+    /// Returns the usable member that `key` hashes to.
     pub(crate) fn by_key(&self, key: u64, usable: impl Fn(&Arc<Member>) -> bool) -> Option<&Arc<Member>> {
         self.get(self.ring().find(key, |number| self.get(number).is_some_and(&usable))?)
     }
 }
 
 impl Targets {
-    /// No addresses.
+    /// Creates an empty set of targets.
     pub fn empty() -> Arc<Targets> {
         Arc::new(Targets { members: ArcSwap::default(), lookup: None })
     }
 
-    /// The addresses of a host and port that are yet to be looked up.
+    /// Creates targets for a `host:port` that is not resolved yet.
     pub(crate) fn for_dns_name(authority: String) -> Arc<Targets> {
         let lookup = Box::new(Lookup { authority, tried: SetOnce::new() });
         Arc::new(Targets { members: ArcSwap::default(), lookup: Some(lookup) })
     }
 
-    /// That host and port.
+    /// Returns the `host:port` of a DNS pool.
     pub(crate) fn authority(&self) -> Option<&str> {
         self.lookup.as_ref().map(|lookup| lookup.authority.as_str())
     }
 
-    /// A lookup is over, whatever came of it.
+    /// Records that a lookup has finished, successfully or not.
     pub(crate) fn mark_resolved(&self) {
         if let Some(lookup) = &self.lookup {
             let _not_the_first = lookup.tried.set(());
         }
     }
 
-    /// Waits until the first lookup is over, which has a time limit.
+    /// Waits for the first DNS lookup, if any, to finish or time out.
     pub async fn resolved(&self) {
         if let Some(lookup) = &self.lookup {
             lookup.tried.wait().await;
         }
     }
 
-    /// The members now.
+    /// Returns the current members.
     pub fn load(&self) -> arc_swap::Guard<Arc<MemberList>> {
         self.members.load()
     }
 
-    /// Replaces the addresses. A member that stays keeps its connections, its load and what is known of its health.
+    /// Replaces the addresses. Remaining members keep their connections, load and health.
     pub fn set(&self, mut addresses: Vec<SocketAddr>) {
         addresses.sort_unstable();
         addresses.dedup();
@@ -117,7 +117,7 @@ struct Inner {
 
 #[derive(Debug)]
 struct Set {
-    /// What was set, as it was spelled: sorted, with a space between two. Nothing while only a pool names it.
+    /// The members as received, sorted and space-separated. `None` if the set is only referenced by a pool.
     stored: Option<Box<str>>,
     targets: Arc<Targets>,
 }
@@ -128,51 +128,51 @@ impl Set {
     }
 }
 
-/// Why a set was not changed.
+/// An error while updating a member set.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembersError {
-    /// A member is no address.
+    /// A member is not a valid socket address.
     #[error("member set {set}: {member:?} is not address:port (IPv6 in brackets)")]
     Address {
         /// The set.
         set: String,
-        /// The member.
+        /// Returns the member.
         member: String,
     },
-    /// The change is for another state of the set.
+    /// The patch's base does not match the current digest, which is included.
     #[error("the base digest does not match the member set")]
     Base(Digest),
 }
 
 impl Members {
-    /// The live addresses of a set. They are empty until the set is there.
+    /// Returns the targets of a set, which are empty until the set exists.
     pub fn targets(&self, name: &str) -> Arc<Targets> {
         let mut inner = self.lock();
         let set = inner.sets.entry(name.into()).or_insert_with(|| Set { stored: None, targets: Targets::empty() });
         Arc::clone(&set.targets)
     }
 
-    /// Replaces a set; gives its digest.
+    /// Replaces a set and returns its digest.
     ///
     /// # Errors
-    /// When a member is no address; then nothing changes.
+    /// Fails without changing anything if an address is invalid.
     pub fn put(&self, name: &str, members: Vec<Arc<str>>) -> Result<Digest, MembersError> {
         let set = MemberSet::new(name, members);
         self.insert(name.into(), set)
     }
 
-    /// As [`Members::put`], for a set whose digest is known.
+    /// Like [`Members::put`], with a precomputed digest.
     ///
     /// # Errors
-    /// As there.
+    /// Fails if an address is invalid.
     pub fn insert(&self, name: Arc<str>, set: MemberSet) -> Result<Digest, MembersError> {
         self.lock().store(name, &set)
     }
 
-    /// Changes a set that has the digest `base`; gives the digest it has then.
+    /// Patches a set and returns its new digest.
     ///
     /// # Errors
-    /// [`MembersError::Base`] with the digest it has, and as [`Members::put`].
+    /// Fails if the current digest is not `base` or an address is invalid.
     pub fn patch(
         &self,
         name: &str,
@@ -189,7 +189,7 @@ impl Members {
         inner.store(name.into(), &changed)
     }
 
-    /// Takes a set away. Pools that name it have no members then. Says whether it was there.
+    /// Removes a set, emptying its pools. Returns whether it existed.
     pub fn remove(&self, name: &str) -> bool {
         let mut inner = self.lock();
         let Some(set) = inner.sets.get_mut(name) else { return false };
@@ -203,12 +203,12 @@ impl Members {
         there
     }
 
-    /// Digest and members of a set.
+    /// Returns a set by name.
     pub fn get(&self, name: &str) -> Option<MemberSet> {
         self.lock().get(name)
     }
 
-    /// The member root, and the digest of every set by name.
+    /// Returns the root and the digest of every set, sorted by name.
     pub fn digests(&self) -> (Digest, Vec<(String, Digest)>) {
         let mut inner = self.lock();
         let mut sets: Vec<_> = inner.tree.iter().map(|(name, digest)| (name.to_string(), *digest)).collect();
@@ -244,7 +244,7 @@ impl Inner {
                 member: member.chars().take(100).collect(),
             })?);
         }
-        // One copy of a name.
+        // Share the allocation of the name.
         let name = self.sets.get_key_value(&name).map_or(name, |(known, _)| Arc::clone(known));
         let set = self.sets.entry(Arc::clone(&name)).or_insert_with(|| Set { stored: None, targets: Targets::empty() });
         set.stored = Some(stored.members.join(" ").into());
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_stays_keeps_what_is_known_of_it() {
+    fn an_unchanged_member_keeps_its_state() {
         let members = Members::default();
         let targets = members.targets(SET);
         members.put(SET, texts(&["10.0.0.1:80", "10.0.0.2:80"])).unwrap();
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_is_no_address_changes_nothing() {
+    fn an_invalid_address_changes_nothing() {
         let members = Members::default();
         let digest = members.put(SET, texts(&["10.0.0.1:80"])).unwrap();
         for bad in ["", "10.0.0.1", "name:80", "10.0.0.1:0", "::1:80", "10.0.0.1:99999"] {

@@ -1,4 +1,4 @@
-//! A connection to a member that ends soon when the member's node is gone, so that what may be repeated goes to another one.
+//! Sets `TCP_USER_TIMEOUT` on upstream connections, so that a dead node is detected in time to retry.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -8,25 +8,22 @@ use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// How long the system of a member may acknowledge nothing of a request, in milliseconds (`TCP_USER_TIMEOUT`, tcp(7)).
+/// How long sent data may remain unacknowledged (tcp(7)).
 const UNACKNOWLEDGED_MS: u32 = 10_000;
-/// Unanswered bytes that any member has room for. A member that reads no more than that is not told apart from a node that is gone,
-/// however well it is, so the limit ends there for good. The heads of requests are shorter.
+/// The bytes that any member's kernel can buffer. Beyond this, a slow reader looks like a dead node, so the timeout is
+/// disabled for the rest of the connection.
 const MIN_RECEIVE_BUFFER: usize = 16 * 1024;
 
-/// The connection.
+/// A TCP connection to a member.
 #[derive(Debug)]
 pub(crate) struct MemberStream {
     stream: TcpStream,
-    /// Written since something was read; none when there is no limit any more.
+    /// `None` once the timeout is disabled.
     written_since_read: Option<usize>,
 }
 
 impl MemberStream {
-    /// With the limit, unless it is `duplex`, as WebSocket and HTTP/2 are: one end may write much while the other one reads nothing.
-    ///
-    /// # Errors
-    /// When the system does not take the limit.
+    /// Sets the timeout unless the protocol is `duplex` (WebSocket, HTTP/2), where a healthy peer may stop reading.
     pub(crate) fn new(stream: TcpStream, duplex: bool) -> io::Result<MemberStream> {
         if !duplex {
             set_tcp_user_timeout(&stream, UNACKNOWLEDGED_MS)?;
@@ -94,13 +91,13 @@ mod tests {
     use tokio::net::TcpListener;
 
     #[tokio::test]
-    async fn only_what_any_member_has_room_for_is_under_the_limit() -> io::Result<()> {
+    async fn the_user_timeout_applies_only_to_small_requests() -> io::Result<()> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let connect = || TcpStream::connect(listener.local_addr().unwrap());
         let limit = |stream: &MemberStream| tcp_user_timeout(&stream.stream).unwrap();
         let mut stream = MemberStream::new(connect().await?, false)?;
         let (mut member, _) = listener.accept().await?;
-        // Requests and answers in turn, for as long as the connection is kept.
+        // Alternating requests and responses keep the timeout enabled.
         for _ in 0..5 {
             stream.write_all(&[0; MIN_RECEIVE_BUFFER]).await?;
             member.read_exact(&mut [0; MIN_RECEIVE_BUFFER]).await?;
@@ -108,7 +105,7 @@ mod tests {
             stream.read_exact(&mut [0]).await?;
             assert_eq!(limit(&stream), UNACKNOWLEDGED_MS);
         }
-        // A long body, that the member may read as late as it likes.
+        // The member may read a large body slowly.
         stream.write_all(&[0; MIN_RECEIVE_BUFFER + 1]).await?;
         assert_eq!(limit(&stream), 0);
         assert_eq!(limit(&MemberStream::new(connect().await?, true)?), 0, "a WebSocket");

@@ -1,4 +1,4 @@
-//! A pool: what is spoken to which members, and how a request reaches one of them.
+//! Sends requests to the members of a pool, with load balancing, connection reuse, timeouts and retries.
 
 mod balancing;
 mod connections;
@@ -37,18 +37,18 @@ pub use tls::MemberTls;
 /// The pools that are live, by encoded name.
 pub type Pools = BTreeMap<Name, Arc<Pool>>;
 
-/// A pool that is live.
+/// A live pool.
 #[derive(Debug)]
 pub struct Pool {
-    /// What is spoken.
+    /// The upstream protocol.
     pub protocol: UpstreamProtocol,
-    /// Its members now.
+    /// The current members.
     pub targets: Arc<Targets>,
-    /// TLS towards them.
+    /// The upstream TLS settings.
     pub tls: Option<Box<MemberTls>>,
 }
 
-/// Why there is no answer of a member.
+/// A failure to get a response from a pool.
 #[derive(Debug, thiserror::Error)]
 #[error("{why}")]
 pub struct SendError {
@@ -57,12 +57,12 @@ pub struct SendError {
 }
 
 impl SendError {
-    /// With the status for the client and a sentence for the access log.
+    /// Creates an error with a status for the client and a reason for the access log.
     pub fn new(status: StatusCode, why: impl Into<String>) -> SendError {
         SendError { status, why: why.into() }
     }
 
-    /// What a client is answered.
+    /// Returns the status for the client.
     pub fn status(&self) -> StatusCode {
         self.status
     }
@@ -77,13 +77,13 @@ impl SendError {
 }
 
 impl Pool {
-    /// Whether it has a member. Waits for the first lookup of a name.
+    /// Returns whether the pool has members, after waiting for its first DNS lookup.
     pub async fn has_members(&self) -> bool {
         self.targets.resolved().await;
         !self.targets.load().is_empty()
     }
 
-    /// What the pool is called in `Host` when nothing else is said: its name and port, or the address of a member.
+    /// Returns the default `Host`: the pool's DNS name and port, or a member's address.
     pub fn authority(&self) -> Option<HeaderValue> {
         match self.targets.authority() {
             Some(authority) => authority.try_into().ok(),
@@ -91,17 +91,17 @@ impl Pool {
         }
     }
 
-    /// Sends a request that the proxy made itself; its URI is a path and query. `limit` is for all, the answer's body too.
+    /// Sends a proxy-generated request whose URI is a path and query. `limit` includes the response body.
     ///
     /// # Errors
-    /// When no member answers in time.
+    /// Fails if no member responds in time.
     pub async fn send(&self, request: Request<Bytes>, limit: Duration) -> Result<Response<ResponseBody>, SendError> {
         let deadline = Instant::now() + limit;
         let UpstreamResponse { response, lease } = self.send_head(request, deadline).await?;
         Ok(response.map(|body| ResponseBody::upstream(body, 0, Some(deadline), Box::new(lease))))
     }
 
-    /// As [`Pool::send`], up to the head of the answer.
+    /// Like [`Pool::send`], but `deadline` covers only the response head.
     pub(crate) async fn send_head(
         &self,
         mut request: Request<Bytes>,
@@ -133,10 +133,10 @@ impl Pool {
         attempts.run(&mut request.map(RequestBody::from), &mut ()).await
     }
 
-    /// A TCP connection to a member, and the load that counts it. `connect_ms` is for each try; 0 is without limit.
+    /// Opens a TCP connection to a member. `connect_ms` applies to each attempt; 0 disables it.
     ///
     /// # Errors
-    /// When no member takes one.
+    /// Fails if the pool is empty or all attempts fail.
     pub async fn stream(&self, connect_ms: u64) -> Result<(TcpStream, Load), SendError> {
         self.targets.resolved().await;
         let mut tried = Vec::new();
@@ -153,7 +153,7 @@ impl Pool {
         }
     }
 
-    /// Brings a request with a path and a `Host` into the form of the pool's protocol (RFC 9113 section 8.3.1).
+    /// Sets the HTTP version, and converts `Host` to `:authority` for HTTP/2 (RFC 9113 section 8.3.1).
     fn adapt_to_protocol(&self, request: &mut Request<RequestBody>) -> Result<(), SendError> {
         match self.protocol {
             UpstreamProtocol::Http1 => *request.version_mut() = Version::HTTP_11,

@@ -1,4 +1,7 @@
-//! The tries of one request: what may be repeated, where, and for how long.
+//! Decides when a failed upstream request is retried, and runs the attempts.
+//!
+//! A request that reached no member is safe to retry. Any other is retried only if its body is fully buffered and its
+//! method is idempotent (or `nonIdempotent` is set). The route's [`Retry`] selects which failures qualify.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -14,34 +17,34 @@ use super::{Lease, Pool, SendError, Strategy, Timeouts};
 use crate::clock;
 use crate::protocol::body::{BodyError, Progress, RequestBody, Stage};
 
-/// Tries beyond the first, where no route says how many.
+/// The retries for subrequests and TLS passthrough, which have no route setting.
 pub(super) const DEFAULT_RETRIES: u8 = 2;
 
-/// How one request is brought to a pool.
+/// The parameters for sending one request to a pool.
 #[derive(Debug)]
 pub struct Attempts<'a> {
     /// The pool.
     pub pool: &'a Pool,
-    /// How its members are chosen.
+    /// The load balancing strategy.
     pub strategy: Strategy<'a>,
-    /// How long things may take.
+    /// The timeouts of each attempt.
     pub timeouts: &'a Timeouts,
-    /// When all must be over.
+    /// The deadline for all attempts.
     pub deadline: Option<Instant>,
-    /// What makes another try.
+    /// The conditions that allow a retry.
     pub retry: &'a Retry,
-    /// Tries beyond the first.
+    /// The maximum number of retries.
     pub retries: u8,
-    /// The most bytes of the answer's head, if that is more than usual.
+    /// Raises the size limit of the response head.
     pub head_bytes: Option<u32>,
-    /// How far the client's body is, if there is one.
+    /// The progress of the request body, if there is one.
     pub progress: Option<&'a Progress>,
 }
 
-/// The answer of a member.
+/// A response from a member.
 #[derive(Debug)]
 pub struct UpstreamResponse {
-    /// Its head, and its body yet unread.
+    /// The response, with its body unread.
     pub response: Response<Incoming>,
     /// The member and the connection.
     pub lease: Lease,
@@ -59,16 +62,15 @@ pub trait AttemptObserver {
 
 impl AttemptObserver for () {}
 
-/// What may follow a try.
+/// Whether and where to retry after an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Decision {
-    /// No other.
     Stop,
-    /// One at a member that has not been tried.
+    /// Only on a member that has not been tried.
     RetryOtherMember,
-    /// One at any member: the request has reached none.
+    /// The request was never sent, so even the same member is safe.
     RetryAnyMember,
-    /// As that, and the member may be well: it closed a kept connection just then (RFC 9112 section 9.3.1).
+    /// The member closed an idle connection as it was reused, and may be healthy (RFC 9112 section 9.3.1).
     RetryStaleConnection,
 }
 
@@ -86,7 +88,7 @@ impl From<ConnectError> for SendError {
 }
 
 impl From<BodyError> for SendError {
-    /// Of the client's body.
+    /// Converts an error in the request body.
     fn from(error: BodyError) -> SendError {
         match error {
             BodyError::TooLarge => SendError::new(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
@@ -100,10 +102,10 @@ impl From<BodyError> for SendError {
 }
 
 impl Attempts<'_> {
-    /// Uses up a request that has a path and a `Host`. The trace learns of each try.
+    /// Sends `request`, which must have a path and a `Host`, and retries as allowed. The request may be consumed.
     ///
     /// # Errors
-    /// What the last try failed with.
+    /// Returns the error of the last attempt.
     pub async fn run(
         &self,
         request: &mut Request<RequestBody>,
@@ -121,13 +123,13 @@ impl Attempts<'_> {
             if decision == Decision::Stop || self.is_timed_out(until_ms) {
                 return result;
             }
-            // A session does not leave its member over a stale connection.
+            // A stale connection must not break affinity: reconnect to the same member.
             fresh = decision == Decision::RetryStaleConnection && matches!(self.strategy, Strategy::Key(_));
             if !fresh {
                 tried.push(address);
             }
             if decision == Decision::RetryOtherMember {
-                // Who has got the request does not get it again, even if all others refuse.
+                // Never resend to a member that has received the request, even if all others fail.
                 left = left.min(self.untried_members(&tried));
             }
             let Some(fewer) = left.checked_sub(1) else { return result };
@@ -140,13 +142,13 @@ impl Attempts<'_> {
         until_ms.is_some_and(|until| clock::now_ms() >= until) || self.deadline.is_some_and(|end| Instant::now() >= end)
     }
 
-    /// How many members there are besides these, as far as tries count.
+    /// Saturates at 255.
     fn untried_members(&self, tried: &[SocketAddr]) -> u8 {
         let members = self.pool.targets.load();
         members.iter().filter(|member| !tried.contains(&member.address)).take(u8::MAX.into()).count() as u8
     }
 
-    /// One try, on a new connection if `fresh`. If another may follow, the request is still there.
+    /// Makes one attempt, on a new connection if `fresh`. `request` stays intact if a retry is possible.
     async fn attempt(
         &self,
         request: &mut Request<RequestBody>,
@@ -161,7 +163,7 @@ impl Attempts<'_> {
             Some(sender) => (sender, true),
             None => {
                 let connect_ms = self.timeouts.connect_within(self.deadline);
-                // Boxed: handshakes are large, and few requests need one.
+                // Boxed, because the handshake future is large and rarely needed.
                 match Box::pin(self.pool.connect(member, key, connect_ms, websocket)).await {
                     Ok(sender) => (sender, false),
                     Err(error) => return self.connect_failed(error, &load, observer),
@@ -225,13 +227,13 @@ impl Attempts<'_> {
         (Err(error.into()), decision)
     }
 
-    /// A try also breaks when the client's body does.
+    /// Attributes a send error to the client's body or to the member.
     fn send_failed(&self, error: hyper::Error, address: SocketAddr) -> SendError {
         match self.progress.map(|progress| progress.stage().0) {
             Some(Stage::TooLarge) => BodyError::TooLarge.into(),
             Some(Stage::Broken) => BodyError::Http(error).into(),
             _ => {
-                // The cause may be an alert of TLS 1.3 about our certificate, which comes after the handshake.
+                // The cause may be a TLS 1.3 alert that rejects the client certificate after the handshake.
                 let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}")).unwrap_or_default();
                 SendError::new(StatusCode::BAD_GATEWAY, format!("{address}: {error}{cause}"))
             }
@@ -252,7 +254,7 @@ fn timed_out(stage: Stage, address: SocketAddr) -> SendError {
     }
 }
 
-/// Of a request whose body is held.
+/// The body must be fully buffered.
 fn clone_request(request: &Request<RequestBody>) -> Request<RequestBody> {
     let mut copy = Request::new(request.body().fully_buffered().cloned().unwrap_or_default().into());
     *copy.method_mut() = request.method().clone();

@@ -1,31 +1,31 @@
-//! Consistent hashing with several probes (Appleton and O'Reilly, 2015): a small ring that spreads as evenly as a large one.
+//! Implements multi-probe consistent hashing (Appleton and O'Reilly, 2015), which balances well with a small ring.
 //!
-//! Proxies of different versions serve side by side and cookies outlive them, so nothing here may ever give other numbers.
+//! The results must never change: different proxy versions run side by side, and affinity cookies outlive upgrades.
 
 use std::net::SocketAddr;
 
 use ring::digest::{SHA256, digest};
 
-/// The points of one member.
+/// Ring points per member.
 pub(crate) const POINTS: usize = 16;
-/// The places at which one key is looked up.
+/// Probes per key.
 const PROBES: usize = 16;
 
-/// The points of all members in order, each with the number of its member.
+/// The sorted points, each with its member's index.
 #[derive(Debug)]
 pub(crate) struct Ring(Box<[(u64, usize)]>);
 
-/// The key of a text.
+/// Hashes text to a ring key.
 pub(crate) fn key_of(text: &str) -> u64 {
     digest(&SHA256, text.as_bytes()).as_ref().first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
 }
 
-/// The points of a member. As a key, each leads to this member whichever others there are.
+/// Returns a member's points. Used as a key, each maps to this member regardless of the other members.
 pub(crate) fn points_of(address: SocketAddr) -> impl Iterator<Item = u64> {
     split_mix(key_of(&address.to_string())).take(POINTS)
 }
 
-/// The numbers of SplitMix64 (Steele, Lea and Flood, 2014).
+/// Returns the SplitMix64 sequence (Steele, Lea and Flood, 2014).
 fn split_mix(mut state: u64) -> impl Iterator<Item = u64> {
     std::iter::repeat_with(move || {
         state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -43,12 +43,12 @@ impl Ring {
         Ring(points)
     }
 
-    /// Whether a key is a point of a member.
+    /// Returns whether `key` is a member's point.
     pub(crate) fn has_point(&self, key: u64) -> bool {
         self.0.binary_search_by_key(&key, |(point, _)| *point).is_ok()
     }
 
-    /// The usable member with the point that follows one of the key's probes most closely.
+    /// Returns the usable member whose point is the closest successor of any probe.
     pub(crate) fn find(&self, key: u64, usable: impl Fn(usize) -> bool) -> Option<usize> {
         let successor = |probe: u64| {
             let (before, after) = self.0.split_at(self.0.partition_point(|(point, _)| *point < probe));
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_move_only_to_a_new_member_and_one_that_is_passed_over_is_as_good_as_gone() {
+    fn adding_or_skipping_a_member_moves_only_its_keys() {
         for members in [0, 1, 2, 7, 100] {
             let (before, after) = (ring(members), ring(members + 1));
             for key in keys(500) {

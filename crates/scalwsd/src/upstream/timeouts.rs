@@ -1,4 +1,4 @@
-//! Time limits, and who is to blame when one is over.
+//! Enforces upstream timeouts and reports whether the client or the member stalled.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -8,16 +8,16 @@ use tokio::time::Instant;
 use crate::clock;
 use crate::protocol::body::{Progress, Stage};
 
-/// Times in milliseconds; 0 is without limit.
+/// Timeouts in milliseconds; 0 disables one.
 #[derive(Clone, Copy, Debug)]
 pub struct Timeouts {
-    /// To a connection, and again for its TLS handshake.
+    /// For the TCP handshake, and separately for the TLS handshake.
     pub connect_ms: u64,
-    /// Between two reads, and for a WebSocket connection that stands still.
+    /// Between two reads. Also the WebSocket idle timeout.
     pub idle_ms: u64,
     /// Between two writes of the request's body.
     pub send_ms: u64,
-    /// For the whole.
+    /// For the whole request, including retries.
     pub request_ms: u64,
 }
 
@@ -34,12 +34,12 @@ impl From<&config::Timeouts> for Timeouts {
 }
 
 impl Timeouts {
-    /// When a request that begins now must be over.
+    /// Returns the deadline of a request that starts now.
     pub fn deadline(&self) -> Option<Instant> {
         (self.request_ms > 0).then(|| Instant::now() + Duration::from_millis(self.request_ms))
     }
 
-    /// The limit for a connection that is within the deadline.
+    /// Returns the connect timeout, capped by `deadline`.
     pub(super) fn connect_within(&self, deadline: Option<Instant>) -> u64 {
         let Some(deadline) = deadline else { return self.connect_ms };
         let left = deadline.saturating_duration_since(Instant::now()).as_millis();
@@ -47,10 +47,10 @@ impl Timeouts {
         if self.connect_ms == 0 { left } else { left.min(self.connect_ms) }
     }
 
-    /// Waits for as long as there are signs of life and the deadline allows. Each part of the request's body is a sign.
+    /// Awaits `future` until `deadline` or an idle timeout. Progress of the request body resets the idle timeout.
     ///
     /// # Errors
-    /// What the body was at when the time was over.
+    /// Returns the stage of the request body at the timeout.
     pub async fn wait<F: Future>(
         &self,
         mut future: Pin<&mut F>,
@@ -72,12 +72,12 @@ impl Timeouts {
             if end.is_some_and(|end| end <= clock::instant_of(now)) {
                 return Err(stage);
             }
-            // The body may move on to a stage with a shorter limit meanwhile.
+            // Wake early, because the body may enter a stage with a shorter timeout.
             let Some(until) = earlier(end, after(now, other)) else { return Ok(future.await) };
             if let Ok(output) = tokio::time::timeout_at(until, future.as_mut()).await {
                 return Ok(output);
             }
-            // Rounded up, since a deadline lies between two milliseconds.
+            // Round up, because the deadline has sub-millisecond precision.
             now = clock::now_ms() + 1;
         }
     }
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn waiting_ends_when_there_is_no_sign_of_life_or_at_the_deadline() {
+    async fn wait_enforces_idle_timeouts_and_the_deadline() {
         let mut never = std::pin::pin!(std::future::pending::<()>());
         let timeouts = |idle_ms, send_ms| Timeouts { connect_ms: 0, idle_ms, send_ms, request_ms: 0 };
         assert_eq!(timeouts(10, 0).wait(never.as_mut(), None, None).await, Err(Stage::Done));

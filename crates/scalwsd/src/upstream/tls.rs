@@ -1,4 +1,4 @@
-//! TLS towards members: whom a pool trusts, and as whom it comes.
+//! Configures upstream TLS: server verification and client certificates.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,27 +29,27 @@ use crate::tls::ca_bundle::CaBundle;
 
 static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
 
-/// The system's authorities, if it has any. They are read when the first pool needs them.
+/// The system's root CAs, loaded on first use.
 static SYSTEM: LazyLock<Option<Arc<WebPkiServerVerifier>>> = LazyLock::new(|| {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&PROVIDER)).build().ok()
 });
 
-/// The TLS settings of a pool, built.
+/// The runtime form of [`BackendTls`].
 #[derive(Debug)]
 pub struct MemberTls {
-    /// No other settings of this process have it, not even those of the same pool before a change. Never 0.
+    /// A nonzero ID that is unique per build, so that changed settings never reuse a connection.
     pub(super) identity: u64,
     config: Arc<ClientConfig>,
     name: ServerName<'static>,
 }
 
 impl MemberTls {
-    /// Builds the settings; `certificate` is the one that they name.
+    /// Builds the settings with an optional client `certificate`.
     ///
     /// # Errors
-    /// `key_missing` when the file of the authorities is not there; `invalid` when it or the name cannot be used.
+    /// Returns `key_missing` if the CA bundle cannot be read, and `invalid` if it or the server name is invalid.
     pub fn build(
         tls: &BackendTls,
         protocol: UpstreamProtocol,
@@ -81,12 +81,12 @@ impl MemberTls {
         };
         config.alpn_protocols = vec![alpn.to_vec()];
         config.enable_sni = !tls.without_sni;
-        // Sessions are stored by name, which all members share, and a resumed one is not verified again.
+        // Sessions are cached by server name, which all members share, and resumption skips verification.
         config.resumption = Resumption::disabled();
         Ok(MemberTls { identity: NEXT.fetch_add(1, Ordering::Relaxed), config: Arc::new(config), name })
     }
 
-    /// Shakes hands within so many milliseconds; 0 is without limit.
+    /// Performs the handshake within `ms` milliseconds; 0 disables the timeout.
     pub(super) async fn connect(
         &self,
         stream: MemberStream,
@@ -105,11 +105,11 @@ impl MemberTls {
     }
 }
 
-/// Why a handshake failed, for the access log.
+/// Describes a handshake error for the access log.
 fn reason(error: &std::io::Error) -> String {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(Error::InvalidCertificate(CertificateError::Other(why))) => format!("invalid peer certificate: {why}"),
-        // It may list the names of the member's certificate.
+        // The error may contain names from the member's certificate.
         _ => config::text::sanitize(&error.to_string(), 300),
     }
 }
@@ -118,7 +118,7 @@ fn reason(error: &std::io::Error) -> String {
 enum Roots {
     Insecure,
     System(Option<Arc<WebPkiServerVerifier>>),
-    /// With the authorities that a member may show as its own certificate.
+    /// A CA bundle, and those of its certificates that a member may present directly.
     Custom(Box<CaBundle>, Vec<CertificateDer<'static>>),
 }
 
@@ -137,7 +137,7 @@ impl Roots {
 
     fn custom(pem: &[u8]) -> Result<Roots, String> {
         let ca_bundle = Box::new(CaBundle::read(pem, &PROVIDER)?);
-        // Only a chain is held against revocation lists.
+        // Pinning would bypass revocation checks, so a CRL disables it.
         let revokes = CertificateRevocationListDer::pem_slice_iter(pem).next().is_some();
         Ok(Roots::Custom(ca_bundle, CertificateDer::pem_slice_iter(pem).flatten().filter(|_| !revokes).collect()))
     }
@@ -168,7 +168,7 @@ impl ServerCertVerifier for Verifier {
             Roots::Insecure => Ok(ServerCertVerified::assertion()),
             Roots::System(None) => Err(Error::General("no system CA certificates found; set SSL_CERT_FILE".to_owned())),
             Roots::Custom(ca_bundle, pinned) => {
-                // Self-signed certificates are mostly marked as authorities, and so begin no chain.
+                // Self-signed certificates usually have CA:TRUE, which webpki rejects for a leaf.
                 if !(pinned.iter().any(|own| own == leaf) && is_valid_at(leaf, now)) {
                     let chain: Vec<_> = std::iter::once(leaf).chain(intermediates).cloned().collect();
                     let verified = ca_bundle.verify(&chain, KeyUsage::server_auth(), self.depth, now);
@@ -177,7 +177,7 @@ impl ServerCertVerifier for Verifier {
                 verify_server_name(&ParsedCertificate::try_from(leaf)?, name).map(|()| ServerCertVerified::assertion())
             }
             Roots::System(Some(chains)) => {
-                // A chain comes in order (RFC 8446 section 4.4.2): one that is too long does not reach its authority.
+                // Chains are ordered (RFC 8446 section 4.4.2), so truncating enforces the depth.
                 let allowed = intermediates.get(..usize::from(self.depth)).unwrap_or(intermediates);
                 chains.verify_server_cert(leaf, allowed, name, ocsp, now)
             }
@@ -191,7 +191,7 @@ impl ServerCertVerifier for Verifier {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         match self.roots {
-            // It proves nothing then, and would fail for certificates of version 1.
+            // Without verification the signature proves nothing, and checking it fails for X.509 v1.
             Roots::Insecure => Ok(HandshakeSignatureValid::assertion()),
             _ => verify_tls12_signature(message, certificate, signed, &PROVIDER.signature_verification_algorithms),
         }

@@ -1,4 +1,4 @@
-//! A backend that says what it was asked, in HTTP/1.1 and HTTP/2; and one that follows a script byte by byte.
+//! Provides an echo backend for HTTP/1.1 and HTTP/2, and scripted TCP backends.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub(crate) struct Backend {
     pub(crate) address: String,
     pub(crate) requests: Arc<AtomicUsize>,
     pub(crate) connections: Arc<AtomicUsize>,
-    /// Each permit lets one waiting answer go on.
+    /// Each permit releases one waiting response.
     pub(crate) gate: Arc<Semaphore>,
 }
 
@@ -63,8 +63,8 @@ impl Backend {
     }
 }
 
-/// `/hang` never answers, `/gate` answers when let, `/stream` sends one part at once and one when let, `/trailers` ends with
-/// trailers; everything else is echoed, after the body was read.
+/// `/hang` never responds, `/gate` waits for a permit, `/stream` waits for one between two chunks, and `/trailers` adds
+/// trailers. Other paths echo the request.
 async fn response(name: &str, request: Request<Incoming>, gate: Arc<Semaphore>) -> Result<Response<Body>, Infallible> {
     let (head, body) = request.into_parts();
     let path = head.uri.path().to_owned();
@@ -139,7 +139,7 @@ where
     (address, count)
 }
 
-/// Reads a request head and gives it as text.
+/// Reads a request head as text.
 pub(crate) async fn read_head(stream: &mut TcpStream) -> String {
     use tokio::io::AsyncReadExt;
     let mut head = Vec::new();
@@ -152,13 +152,13 @@ pub(crate) async fn read_head(stream: &mut TcpStream) -> String {
     String::from_utf8(head).unwrap()
 }
 
-/// An address that refuses connections: it was free a moment ago, and nothing else in these tests binds this range.
+/// Returns an unbound address that no other test uses.
 pub(crate) fn refusing() -> String {
     let listener = std::net::TcpListener::bind("127.77.77.77:0").unwrap();
     listener.local_addr().unwrap().to_string()
 }
 
-/// A backend that answers the first request of each connection with these bytes, and then ends its side.
+/// Starts a backend that sends `response` to the first request on each connection and then half-closes.
 pub(crate) async fn responding(response: impl Into<Bytes>) -> String {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let response = response.into();
@@ -166,7 +166,7 @@ pub(crate) async fn responding(response: impl Into<Bytes>) -> String {
         let response = response.clone();
         async move {
             read_head(&mut stream).await;
-            // To close before a body is read would reset the connection.
+            // Closing with an unread body would reset the connection.
             let _gone =
                 (stream.write_all(&response).await, stream.shutdown().await, stream.read_to_end(&mut Vec::new()).await);
         }

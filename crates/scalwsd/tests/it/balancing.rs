@@ -1,4 +1,4 @@
-//! Who gets a request: round robin, hashing, cookies of affinity, and canaries.
+//! Tests round robin, consistent hashing, cookie affinity and canaries.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::backend::{Backend, read_head, refusing, scripted};
 use crate::client::{connect, send};
 use crate::fixture::{Fixture, pool_name};
 
-/// Who answers a request with these header lines, and the cookie that is set.
+/// Sends a request with these header lines, and returns the backend's name and `Set-Cookie`.
 async fn visit(fixture: &Fixture, lines: &str) -> (String, Option<String>) {
     let reply =
         send(&mut connect(fixture.http).await, &format!("GET / HTTP/1.1\r\nHost: a.example\r\n{lines}\r\n")).await;
@@ -22,7 +22,7 @@ fn returned(cookie: Option<String>) -> String {
     format!("Cookie: {}\r\n", cookie.expect("no cookie was set").split(';').next().unwrap())
 }
 
-/// All who answer 40 such requests.
+/// Returns the names of the backends reached by 40 requests.
 async fn reached(fixture: &Fixture, lines: &str) -> String {
     let mut names = BTreeSet::new();
     for _ in 0..40 {
@@ -48,7 +48,7 @@ fn cookie(change: impl FnOnce(&mut Affinity)) -> Balancing {
 }
 
 #[tokio::test]
-async fn round_robin_takes_turns_among_those_that_answer() {
+async fn round_robin_alternates_between_healthy_members() {
     let (a, b) = two().await;
     let fixture = fixture_with(&[&a, &b, &refusing()], Balancing::RoundRobin).await;
     let mut order = String::new();
@@ -73,7 +73,7 @@ async fn every_proxy_hashes_a_key_to_the_same_member_and_requests_without_one_sp
 }
 
 #[tokio::test]
-async fn a_cookie_counts_at_every_proxy_and_among_others_of_its_name() {
+async fn an_affinity_cookie_works_across_proxies() {
     let (a, b) = two().await;
     for persistent in [false, true] {
         let balancing = cookie(|cookie| cookie.persistent = persistent);
@@ -125,10 +125,10 @@ async fn a_new_member_gets_balanced_sessions_and_persistent_ones_only_when_their
 }
 
 #[tokio::test]
-async fn a_failure_moves_a_session_only_where_asked_and_a_stale_connection_never() {
+async fn only_change_on_failure_rebinds_a_session() {
     let (_, b) = two().await;
     for change in [false, true] {
-        // Its first two connections answer one request and die on the next; later ones answer none.
+        // The first two connections serve one request and close on the next. Later ones serve none.
         let (a, _) = scripted(|number, mut stream| async move {
             read_head(&mut stream).await;
             if number < 2 {
@@ -149,7 +149,7 @@ async fn a_failure_moves_a_session_only_where_asked_and_a_stale_connection_never
     }
 }
 
-/// `a` is the share and `b` the canary, by the header `x` and the cookie `c`.
+/// `a` is the primary and `b` the canary, selected by header `x` or cookie `c`.
 async fn canary_fixture(header: CanaryHeader, weight: u32, ignore_affinity: bool) -> Fixture {
     let (mut fixture, (a, b)) = (Fixture::new().await, two().await);
     fixture.serve("b.example", &[&b], |_| {}).await;

@@ -1,4 +1,4 @@
-//! The program as a process: standing alone, as the parent of a worker that dies, checking, ending.
+//! Tests the `scalwsd` binary: standalone mode, worker supervision, `check` and shutdown.
 
 use std::io::{BufRead, Read, Write};
 use std::net::{Ipv6Addr, TcpListener, TcpStream};
@@ -11,12 +11,12 @@ use rustix::process::{Pid, Signal};
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// A process that is killed when the test is over, however it ends.
+/// A child process that is killed on drop.
 struct Process(Child);
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended already.
+        // It may have exited already.
         let _ended = self.0.kill();
         let _reaped = self.0.wait();
     }
@@ -40,7 +40,7 @@ impl Process {
 
 fn scalwsd(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_scalwsd"));
-    // Writing a backtrace may take longer than a load in a test may.
+    // Printing a backtrace can exceed the watchdog timeout used in tests.
     command.args(arguments).env("SCALWS_LOG", "info").env("RUST_BACKTRACE", "0");
     command
 }
@@ -56,7 +56,7 @@ fn until<T>(mut condition: impl FnMut() -> Option<T>) -> T {
     value.unwrap()
 }
 
-/// A free port outside of the range from which the system takes ports for outgoing connections.
+/// Returns a free port below the ephemeral range.
 fn free_port() -> u16 {
     until(|| {
         let port = 12_000 + rand::random_range(0..20_000);
@@ -64,7 +64,7 @@ fn free_port() -> u16 {
     })
 }
 
-/// The answer to a GET, or nothing if nobody answers.
+/// Returns the raw response to a GET, or `None` if there is none.
 fn get(port: u16, host: &str, path: &str) -> Option<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
     stream.set_read_timeout(Some(LIMIT)).unwrap();
@@ -85,7 +85,7 @@ fn file(port: u16, respond: &str) -> String {
 }
 
 #[test]
-fn a_hand_written_file_is_served_and_read_again_on_sighup_and_a_broken_one_changes_nothing() {
+fn standalone_mode_reloads_on_sighup_and_rejects_invalid_files() {
     let dir = tempfile::tempdir().unwrap();
     let (path, port) = (dir.path().join("scalws.yaml"), free_port());
     std::fs::write(&path, file(port, "204")).unwrap();
@@ -198,7 +198,7 @@ fn a_check_names_each_mistake_in_a_file() {
     assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("scalws.yaml"));
 }
 
-/// A volume with one accepted transaction: a listener, and hosts that answer by themselves.
+/// Writes a journal with one accepted transaction: a listener and hosts with the given actions.
 fn volume(dir: &Path, port: u16, bodies: &[(&str, &str)]) {
     use proxy_api::record::encode_transaction;
     use proxy_api::{Key, Record, Tree, digest};
@@ -235,7 +235,7 @@ fn children(parent: u32) -> Vec<Pid> {
     text.split_whitespace().map(|p| Pid::from_raw(p.parse().unwrap()).unwrap()).collect()
 }
 
-/// Whether every thread of a process stands still (proc_pid_stat(5): the state follows the name in parentheses).
+/// Returns whether all threads are stopped. The state follows the parenthesized name (proc_pid_stat(5)).
 fn is_stopped(pid: Pid) -> bool {
     let tasks = std::fs::read_dir(format!("/proc/{}/task", pid.as_raw_nonzero())).unwrap();
     tasks.into_iter().all(|task| {
@@ -251,7 +251,7 @@ fn a_connection_that_waits_while_the_worker_is_killed_is_served_by_the_next_one(
     let mut process = Process::start(&["run", "--volume", dir.path().to_str().unwrap(), "--access-log", "off"]);
     until(|| status(port, "a.example").filter(|s| *s == 204));
     let worker = until(|| children(process.0.id()).first().copied());
-    // Stopped, it accepts nothing: the connection waits in the queue of the socket.
+    // While the worker is stopped, the connection stays in the accept queue.
     rustix::process::kill_process(worker, Signal::STOP).unwrap();
     until(|| is_stopped(worker).then_some(()));
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
@@ -267,7 +267,7 @@ fn a_connection_that_waits_while_the_worker_is_killed_is_served_by_the_next_one(
 }
 
 #[test]
-fn a_worker_ends_with_its_parent() {
+fn a_worker_exits_with_its_parent() {
     let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
     volume(dir.path(), port, &[("a.example", RESPOND)]);
     let mut process = Process::start(&["run", "--volume", dir.path().to_str().unwrap(), "--access-log", "off"]);
@@ -278,7 +278,7 @@ fn a_worker_ends_with_its_parent() {
 }
 
 #[test]
-fn a_supervised_process_ends_when_its_input_does() {
+fn a_supervised_process_exits_when_stdin_closes() {
     let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
     volume(dir.path(), port, &[("a.example", RESPOND)]);
     let mut process = Process::start(&["run", "--supervised", "--volume", dir.path().to_str().unwrap()]);
@@ -288,7 +288,7 @@ fn a_supervised_process_ends_when_its_input_does() {
 }
 
 #[test]
-fn a_check_of_a_volume_says_each_resource_before_it_loads_it() {
+fn check_prints_each_resource_before_loading_it() {
     let dir = tempfile::tempdir().unwrap();
     volume(dir.path(), 80, &[("a.example", RESPOND), ("b.example", r#"{"action":{"nothing":1}}"#)]);
     let arguments = ["check", "--volume", dir.path().to_str().unwrap(), "--skip", "host/tcp/80/b.example"];
@@ -304,7 +304,7 @@ fn a_check_of_a_volume_says_each_resource_before_it_loads_it() {
 
 #[cfg(all(feature = "poison", debug_assertions))]
 #[test]
-fn a_check_ends_on_the_resource_that_kills_panics_or_hangs_and_lives_without_it() {
+fn check_identifies_the_resource_that_crashes_or_hangs() {
     for (word, signal, code) in [("abort", Some(6), None), ("panic", None, Some(101)), ("hang", Some(6), None)] {
         let dir = tempfile::tempdir().unwrap();
         let deadly = format!(
@@ -340,14 +340,14 @@ fn fetch(admin: &Path, method: &str, path: &str, body: &str) -> Option<(u16, Str
     Some((status, response.split_once("\r\n\r\n")?.1.to_owned()))
 }
 
-/// The start id that the process behind a socket says.
+/// Returns the start ID reported on an admin socket.
 #[cfg(all(feature = "poison", debug_assertions))]
 fn start_id(admin: &Path) -> Option<String> {
     let (_, body) = fetch(admin, "GET", "/v1/config", "")?;
     Some(serde_json::from_str::<serde_json::Value>(&body).ok()?["start"].as_str()?.to_owned())
 }
 
-/// Appends a commit with one fragment more, which nobody accepted yet.
+/// Appends an unaccepted commit that adds a poisoned fragment.
 #[cfg(all(feature = "poison", debug_assertions))]
 fn append_poison(dir: &Path, port: u16, word: &str) {
     use proxy_api::record::encode_transaction;
@@ -367,10 +367,10 @@ fn append_poison(dir: &Path, port: u16, word: &str) {
     std::fs::write(path, text).unwrap();
 }
 
-/// With one thread for all, a load that stops would stop everything else, if everything else shared it.
+/// Uses one worker thread to show that a hung reload does not block other tasks.
 #[cfg(all(feature = "poison", debug_assertions))]
 #[test]
-fn a_load_that_kills_panics_or_hangs_ends_the_process_and_keeps_nobody_waiting_meanwhile() {
+fn a_crashing_or_hung_reload_restarts_the_worker_without_blocking_requests() {
     for word in ["abort", "panic", "hang"] {
         let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
         volume(dir.path(), port, &[("a.example", RESPOND)]);
@@ -388,11 +388,11 @@ fn a_load_that_kills_panics_or_hangs_ends_the_process_and_keeps_nobody_waiting_m
             move || fetch(&admin, "POST", "/v1/reload", r#"{"journal":"j","commit":2}"#)
         });
         if word == "hang" {
-            // Nobody can see from outside that it hangs already; whenever these come, they are answered.
+            // The start of the hang is not observable, so keep sending requests.
             while !reloading.is_finished() && start_id(&admin) == Some(before.clone()) {
                 let began = std::time::Instant::now();
                 let put = fetch(&admin, "PUT", "/v1/upstreams/t%2Fs:80%2Ftcp", r#"{"members":["127.0.0.1:9"]}"#);
-                // The process may end before it answers.
+                // The process may abort before it responds.
                 assert!(put.is_none_or(|(status, _)| status == 200));
                 let served = status(port, "a.example");
                 assert!(served.is_none_or(|status| status == 204));

@@ -1,4 +1,4 @@
-//! Bodies: their limit, what is held and read ahead, and the size of an answer's head.
+//! Tests body size limits, buffering and the response head limit.
 
 use bytes::Bytes;
 use config::{ForwardAction, UpstreamProtocol};
@@ -27,7 +27,7 @@ fn limit(bytes: Option<u64>, streamed: bool) -> impl FnOnce(&mut ForwardAction) 
     move |forward| (forward.options.body_bytes, forward.options.stream_request) = (bytes, streamed)
 }
 
-/// A stream of HTTP/2 without a length, whose window takes one byte of the answer.
+/// Opens an HTTP/2 stream without a content length and with a one-byte receive window.
 async fn narrow_stream(port: u16, path: &str, ended: bool) -> (h2::client::ResponseFuture, h2::SendStream<Bytes>) {
     let handshake = h2::client::Builder::new().initial_window_size(1).handshake(connect(port).await);
     let (mut sender, connection) = within(handshake).await.unwrap();
@@ -36,7 +36,7 @@ async fn narrow_stream(port: u16, path: &str, ended: bool) -> (h2::client::Respo
 }
 
 #[tokio::test]
-async fn one_byte_too_many_is_413_however_the_body_comes_and_goes() {
+async fn an_oversized_body_is_413_in_every_mode() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     for (streamed, protocol) in
         [(false, UpstreamProtocol::Http1), (true, UpstreamProtocol::Http1), (true, UpstreamProtocol::H2)]
@@ -56,10 +56,10 @@ async fn one_byte_too_many_is_413_however_the_body_comes_and_goes() {
 }
 
 #[tokio::test]
-async fn the_413_comes_instead_of_100_and_reaches_a_client_that_reads_only_when_it_has_sent_all() {
+async fn a_413_replaces_100_continue_and_survives_a_full_upload() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], limit(None, false)).await;
-    // More than the buffers of both sockets take.
+    // Larger than both socket buffers.
     let body = "x".repeat(24 * MIB);
     let waiting = format!("{POST}Expect: 100-continue\r\nContent-Length: {}\r\n\r\n", MIB + 1);
     for request in [waiting, with_length(&body), chunked(&body)] {
@@ -70,14 +70,14 @@ async fn the_413_comes_instead_of_100_and_reaches_a_client_that_reads_only_when_
 }
 
 #[tokio::test]
-async fn an_answer_without_forwarding_reaches_such_a_client_too() {
+async fn a_local_response_survives_a_full_upload() {
     let fixture = Fixture::new().await;
     let request = with_length(&"x".repeat(24 * MIB));
     assert_eq!(send(&mut connect(fixture.http).await, &request).await.status, 404);
 }
 
 #[tokio::test]
-async fn a_body_that_is_held_whole_gets_a_length_and_a_longer_one_streams_on() {
+async fn only_a_fully_buffered_body_gains_a_content_length() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], limit(Some(0), false)).await;
     let long: String = (0..MIB / 5).map(|number| format!("{number:06}")).collect();
@@ -93,10 +93,10 @@ async fn a_body_that_is_held_whole_gets_a_length_and_a_longer_one_streams_on() {
 }
 
 #[tokio::test]
-async fn a_client_that_stalls_or_breaks_while_its_body_is_held_troubles_no_member() {
+async fn a_failure_while_buffering_never_reaches_a_member() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
-    let held = |f: &mut ForwardAction| (f.options.stream_request, f.timeouts.idle_ms) = (false, Some(50));
-    fixture.serve("a.example", &[&backend.address], held).await;
+    let buffered = |f: &mut ForwardAction| (f.options.stream_request, f.timeouts.idle_ms) = (false, Some(50));
+    fixture.serve("a.example", &[&backend.address], buffered).await;
     for (rest, status) in
         [("Content-Length: 9\r\n\r\nhalf", 408), ("Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\nz\r\n", 400)]
     {
@@ -129,7 +129,7 @@ async fn buffering_neither_stalls_a_grpc_stream_nor_loses_its_trailers() {
 }
 
 #[tokio::test]
-async fn an_answer_that_is_read_ahead_frees_its_member_before_the_client_takes_it() {
+async fn response_buffering_releases_the_member_early() {
     let (freed, mut reported) = mpsc::channel(2);
     let (address, _) = scripted(move |number, mut stream| {
         let freed = freed.clone();
@@ -151,7 +151,7 @@ async fn an_answer_that_is_read_ahead_frees_its_member_before_the_client_takes_i
 }
 
 #[tokio::test]
-async fn an_answer_that_breaks_while_it_is_read_ahead_never_looks_whole() {
+async fn an_aborted_buffered_response_never_looks_complete() {
     let mut fixture = Fixture::new().await;
     let broken = responding("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n").await;
     fixture.serve("a.example", &[&broken], |forward| forward.options.buffer_response = true).await;

@@ -1,4 +1,4 @@
-//! Clients: raw bytes, HTTP/1.1, HTTP/2, TLS.
+//! Provides raw, HTTP/1.1, HTTP/2 and TLS clients.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
-/// Everything here is over within this time, or the test fails.
+/// Awaits `future` and panics after 20 s.
 pub(crate) async fn within<F: Future>(future: F) -> F::Output {
     tokio::time::timeout(Duration::from_secs(20), future).await.expect("it took longer than 20 s")
 }
@@ -35,7 +35,7 @@ impl Reply {
         serde_json::from_str(&self.body).unwrap_or_else(|e| panic!("{e}: {self:?}"))
     }
 
-    /// A header as the backend saw it, all values.
+    /// Returns all values of a header as the backend received it.
     pub(crate) fn upstream_header(&self, name: &str) -> Vec<String> {
         let echo = self.echo();
         let pairs = echo["headers"].as_array().unwrap();
@@ -54,12 +54,12 @@ pub(crate) async fn raw(port: u16, bytes: &[u8]) -> String {
     let mut stream = connect(port).await;
     within(stream.write_all(bytes)).await.unwrap();
     let mut out = Vec::new();
-    // A reset after the answer is an end, too.
+    // A reset after the response counts as a close.
     let _reset = within(stream.read_to_end(&mut out)).await;
     String::from_utf8_lossy(&out).into_owned()
 }
 
-/// Reads one answer with a length, without a body, or to the end of the stream.
+/// Reads one response with a fixed-length, chunked or empty body.
 pub(crate) async fn read_reply(stream: &mut (impl AsyncRead + Unpin)) -> Reply {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
@@ -147,7 +147,7 @@ impl Default for Tls {
 }
 
 impl Tls {
-    /// Without a name, none is sent.
+    /// Sends no SNI if `name` is `None`.
     pub(crate) async fn connect(&self, port: u16, name: Option<&str>) -> std::io::Result<TlsStream<TcpStream>> {
         connect_tls(self.config(), port, name).await
     }

@@ -1,4 +1,4 @@
-//! Client certificates: who is let in, what backends are told, and that no other connection leads around them.
+//! Tests client certificate verification, its upstream headers, and attempts to bypass it.
 
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ impl TestCert {
         self.certificate.pem()
     }
 
-    /// Its certificate, and a revocation list of one name that is current until this year.
+    /// Returns this certificate and a CRL that revokes `name` and expires in `year`.
     fn revoking(&self, name: &str, year: i32) -> String {
         let (serial_number, revocation_time) = (name.as_bytes().to_vec().into(), date_time_ymd(2000, 1, 1));
         let list = rcgen::CertificateRevocationListParams {
@@ -73,7 +73,7 @@ impl TestCert {
     }
 }
 
-/// A client that shows a chain and signs with the key of `holder`.
+/// Returns a client that presents `chain` and signs with the key of `owner`.
 fn signing(tls: &Tls, chain: Vec<CertificateDer<'static>>, owner: &TestCert) -> ClientConfig {
     let key = rustls::crypto::ring::sign::any_supported_type(&owner.signer.key().serialize_der().try_into().unwrap());
     let mut config = tls.config();
@@ -116,14 +116,14 @@ async fn get(stream: &mut TlsStream<TcpStream>, host: &str, target: &str) -> Rep
     send(stream, &format!("GET {target} HTTP/1.1\r\nHost: {host}\r\n{forged}\r\n\r\n")).await
 }
 
-/// What the backend is told of the check, or the status if it is not asked.
+/// Returns the `ssl-client-verify` header, or the status if the request is rejected.
 async fn outcome(fixture: &Fixture, tls: &Tls, chain: &[&TestCert]) -> String {
     let reply = get(&mut open(fixture, &presenting(tls, chain)).await, "a.example", "/").await;
     if reply.status == 200 { reply.upstream_header("ssl-client-verify").concat() } else { reply.status.to_string() }
 }
 
 #[tokio::test]
-async fn each_mode_lets_in_whom_it_says() {
+async fn each_verify_mode_admits_the_expected_clients() {
     let (mut fixture, root) = (Fixture::new().await, ca("root", None));
     let (admin, untrusted) = (root.issue("admin"), ca("other", None).issue("admin"));
     let sly =
@@ -182,7 +182,7 @@ async fn a_chain_must_be_short_current_and_not_revoked() {
 }
 
 #[tokio::test]
-async fn a_certificate_without_its_key_gets_no_connection_even_where_all_are_let_in() {
+async fn a_certificate_without_its_key_fails_the_handshake() {
     let (mut fixture, root) = (Fixture::new().await, ca("root", None));
     protect(&mut fixture, "a.example", &root.pem(), json!({"verify": "reportOnly"})).await;
     for tls in each_version() {
@@ -213,7 +213,7 @@ async fn a_certificate_of_version_1_gets_a_connection_and_a_reason() {
 }
 
 #[tokio::test]
-async fn backends_get_the_names_and_where_a_route_asks_the_certificate() {
+async fn backends_receive_client_certificate_headers() {
     let (mut fixture, root) = (Fixture::new().await, ca("root", None));
     let user = root.issue("user");
     protect(&mut fixture, "a.example", &root.pem(), json!({"verify": "optional"})).await;
@@ -230,7 +230,7 @@ async fn backends_get_the_names_and_where_a_route_asks_the_certificate() {
 }
 
 #[tokio::test]
-async fn no_name_in_the_handshake_leads_to_a_host_with_other_rules() {
+async fn sni_cannot_bypass_client_authentication() {
     let (mut fixture, root) = (Fixture::new().await, ca("root", None));
     protect(&mut fixture, "a.example", &root.pem(), json!({})).await;
     protect(&mut fixture, "twin.example", &root.pem(), json!({})).await;
@@ -276,7 +276,7 @@ async fn a_coalesced_request_is_misdirected_and_its_connection_ends() {
 }
 
 #[tokio::test]
-async fn an_open_connection_lasts_exactly_as_long_as_the_rules_of_its_handshake() {
+async fn changed_client_auth_settings_invalidate_open_connections() {
     let (mut fixture, root) = (Fixture::new().await, ca("root", None));
     protect(&mut fixture, "a.example", &root.pem(), json!({})).await;
     let client = presenting(&Tls { alpn: &["h2"], ..Tls::default() }, &[&root.issue("user")]);
@@ -293,7 +293,7 @@ async fn an_open_connection_lasts_exactly_as_long_as_the_rules_of_its_handshake(
 }
 
 #[tokio::test]
-async fn sessions_are_resumed_only_while_no_certificate_is_asked_for() {
+async fn client_authentication_disables_resumption() {
     let (mut fixture, root) = (Fixture::new().await, ca("root", None));
     for tls in each_version() {
         let client = presenting(&tls, &[&root.issue("user")]);
@@ -310,7 +310,7 @@ async fn sessions_are_resumed_only_while_no_certificate_is_asked_for() {
 }
 
 #[tokio::test]
-async fn a_host_whose_authorities_or_certificate_cannot_be_used_takes_no_handshake() {
+async fn an_invalid_ca_bundle_or_certificate_rejects_handshakes() {
     let (mut fixture, root) = (Fixture::new().await, ca("root", None));
     let broken_list = root.pem() + "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n";
     for (ca_bundle, certificates, code) in [

@@ -1,4 +1,4 @@
-//! The orderly end: what is under way ends, and nothing new begins.
+//! Tests graceful shutdown and handover to another worker.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::fixture::Fixture;
 const GET: &str = "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n";
 
 #[tokio::test]
-async fn requests_under_way_end_and_their_connections_close() {
+async fn a_drain_completes_in_flight_requests() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;
     let mut busy = connect(fixture.http).await;
@@ -40,13 +40,13 @@ async fn requests_under_way_end_and_their_connections_close() {
 }
 
 #[tokio::test]
-async fn a_request_on_a_kept_connection_that_crosses_the_end_is_answered_and_told_that_it_was_the_last() {
+async fn a_keep_alive_request_during_a_drain_gets_connection_close() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;
     let mut kept = connect(fixture.http).await;
     assert_eq!(send(&mut kept, GET).await.status, 200);
     let proxy = std::sync::Arc::clone(&fixture.worker.proxy);
-    // Connections are told to end by then.
+    // After this call, all connections have the stop signal.
     fixture.worker.loader.drain().await;
     let reply = send(&mut kept, GET).await;
     assert_eq!(
@@ -61,7 +61,7 @@ async fn a_request_on_a_kept_connection_that_crosses_the_end_is_answered_and_tol
 }
 
 #[tokio::test]
-async fn the_drain_time_is_a_limit() {
+async fn a_drain_times_out() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;
     let mut busy = connect(fixture.http).await;
@@ -77,7 +77,7 @@ async fn a_draining_proxy_is_not_ready_and_accepts_nothing() {
     assert!(fixture.worker.loader.is_ready());
     fixture.worker.loader.drain().await;
     assert!(!fixture.worker.loader.is_ready());
-    // The keeper's socket is open still: the connection waits for another worker.
+    // The keeper's socket is still open, so the connection waits for another worker.
     let mut stream = TcpStream::connect(("127.0.0.1", fixture.http)).await.unwrap();
     stream.write_all(GET.as_bytes()).await.unwrap();
     let other = fixture.another_worker().await;

@@ -1,4 +1,4 @@
-//! Error pages: which answers they replace, what their backend is told, and what is left when it fails.
+//! Tests custom error pages and failures of the error backend.
 
 use config::{Canary, ErrorPages, ForwardAction, Share};
 
@@ -30,7 +30,7 @@ async fn member(status: u16) -> String {
     .await
 }
 
-/// The code that the backend for errors got, or the status if it was not asked.
+/// Describes the request that the error backend received, or returns the status if it received none.
 async fn outcome(fixture: &Fixture) -> String {
     let reply = send(&mut connect(fixture.http).await, FORGED).await;
     if reply.header("x-backend").is_none() {
@@ -46,7 +46,7 @@ async fn outcome(fixture: &Fixture) -> String {
 }
 
 #[tokio::test]
-async fn listed_statuses_get_a_page_whose_backend_believes_no_client() {
+async fn listed_statuses_get_an_error_page_without_spoofed_headers() {
     let (mut fixture, listed, unlisted, dead) = (fixture().await, member(401).await, member(404).await, refusing());
     for (members, only_own, when_empty, expected) in [
         (&[listed.as_str()][..], false, true, "401 GET /"),
@@ -85,7 +85,7 @@ async fn pages_cover_a_missing_service_the_body_limit_and_the_canary() {
 }
 
 #[tokio::test]
-async fn when_the_backend_for_errors_fails_too_the_first_status_stands() {
+async fn a_failing_error_backend_preserves_the_original_status() {
     let mut fixture = fixture().await;
     fixture.members("pages", &[&refusing()]);
     fixture.serve("a.example", &[&member(401).await], pages(false, true)).await;

@@ -1,4 +1,4 @@
-//! A worker with a volume, a keeper and two listeners; and short ways to write resources.
+//! Provides a worker with a volume, a socket keeper and two listeners, and constructors for resources.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use scalwsd::upstream::dns::AddressRules;
 pub(crate) enum Edit {
     Put(Resource),
     Remove(ResourceId),
-    /// Of a kind that this version does not know.
+    /// A kind, name and body that are written without validation.
     Unchecked(&'static str, &'static str, &'static str),
 }
 
@@ -67,7 +67,7 @@ impl Fixture {
         fixture
     }
 
-    /// A second worker on the same volume and keeper, as after a death of the first.
+    /// Starts a second worker on the same volume and keeper, as after a crash.
     pub(crate) async fn another_worker(&self) -> Worker {
         start(self.dir.path().to_owned(), Destination::Off).await
     }
@@ -81,7 +81,7 @@ impl Fixture {
         response
     }
 
-    /// Commits and reloads what is expected to be unusable.
+    /// Commits edits and returns the expected reload error.
     pub(crate) async fn commit_rejected(&mut self, edits: impl IntoIterator<Item = Edit>) -> ReloadError {
         let request = self.write(edits);
         self.worker.loader.reload(&request).await.unwrap_err()
@@ -149,7 +149,6 @@ impl Fixture {
         digest
     }
 
-    /// What is not live.
     pub(crate) fn not_live(&self) -> Vec<NotLive> {
         self.worker.loader.config().not_live
     }
@@ -176,7 +175,7 @@ pub(crate) fn listener_on(port: u16, protocol: ListenerProtocol) -> Edit {
     put(Kind::Listener, ListenerName::tcp(port).to_name(), None, &Body::Listener(body))
 }
 
-/// A TLS listener with a certificate for names that nobody serves.
+/// Returns a TLS listener with a default certificate.
 pub(crate) fn listener_with_default(port: u16, certificate: &str) -> Edit {
     let body = ListenerBody {
         protocol: ListenerProtocol::Tls,

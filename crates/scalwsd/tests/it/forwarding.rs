@@ -1,4 +1,4 @@
-//! Forwarding in all combinations of HTTP versions, and what reaches both ends.
+//! Tests forwarding across HTTP versions, with header and path changes.
 
 use bytes::Bytes;
 use config::{
@@ -41,7 +41,7 @@ async fn http_1_is_forwarded_with_what_the_upstream_needs_to_know() {
 }
 
 #[tokio::test]
-async fn headers_of_one_hop_do_not_come_back_from_the_upstream() {
+async fn hop_by_hop_response_headers_are_removed() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;
     let reply = get(fixture.http, "a.example", "/hopby").await;
@@ -190,7 +190,7 @@ async fn routes_change_path_host_and_headers() {
 }
 
 #[tokio::test]
-async fn a_new_prefix_stands_for_what_the_router_says_was_covered() {
+async fn a_prefix_rewrite_replaces_exactly_the_matched_prefix() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.members("s", &[&backend.address]);
     let mut prefix = forward_to("s");
@@ -227,7 +227,7 @@ async fn a_new_prefix_stands_for_what_the_router_says_was_covered() {
 }
 
 #[tokio::test]
-async fn what_was_matched_is_what_is_served_when_dots_lead_elsewhere() {
+async fn dot_segments_are_resolved_before_forwarding() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;
     for (sent, forwarded) in [("/a/../b?q", "/b?q"), ("/a/%2e%2E/b", "/b"), ("/a%2Db", "/a%2Db"), ("/a//b", "/a//b")] {

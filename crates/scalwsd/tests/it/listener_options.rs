@@ -1,4 +1,4 @@
-//! The options of a listener: whom it believes, what it adds, and which TLS it speaks.
+//! Tests listener options: trusted proxies, headers, TLS versions and the PROXY protocol.
 
 use config::{Action, HostTls, Kind, ListenerName, ResourceId, RouteAction, ToHttps, UpstreamProtocol};
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use crate::client::{self, Reply, Tls, connect, send};
 use crate::fixture::{Fixture, act, forward_to, fragment, host, pool, raw, terminate};
 
 impl Fixture {
-    /// Gives both listeners these options.
+    /// Sets these options on both listeners.
     pub(crate) async fn listen_with(&mut self, options: Value) {
         let listeners = [(self.http, "http"), (self.https, "tls")].map(|(port, protocol)| {
             let id = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(port).to_name() };
@@ -35,7 +35,7 @@ pub(crate) fn to_echo() -> RouteAction {
     act(Action::Forward(forward_to("echo")))
 }
 
-/// A GET for `a.example` without TLS, with more lines in its head.
+/// Sends a plain GET for `a.example` with extra header lines.
 pub(crate) async fn fetch(fixture: &Fixture, path: &str, lines: &str) -> Reply {
     send(&mut connect(fixture.http).await, &format!("GET {path} HTTP/1.1\r\nHost: a.example\r\n{lines}\r\n")).await
 }
@@ -53,7 +53,7 @@ async fn fixture(options: Value) -> Fixture {
     fixture
 }
 
-/// What the backend was told of the client.
+/// Returns the forwarding headers that the backend received.
 fn reported(reply: &Reply) -> String {
     let forwarded = ["for", "proto", "host", "port", "prefix"].map(|name| format!("x-forwarded-{name}"));
     let others = ["x-real-ip", "x-original-forwarded-for", "x-original-forwarded-host"].map(str::to_owned);
@@ -65,7 +65,7 @@ const CLAIMS: &str = "X-Forwarded-For: 6.6.6.6\r\nX-Forwarded-For: 1.1.1.1\r\nX-
 const PLAIN: &str = "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n";
 
 #[tokio::test]
-async fn backends_and_redirects_go_by_the_word_of_trusted_peers_alone() {
+async fn forwarded_headers_count_only_from_trusted_peers() {
     for (forwarded, https, expected) in [
         (json!(null), false, "127.0.0.1|http|a.example|80||127.0.0.1||"),
         (json!({"trusted": ["10.0.0.0/8"], "append": true}), false, "127.0.0.1|http|a.example|80||127.0.0.1||"),
@@ -117,7 +117,7 @@ async fn no_spelling_and_no_trailer_brings_a_forged_header_to_the_backend() {
 }
 
 #[tokio::test]
-async fn the_listeners_headers_are_in_every_answer_and_a_route_has_the_last_word() {
+async fn listener_headers_apply_unless_a_route_overrides_them() {
     let changes = json!({"remove": ["x-backend"], "set": [["x-who", "listener"]]});
     let fixture = fixture(json!({"requestHeaders": changes, "responseHeaders": changes, "hsts": "max-age=9"})).await;
     assert_eq!(fetch(&fixture, "/", "X-Who: client\r\n").await.upstream_header("x-who"), ["listener"]);
@@ -151,14 +151,14 @@ async fn a_change_of_the_listener_alone_changes_the_handshakes_of_its_hosts() {
     }
 }
 
-/// A header of version 2 from 1.1.1.1 to port 81, with an extension.
+/// Returns a PROXY v2 header from 1.1.1.1 to port 81, with one TLV.
 fn binary(command: u8, length: u16) -> Vec<u8> {
     let rest = [1, 1, 1, 1, 2, 2, 2, 2, 0, 9, 0, 81, 4, 0, 1, 0];
     [&b"\r\n\r\n\0\r\nQUIT\n"[..], &[0x20 | command, 0x11], &length.to_be_bytes(), &rest].concat()
 }
 
 #[tokio::test]
-async fn the_proxy_protocol_names_the_client_in_whatever_pieces_it_comes() {
+async fn fragmented_proxy_protocol_headers_are_parsed() {
     let fixture = fixture(json!({"proxyProtocol": ["127.0.0.1"], "publicPort": 80})).await;
     for (header, expected) in [
         (b"PROXY TCP4 1.1.1.1 2.2.2.2 9 81\r\n".to_vec(), "1.1.1.1|http|a.example|81|"),
@@ -180,7 +180,7 @@ async fn the_proxy_protocol_names_the_client_in_whatever_pieces_it_comes() {
 }
 
 #[tokio::test]
-async fn the_proxy_protocol_is_demanded_of_its_peers_and_taken_from_no_other() {
+async fn the_proxy_protocol_is_required_from_listed_peers_only() {
     let mut fixture = fixture(json!({"proxyProtocol": ["127.0.0.1"]})).await;
     let long = format!("PROXY UNKNOWN {}\r\n", "x".repeat(200));
     let texts =

@@ -1,4 +1,4 @@
-//! The proxy over real sockets on loopback: one worker in this process, backends and clients beside it.
+//! Tests the proxy over loopback sockets, in process and as a binary.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

@@ -1,4 +1,4 @@
-//! Member sets at run time, and the balance between members.
+//! Tests member set updates and least-loaded balancing.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ async fn members_change_without_a_reload_or_a_lost_connection() {
 }
 
 #[tokio::test]
-async fn a_request_under_way_ends_on_a_member_that_was_taken_away() {
+async fn an_in_flight_request_completes_on_a_removed_member() {
     let mut fixture = Fixture::new().await;
     let one = Backend::start("one").await;
     fixture.serve("a.example", &[&one.address], |_| {}).await;
@@ -49,7 +49,7 @@ async fn requests_are_spread_over_members() {
         let reply = send(&mut stream, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await;
         *counts.entry(reply.header("x-backend").unwrap().to_owned()).or_default() += 1;
     }
-    // 100 each are expected; below 40 has a chance of less than 1 in 10^12.
+    // The mean is 100; the probability of fewer than 40 is below 1e-12.
     assert!(counts.len() == 3 && counts.values().all(|n| *n > 40), "{counts:?}");
 }
 

@@ -1,4 +1,4 @@
-//! Mirrors: what the copy is, that nothing waits for it, and that copies are bounded.
+//! Tests the content, independence and limits of mirror requests.
 
 use config::{ForwardAction, Mirror, Piece, Template};
 use tokio::io::AsyncReadExt;
@@ -16,7 +16,7 @@ fn mirrored(without_body: bool, streamed: bool) -> impl FnOnce(&mut ForwardActio
     }
 }
 
-/// A site whose mirror never answers.
+/// Returns a fixture whose mirror never responds.
 async fn fixture_with(change: impl FnOnce(&mut ForwardAction)) -> (Fixture, TcpListener) {
     let (mut fixture, mirror) = (Fixture::new().await, TcpListener::bind("127.0.0.1:0").await.unwrap());
     fixture.serve("mirror", &[&mirror.local_addr().unwrap().to_string()], |_| {}).await;
@@ -49,7 +49,7 @@ async fn the_mirror_gets_a_copy_and_the_original_never_depends_on_it() {
 }
 
 #[tokio::test]
-async fn a_copy_that_comes_back_is_not_copied_again_and_no_client_passes_for_one() {
+async fn mirror_loops_are_detected_and_cannot_be_spoofed() {
     let (fixture, mirror) = fixture_with(mirrored(false, false)).await;
     let mut client = connect(fixture.http).await;
     send(&mut client, "GET / HTTP/1.1\r\nHost: a.example\r\nCDN-Loop: scalws-0\r\n\r\n").await;

@@ -1,4 +1,4 @@
-//! TLS that is passed through: every byte goes to the member, of clients that are let in, and no request leads there.
+//! Tests TLS passthrough.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,7 +14,7 @@ use crate::client::{Tls, connect, send, until, within};
 use crate::fixture::{Edit, Fixture, host, pool, pool_name, raw};
 use crate::telemetry::Log;
 
-/// Passes `p.example` to a member that sends back what it got, once the client has ended. Counts its connections.
+/// Passes `p.example` through to a member that echoes after EOF. Returns its connection counter.
 async fn pass(fixture: &mut Fixture, policies: Vec<PolicyName>) -> Arc<AtomicUsize> {
     let (address, connections) = scripted(|_, mut stream| async move {
         let mut got = Vec::new();
@@ -28,7 +28,7 @@ async fn pass(fixture: &mut Fixture, policies: Vec<PolicyName>) -> Arc<AtomicUsi
     connections
 }
 
-/// A ClientHello for `p.example`, in records of at most so many bytes (RFC 8446 section 5.1).
+/// Returns a ClientHello for `p.example` in records of at most `size` bytes (RFC 8446 section 5.1).
 fn hello(size: usize) -> Vec<u8> {
     let client = rustls::ClientConnection::new(Arc::new(Tls::default().config()), "P.example".try_into().unwrap());
     let mut record = Vec::new();
@@ -48,7 +48,7 @@ async fn finish(mut stream: TcpStream, last: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn the_member_gets_every_byte_however_the_hello_is_cut_and_answers_after_a_half_close() {
+async fn passthrough_relays_a_fragmented_hello_and_half_close() {
     let (mut fixture, mut log) = Log::fixture().await;
     pass(&mut fixture, Vec::new()).await;
     for (record, segment) in [(9999, 9999), (9999, 3), (40, 9999), (1, 7)] {
@@ -66,7 +66,7 @@ async fn the_member_gets_every_byte_however_the_hello_is_cut_and_answers_after_a
 }
 
 #[tokio::test]
-async fn address_lists_hold_for_the_announced_client_and_a_missing_one_lets_nobody_in() {
+async fn ip_lists_use_the_proxy_protocol_address_and_fail_closed() {
     let mut fixture = Fixture::new().await;
     let name = PolicyName { namespace: "t".to_owned(), name: "p".to_owned(), variant: String::new() };
     let id = ResourceId { kind: Kind::Policy, name: name.to_name() };
@@ -93,7 +93,7 @@ async fn a_request_for_the_host_on_a_terminated_connection_is_misdirected() {
 }
 
 #[tokio::test]
-async fn a_drain_waits_for_a_connection_and_does_not_cut_it() {
+async fn a_drain_waits_for_passthrough_connections() {
     let mut fixture = Fixture::new().await;
     let connections = pass(&mut fixture, Vec::new()).await;
     let mut stream = connect(fixture.https).await;

@@ -1,4 +1,4 @@
-//! Pools with TLS: whom they trust, as whom they come, and that they share nothing of it; and pools of names.
+//! Tests upstream TLS, isolation between pools, and DNS pools.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ fn make(name: &str, is_ca: IsCa, issuer: Option<&Issued>, until: i32) -> Issued 
     }
 }
 
-/// The authority with a list that revokes one serial number.
+/// Returns the CA certificate and a CRL that revokes `serial`.
 fn revoking(ca: &Issued, serial: u64) -> String {
     let (this_update, next_update) = (date_time_ymd(2000, 1, 1), date_time_ymd(4000, 1, 1));
     let revoked = rcgen::RevokedCertParams {
@@ -52,7 +52,7 @@ fn revoking(ca: &Issued, serial: u64) -> String {
     ca.pem() + &list.signed_by(ca).unwrap().pem().unwrap()
 }
 
-/// Ends TLS before a backend and becomes the member of `web`. Tells of each handshake: version, SNI, and who came.
+/// Makes a TLS terminator for `backend` the member of `web`. Reports each handshake's version, SNI, ALPN and client.
 async fn terminator(fixture: &Fixture, chain: &[&Issued], clients: &Issued, backend: &str) -> mpsc::Receiver<String> {
     let (provider, mut roots) = (Arc::new(rustls::crypto::ring::default_provider()), RootCertStore::empty());
     roots.add(clients.der().clone()).unwrap();
@@ -104,7 +104,7 @@ fn trusting(fixture: &Fixture, pem: &str) -> BackendTls {
 }
 
 #[tokio::test]
-async fn only_a_member_that_proves_its_name_gets_a_request_and_the_log_says_why_not() {
+async fn upstream_certificates_are_verified_and_failures_are_logged() {
     let log = tempfile::NamedTempFile::new().unwrap();
     let (mut fixture, backend) =
         (Fixture::with_log(Destination::File(log.path().into())).await, Backend::start("one").await);
@@ -201,7 +201,7 @@ fn the_first_request_waits_for_the_lookup_and_an_address_needs_none() {
     runtime.block_on(async {
         let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
         let port = backend.address.parse::<std::net::SocketAddr>().unwrap().port();
-        // Lookups need the one thread that this holds.
+        // Occupy the only blocking thread to delay DNS lookups.
         let (release, held) = std::sync::mpsc::channel::<()>();
         tokio::task::spawn_blocking(move || held.recv());
         for (domain, host) in [("name", "localhost"), ("address", "127.0.0.1")] {

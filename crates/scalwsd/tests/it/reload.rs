@@ -1,4 +1,4 @@
-//! Loading: one swap, one resource at a time, and nothing lost by what is wrong.
+//! Tests that reloads are atomic and incremental, and that failures are isolated.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::fixture::{
 };
 
 #[tokio::test]
-async fn a_request_under_way_keeps_what_it_started_with() {
+async fn an_in_flight_request_keeps_its_snapshot() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;
     let port = fixture.http;
@@ -29,7 +29,7 @@ async fn a_request_under_way_keeps_what_it_started_with() {
 }
 
 #[tokio::test]
-async fn the_admin_api_reloads_and_says_what_runs() {
+async fn the_admin_api_reloads_and_reports_the_active_configuration() {
     let mut fixture = Fixture::new().await;
     let socket = fixture.dir.path().join("admin");
     tokio::spawn(fixture.worker.admin().serve(scalwsd::admin::bind(&socket).unwrap()));
@@ -44,7 +44,7 @@ async fn the_admin_api_reloads_and_says_what_runs() {
     );
     assert_eq!(config.listening.len(), 2);
     assert!(client.ready().await.unwrap());
-    // The same again is the same answer, and changes nothing.
+    // Reloading is idempotent.
     let again = client.reload(&request).await.unwrap();
     assert_eq!((again.root, again.changed), (response.root, 0));
     let refused = client.reload(&ReloadRequest { commit: Some(99), ..request }).await.unwrap_err();
@@ -57,7 +57,7 @@ async fn the_admin_api_reloads_and_says_what_runs() {
 }
 
 #[tokio::test]
-async fn an_envelope_that_does_not_decode_refuses_the_whole_and_names_it() {
+async fn an_invalid_envelope_rejects_the_whole_reload() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;
     let before = fixture.worker.loader.config();
@@ -186,7 +186,7 @@ async fn a_change_costs_the_same_with_few_and_many_resources() {
         let from = if size == 100 { 0 } else { 100 };
         let edits = many(&fixture, from, size);
         fixture.commit(edits).await;
-        // The least of several: what disturbs a measurement only ever makes it longer.
+        // Use the minimum, because noise only adds time.
         let mut least = std::time::Duration::MAX;
         for n in 0..20 {
             let route = vec![("/", act(Action::Respond(200 + n)))];
@@ -202,8 +202,8 @@ async fn a_change_costs_the_same_with_few_and_many_resources() {
 }
 
 #[tokio::test]
-async fn a_connection_that_says_nothing_reads_no_request() {
-    // An answer to half a preface of HTTP/2 is that of HTTP/1: a request that cannot be read.
+async fn a_partial_http_2_preface_is_400() {
+    // A partial HTTP/2 preface is treated as a malformed HTTP/1 request.
     let fixture = Fixture::new().await;
     let mut stream = connect(fixture.http).await;
     within(tokio::io::AsyncWriteExt::write_all(&mut stream, b"PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n")).await.unwrap();
@@ -223,7 +223,7 @@ async fn a_poisoned_body_is_refused_by_its_trigger() {
 }
 
 #[tokio::test]
-async fn a_disabled_fragment_is_live_as_what_it_is() {
+async fn a_disabled_fragment_returns_503_without_a_fault() {
     let mut fixture = Fixture::new().await;
     let id = fragment_id("a.example");
     let claims = crate::fixture::claims(&[fixture.http], "a.example", &[config::PathMatch::Prefix("/".to_owned())]);
@@ -234,4 +234,23 @@ async fn a_disabled_fragment_is_live_as_what_it_is() {
     assert_eq!(get(fixture.http, "a.example", "/").await.status, 503);
     fixture.commit([raw(id, Some(claims), r#"{"actions":[{"action":{"respond":204}}]}"#)]).await;
     assert_eq!(get(fixture.http, "a.example", "/").await.status, 204);
+}
+
+#[tokio::test]
+async fn the_admin_api_rejects_invalid_requests_with_json_errors() {
+    let fixture = Fixture::new().await;
+    let socket = fixture.dir.path().join("admin");
+    tokio::spawn(fixture.worker.admin().serve(scalwsd::admin::bind(&socket).unwrap()));
+    let mut stream = tokio::net::UnixStream::connect(&socket).await.unwrap();
+    for (line, status) in [
+        ("GET /x", 404),
+        ("GET /v1/reload", 405),
+        ("POST /v1/upstreams/a", 405),
+        ("GET /v1/upstreams/a/b", 400),
+        ("GET /v1/upstreams/%ff", 400),
+        ("PUT /v1/upstreams/a", 400),
+    ] {
+        let reply = crate::client::send(&mut stream, &format!("{line} HTTP/1.1\r\nHost: x\r\n\r\n")).await;
+        assert_eq!((reply.status, reply.echo()["errors"].is_array()), (status, true), "{line}");
+    }
 }

@@ -1,4 +1,4 @@
-//! What happens when members fail: tries that are safe, none that are not, and time limits.
+//! Tests upstream retries and timeouts.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::fixture::Fixture;
 const OK: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 
 #[tokio::test]
-async fn a_refused_connection_costs_no_request_not_even_one_with_a_body() {
+async fn a_refused_connection_is_retried_even_with_a_body() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&refusing(), &refusing(), &backend.address], |_| {}).await;
     for _ in 0..20 {
@@ -24,7 +24,7 @@ async fn a_refused_connection_costs_no_request_not_even_one_with_a_body() {
 }
 
 #[tokio::test]
-async fn tries_are_limited_and_then_it_is_502() {
+async fn exhausted_retries_are_502() {
     let mut fixture = Fixture::new().await;
     fixture.serve("a.example", &[&refusing(), &refusing(), &refusing(), &refusing()], |f| f.retries = 2).await;
     assert_eq!(get(fixture.http, "a.example", "/").await.status, 502);
@@ -32,7 +32,7 @@ async fn tries_are_limited_and_then_it_is_502() {
     assert!(text.contains("scalwsd_upstream_retries_total 2\n"), "{text}");
 }
 
-/// Answers one request, then dies on the second of each connection. Connections after `good` do not answer at all.
+/// The first `good` connections serve one request and close on the second. Later ones never respond.
 async fn dies_when_used_again(good: usize) -> (String, std::sync::Arc<std::sync::atomic::AtomicUsize>) {
     scripted(move |number, mut stream| async move {
         read_head(&mut stream).await;
@@ -45,7 +45,7 @@ async fn dies_when_used_again(good: usize) -> (String, std::sync::Arc<std::sync:
 }
 
 #[tokio::test]
-async fn a_kept_connection_that_dies_is_tried_again_for_requests_that_do_nothing_twice() {
+async fn a_stale_connection_is_retried_for_idempotent_requests() {
     let mut fixture = Fixture::new().await;
     let (address, connections) = dies_when_used_again(2).await;
     fixture.serve("a.example", &[&address], |_| {}).await;
@@ -57,7 +57,7 @@ async fn a_kept_connection_that_dies_is_tried_again_for_requests_that_do_nothing
 }
 
 #[tokio::test]
-async fn a_request_that_does_something_is_never_sent_twice() {
+async fn a_non_idempotent_or_streamed_request_is_not_resent() {
     for request in [
         "POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 0\r\n\r\n",
         "PUT / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 1\r\n\r\nx",
@@ -73,7 +73,7 @@ async fn a_request_that_does_something_is_never_sent_twice() {
 }
 
 #[tokio::test]
-async fn a_new_connection_that_dies_before_an_answer_is_502_at_once() {
+async fn a_failed_new_connection_is_not_retried_on_the_same_member() {
     let mut fixture = Fixture::new().await;
     let (address, connections) = dies_when_used_again(0).await;
     fixture.serve("a.example", &[&address], |_| {}).await;
@@ -89,7 +89,7 @@ fn limits(idle_ms: u64, request_ms: u64) -> impl FnOnce(&mut ForwardAction) {
 }
 
 #[tokio::test]
-async fn a_member_that_says_nothing_is_504_by_either_limit() {
+async fn idle_and_request_timeouts_are_504() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("idle.example", &[&backend.address], limits(50, 0)).await;
     fixture.serve("whole.example", &[&backend.address], limits(0, 50)).await;
@@ -100,7 +100,7 @@ async fn a_member_that_says_nothing_is_504_by_either_limit() {
 }
 
 #[tokio::test]
-async fn an_answer_that_stands_still_is_cut_and_never_looks_whole() {
+async fn a_stalled_response_is_aborted() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], limits(50, 0)).await;
     let mut stream = connect(fixture.http).await;
@@ -122,14 +122,14 @@ async fn a_client_that_stops_sending_is_408() {
 }
 
 #[tokio::test]
-async fn a_slow_body_that_moves_is_not_late() {
+async fn upload_progress_resets_the_idle_timeout() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], limits(400, 0)).await;
     let mut stream = connect(fixture.http).await;
     within(stream.write_all(b"POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 10\r\n\r\n")).await.unwrap();
     let began = std::time::Instant::now();
     for _ in 0..10 {
-        // sleep: the pause is what is tested: each is well below the limit, all together are above it.
+        // sleep: each pause is below the idle timeout, but their sum exceeds it.
         tokio::time::sleep(Duration::from_millis(60)).await;
         within(stream.write_all(b"x")).await.unwrap();
     }
@@ -138,7 +138,7 @@ async fn a_slow_body_that_moves_is_not_late() {
 }
 
 #[tokio::test]
-async fn the_route_says_what_is_repeated_at_another_member_with_the_body_that_is_held() {
+async fn retry_conditions_come_from_the_route() {
     let (mut fixture, good) = (Fixture::new().await, Backend::start("good").await);
     let busy = responding("HTTP/1.1 503 Busy\r\nConnection: close\r\nContent-Length: 0\r\n\r\n").await;
     let (garbled, dead) = (responding("no HTTP\r\n\r\n").await, refusing());
@@ -159,7 +159,7 @@ async fn the_route_says_what_is_repeated_at_another_member_with_the_body_that_is
         };
         fixture.serve("a.example", &[bad, &good.address], change).await;
         let request = format!("{method} / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 5\r\n\r\nhello");
-        // One of the two begins at the bad member.
+        // Round robin sends one of the two to the bad member first.
         let replies = [
             send(&mut connect(fixture.http).await, &request).await,
             send(&mut connect(fixture.http).await, &request).await,
@@ -170,7 +170,7 @@ async fn the_route_says_what_is_repeated_at_another_member_with_the_body_that_is
 }
 
 #[tokio::test]
-async fn silent_members_get_a_request_once_each_while_there_is_time() {
+async fn timeouts_are_retried_once_per_member_within_the_time_limit() {
     let (a, b) = (Backend::start("a").await, Backend::start("b").await);
     for (on_timeout, within_ms, retries) in [(true, 0, 1), (false, 0, 0), (true, 1, 0)] {
         let (mut fixture, retry) = (Fixture::new().await, Retry { on_timeout, within_ms, ..Retry::default() });

@@ -1,4 +1,4 @@
-//! What templates make of a request, and what is replaced in its answer.
+//! Tests request templates and response header rewrites.
 
 use config::{ForwardAction, Piece, Replace, Template};
 

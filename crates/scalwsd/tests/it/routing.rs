@@ -1,4 +1,4 @@
-//! What requests get by host, route and action, live or not.
+//! Tests routing and actions, including resources that are not live.
 
 use config::{Action, HostTls, Kind, PathMatch, PolicyName, Redirect, RedirectPath, Share, ToHttps, UpstreamProtocol};
 use proxy_api::admin::codes;
@@ -24,7 +24,7 @@ async fn unknown_hosts_and_routes_are_404_and_empty_pools_503() {
 }
 
 #[tokio::test]
-async fn a_dead_fragment_keeps_its_claims_and_answers_503() {
+async fn a_fragment_that_is_not_live_keeps_its_claims_and_returns_503() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;
     let paths = [PathMatch::Prefix("/dead".to_owned())];
@@ -48,7 +48,7 @@ async fn a_dead_fragment_keeps_its_claims_and_answers_503() {
 }
 
 #[tokio::test]
-async fn a_match_that_cannot_be_built_is_claimed_as_its_literal_prefix_and_answers_503() {
+async fn an_invalid_regex_returns_503_for_its_literal_prefix() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.members("s", &[&backend.address]);
     let paths = [PathMatch::Regex("/ab(".to_owned()), PathMatch::Prefix("/".to_owned())];
@@ -66,7 +66,7 @@ async fn a_match_that_cannot_be_built_is_claimed_as_its_literal_prefix_and_answe
 }
 
 #[tokio::test]
-async fn a_missing_pool_answers_503_for_its_share_only_and_lives_when_it_comes() {
+async fn a_missing_pool_returns_503_until_it_is_added() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.members("s", &[&backend.address]);
     let edits = [
@@ -137,7 +137,7 @@ async fn a_policy_is_never_skipped() {
 }
 
 #[tokio::test]
-async fn a_dead_host_is_503_and_no_wildcard_steps_in() {
+async fn a_host_that_is_not_live_does_not_fall_back_to_a_wildcard() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("*.example", &[&backend.address], |_| {}).await;
     assert_eq!(get(fixture.http, "a.example", "/").await.status, 200);
@@ -191,7 +191,7 @@ async fn kinds_that_are_not_built_yet_fail_closed() {
     let codes: Vec<_> = response.not_live.iter().map(|n| n.code.as_str()).collect();
     assert_eq!(codes, [codes::UNSUPPORTED]);
     Tls::default().connect(fixture.https, Some("p.example")).await.unwrap_err();
-    // A connection that was made for another name does not lead there either.
+    // A connection with another SNI cannot reach the host either.
     let mut tls = Tls::default().connect(fixture.https, Some("other.example")).await.unwrap();
     let reply = send(&mut tls, "GET / HTTP/1.1\r\nHost: p.example\r\n\r\n").await;
     assert_eq!((reply.status, reply.header("connection")), (421, Some("close")));

@@ -1,4 +1,4 @@
-//! What is recorded of requests: lines of the access log, and spans.
+//! Tests the access log and span export.
 
 use config::{RouteAction, UpstreamProtocol};
 use scalwsd::telemetry::access_log::Destination;
@@ -47,7 +47,7 @@ async fn serve(fixture: &mut Fixture) {
 }
 
 #[tokio::test]
-async fn a_line_names_the_believed_client_in_the_listeners_form_unless_it_is_switched_off() {
+async fn the_access_log_uses_the_trusted_client_and_the_listener_format() {
     let (mut fixture, mut log) = Log::fixture().await;
     serve(&mut fixture).await;
     let lines = "X-Forwarded-For: 1.1.1.1\r\nReferer: \"r\r\nX-Request-ID: id\r\n";
@@ -73,7 +73,7 @@ async fn sample(fixture: &mut Fixture, per_million: u32) {
     fixture.listen_with(json!({"traces": traces})).await;
 }
 
-/// Starts a collector; gives the batches that it takes.
+/// Starts a collector and returns the batches it receives.
 async fn collect(fixture: &mut Fixture) -> mpsc::Receiver<Value> {
     let (taken, batches) = mpsc::channel(8);
     let script = move |_, mut stream| {
@@ -131,7 +131,7 @@ async fn a_span_joins_or_begins_a_trace_and_is_the_parent_that_the_backend_sees(
 }
 
 #[tokio::test]
-async fn without_its_collector_a_listener_serves_and_counts_what_is_lost() {
+async fn spans_are_dropped_while_the_collector_is_missing() {
     let mut fixture = Fixture::new().await;
     serve(&mut fixture).await;
     sample(&mut fixture, 1_000_000).await;

@@ -1,4 +1,4 @@
-//! TLS: the name decides, certificates change without a lost connection, and nothing laxer steps in.
+//! Tests certificate selection by SNI, rotation and fallbacks.
 
 use config::{ClientAuth, HostTls, SecretDigest, UnknownName, UpstreamProtocol};
 use proxy_api::admin::codes;
@@ -70,7 +70,7 @@ async fn http_2_is_negotiated() {
 }
 
 #[tokio::test]
-async fn a_new_certificate_is_served_at_once_and_open_connections_go_on() {
+async fn certificate_rotation_keeps_connections_open() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     let (old, new) = (pair("a.example"), pair("a.example"));
     fixture.commit([with_key(&fixture, "a", &old)]).await;
@@ -147,7 +147,7 @@ async fn the_next_certificate_serves_when_the_first_is_not_live() {
 }
 
 #[tokio::test]
-async fn a_missing_key_file_blames_nobody_and_is_tried_again() {
+async fn a_missing_key_file_is_retried() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     let a = pair("a.example");
     let digest = SecretDigest(proxy_api::Digest::of(a.key.as_bytes()).to_string().into());

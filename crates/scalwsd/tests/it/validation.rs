@@ -1,4 +1,4 @@
-//! Requests that could mean two things are refused, and nothing of them reaches a backend.
+//! Tests that ambiguous requests are rejected before they reach a backend.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -99,7 +99,7 @@ async fn no_padding_hides_the_next_request_from_the_guard() {
         ("trailer", format!("{post}Transfer-Encoding: chunked\r\n\r\n0\r\n{long}: a\r\n\r\n"), &["200", "400"]),
         ("name", format!("{post}{long}: a\r\n\r\n"), &["200", "400"]),
         ("empty lines", format!("{}{post}\r\n", "\r\n".repeat(200)), &["200", "400"]),
-        // hyper reads the bare LF as a part of the trailers, and so what follows it.
+        // hyper treats the bare LF and the following request as trailers.
         (
             "bare LF in front of trailers",
             format!("{post}Transfer-Encoding: chunked\r\n\r\n0\r\n\nGET /1 HTTP/1.1\r\nHost: a\r\n\r\n"),
@@ -114,10 +114,10 @@ async fn no_padding_hides_the_next_request_from_the_guard() {
 }
 
 #[tokio::test]
-async fn what_http_2_drops_behind_a_hash_reaches_neither_the_router_nor_the_backend() {
+async fn an_http_2_fragment_is_stripped_before_routing() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;
-    // h2 makes a URI of `:path` before anybody else sees it, and with it the fragment goes. What is left is one text.
+    // h2 strips the fragment while parsing `:path`, so the router and the backend see the same target.
     for (path, left) in [("/a#b", "/a"), ("/a?q#b", "/a?q"), ("/a#/../b?q", "/a"), ("/a/../c#d", "/c")] {
         let mut block = vec![0x82, 0x86, 0x04, u8::try_from(path.len()).unwrap()];
         block.extend_from_slice(path.as_bytes());

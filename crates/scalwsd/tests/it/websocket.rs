@@ -1,4 +1,4 @@
-//! WebSocket: only a whole handshake that the member answers rightly opens a tunnel.
+//! Tests WebSocket handshakes and tunnels.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -12,7 +12,7 @@ pub(crate) const UPGRADE_REQUEST: &str = "GET /ws HTTP/1.1\r\nHost: a.example\r\
 pub(crate) const ACCEPT: &str = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
                       Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\nSec-WebSocket-Protocol: chat\r\n\r\n";
 
-/// Answers with this, then echoes bytes in upper case.
+/// Starts a member that sends `response` and then echoes bytes in uppercase.
 async fn member(response: &'static str) -> String {
     let script = move |_, mut stream: TcpStream| async move {
         let head = read_head(&mut stream).await;
@@ -48,7 +48,7 @@ async fn bytes_go_both_ways_after_the_handshake() {
 }
 
 #[tokio::test]
-async fn a_wrong_answer_opens_no_tunnel() {
+async fn an_invalid_handshake_response_is_502() {
     let mut fixture = Fixture::new().await;
     let wrong = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: x\r\n\r\n";
     fixture.serve("a.example", &[&member(wrong).await], |_| {}).await;
@@ -57,20 +57,20 @@ async fn a_wrong_answer_opens_no_tunnel() {
 }
 
 #[tokio::test]
-async fn a_member_that_does_not_upgrade_answers_as_usual() {
+async fn a_declined_upgrade_is_a_normal_response() {
     let mut fixture = Fixture::new().await;
     let plain = "HTTP/1.1 426 Upgrade Required\r\nContent-Length: 2\r\n\r\nno";
     fixture.serve("a.example", &[&member(plain).await], |_| {}).await;
     let mut stream = connect(fixture.http).await;
     let reply = send(&mut stream, UPGRADE_REQUEST).await;
     assert_eq!((reply.status, reply.body.as_str()), (426, "no"));
-    // And what follows on the connection is looked at as strictly as before.
+    // Later requests on the connection are still scanned.
     let smuggled = "POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n";
     assert_eq!(send(&mut stream, smuggled).await.status, 400);
 }
 
 #[tokio::test]
-async fn a_member_that_switches_without_being_asked_is_502() {
+async fn an_unsolicited_101_is_502() {
     let mut fixture = Fixture::new().await;
     let script = |_, mut stream: TcpStream| async move {
         read_head(&mut stream).await;
@@ -83,7 +83,7 @@ async fn a_member_that_switches_without_being_asked_is_502() {
 }
 
 #[tokio::test]
-async fn a_tunnel_that_stands_still_is_closed() {
+async fn an_idle_tunnel_is_closed() {
     let mut fixture = Fixture::new().await;
     fixture.serve("a.example", &[&member(ACCEPT).await], |f| f.timeouts.idle_ms = Some(50)).await;
     let mut stream = connect(fixture.http).await;

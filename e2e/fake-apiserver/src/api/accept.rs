@@ -1,22 +1,22 @@
-//! The `Accept` header: whole objects or their metadata only.
+//! Parses the `Accept` header, which selects full objects or metadata only.
 
 use serde_json::{Value, json};
 
 use crate::api::status::Failure;
 
-/// The form in which objects are answered.
+/// The representation of objects in a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// As they are.
+    /// Full objects.
     Whole,
     /// `PartialObjectMetadata`.
     Metadata,
-    /// `PartialObjectMetadataList`, which a watch also takes for its objects.
+    /// `PartialObjectMetadataList`, which watches also accept.
     MetadataList,
 }
 
 impl Form {
-    /// The first form of the header that we can give.
+    /// Returns the first supported representation.
     pub(crate) fn read(accept: &str) -> Result<Form, Failure> {
         let forms = accept.split(',').map(str::trim).filter(|range| !range.is_empty());
         let mut none = true;
@@ -45,7 +45,7 @@ impl Form {
     }
 }
 
-/// The metadata of an object, as the form wants it.
+/// Converts an object to `PartialObjectMetadata`.
 pub(crate) fn metadata_of(object: &Value) -> Value {
     json!({"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": object["metadata"]})
 }
@@ -55,7 +55,7 @@ mod tests {
     use super::Form;
 
     #[test]
-    fn the_first_form_that_can_be_given_is_taken() {
+    fn the_first_supported_representation_is_selected() {
         let partial = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1";
         for (accept, form) in [
             ("", Some(Form::Whole)),

@@ -1,4 +1,4 @@
-//! The query of a request: decoded, and the options of lists and watches in it.
+//! Parses and validates the query parameters of lists and watches.
 
 use crate::api::selector::Selector;
 use crate::api::status::Failure;
@@ -9,9 +9,8 @@ use crate::kinds::Kind;
 pub(crate) struct Options {
     pub(crate) watch: bool,
     pub(crate) limit: u64,
-    /// The token; empty without one.
     pub(crate) continue_token: String,
-    /// As it was written: empty and `0` mean different things.
+    /// Kept as text, because empty and `0` differ.
     pub(crate) version: String,
     pub(crate) version_match: String,
     pub(crate) selector: Selector,
@@ -20,22 +19,22 @@ pub(crate) struct Options {
     pub(crate) timeout_seconds: Option<u64>,
 }
 
-/// Decodes `%41` and, in queries, `+`.
+/// Decodes a path segment.
 pub(crate) fn decode(text: &str) -> String {
     percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
-/// The pairs of a query.
+/// Decodes a query string.
 pub(crate) fn pairs(query: &str) -> Vec<(String, String)> {
     form_urlencoded::parse(query.as_bytes()).into_owned().collect()
 }
 
-/// Whether a query asks for a watch; also used before anything else of it is read.
+/// Returns whether the query requests a watch.
 pub(crate) fn is_watch(query: &[(String, String)]) -> bool {
     query.iter().any(|(name, value)| name == "watch" && flag(value))
 }
 
-/// As the real one reads booleans in queries: only these are false.
+/// Parses a boolean like kube-apiserver does.
 fn flag(value: &str) -> bool {
     !matches!(value.to_ascii_lowercase().as_str(), "false" | "0")
 }
@@ -68,7 +67,7 @@ impl Options {
         Ok(options)
     }
 
-    /// The version that was asked for; 0 where none was.
+    /// Returns the requested resourceVersion, or 0 if unset.
     pub(crate) fn version_number(&self) -> Result<u64, Failure> {
         if self.version.is_empty() {
             return Ok(0);
@@ -99,7 +98,7 @@ impl Options {
         }
     }
 
-    /// Checks, and sets what the real one sets: a watch from nowhere begins with what there is.
+    /// Validates a watch. Without a resourceVersion, it defaults to sending initial events.
     fn check_watch(&mut self) -> Result<(), Failure> {
         let invalid = |why: &str| Err(forbidden("resourceVersionMatch", why));
         match (self.initial_events, self.version_match.as_str()) {

@@ -1,9 +1,9 @@
-//! Requests and answers as values: what travels over HTTP, without HTTP.
+//! Defines requests and responses as plain values.
 
 use bytes::Bytes;
 use serde_json::Value;
 
-/// How a request is made.
+/// An HTTP method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
     /// Read.
@@ -27,20 +27,20 @@ pub struct Request {
     pub target: String,
     /// The `Accept` header; empty means anything.
     pub accept: String,
-    /// The `Content-Type` header; it chooses the form of a patch.
+    /// The `Content-Type` header, which selects the patch type.
     pub content_type: String,
     /// The body.
     pub body: Bytes,
 }
 
 impl Request {
-    /// A request without a body, for JSON.
+    /// Creates a request without a body that accepts JSON.
     pub fn new(method: Method, target: &str) -> Request {
         let [accept, content_type] = ["application/json", ""].map(str::to_owned);
         Request { method, target: target.to_owned(), accept, content_type, body: Bytes::new() }
     }
 
-    /// The same with an object as its body.
+    /// Sets the body.
     pub fn with(mut self, content_type: &str, body: &Value) -> Request {
         self.content_type = content_type.to_owned();
         self.body = body.to_string().into();
@@ -48,7 +48,7 @@ impl Request {
     }
 }
 
-/// An answer.
+/// A response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
     /// The HTTP status code.
@@ -70,20 +70,20 @@ impl Response {
         Response { code, content_type: "text/plain; charset=utf-8", retry_after: None, body: text.into() }
     }
 
-    /// The body as JSON; null when it is none.
+    /// Parses the body as JSON, or returns null.
     pub fn object(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_default()
     }
 }
 
-/// What a request is about. Faults and counts go by it.
+/// The API verb of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verb {
-    /// One object is read.
+    /// Reads one object.
     Get,
-    /// Many are read.
+    /// Reads a collection.
     List,
-    /// Changes are followed.
+    /// Streams changes.
     Watch,
     /// `POST`.
     Create,
@@ -93,6 +93,6 @@ pub enum Verb {
     Patch,
     /// `DELETE`.
     Delete,
-    /// Versions, health, discovery, and paths that lead nowhere.
+    /// Non-resource and unknown URLs.
     Other,
 }

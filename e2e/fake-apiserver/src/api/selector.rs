@@ -1,11 +1,11 @@
-//! Label and field selectors: what a list or a watch is about.
+//! Parses and evaluates label and field selectors.
 
 use serde_json::Value;
 
 use crate::api::status::Failure;
 use crate::kinds::Kind;
 
-/// What an object must be like. The default takes every object.
+/// The default selector matches every object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Selector {
     labels: Vec<(String, Test)>,
@@ -40,14 +40,14 @@ impl Test {
 }
 
 impl Selector {
-    /// Whether it takes every object.
+    /// Returns whether the selector is empty.
     pub(crate) fn is_all(&self) -> bool {
         self.labels.is_empty() && self.fields.is_empty()
     }
 
     pub(crate) fn matches(&self, object: &Value) -> bool {
         let label = |key: &String| object["metadata"]["labels"].get(key).and_then(Value::as_str);
-        // A field that is not there is empty, as the real one has it.
+        // kube-apiserver treats a missing field as empty.
         let field = |path: &String| path.split('.').fold(object, |at, part| &at[part]).as_str().unwrap_or_default();
         self.labels.iter().all(|(key, test)| test.passes(label(key)))
             && self.fields.iter().all(|(path, test)| test.passes(Some(field(path))))
@@ -63,7 +63,7 @@ impl Selector {
         Ok(())
     }
 
-    /// Reads `metadata.name=x,metadata.namespace!=y` and what else the kind knows.
+    /// Parses a field selector such as `metadata.name=x,metadata.namespace!=y`.
     pub(crate) fn read_fields(&mut self, text: &str, kind: &Kind) -> Result<(), Failure> {
         for part in text.split(',').filter(|part| !part.is_empty()) {
             let (path, unequal, value) = equality(part).ok_or_else(|| {
@@ -80,7 +80,7 @@ impl Selector {
     }
 }
 
-/// The requirements of a selector: its commas, but for those in brackets. None if the brackets are wrong.
+/// Splits at commas outside parentheses. Returns `None` if they are unbalanced.
 fn split(text: &str) -> Option<Vec<&str>> {
     let (mut parts, mut start, mut inside) = (Vec::new(), 0, false);
     for (at, byte) in text.bytes().enumerate() {
@@ -131,7 +131,7 @@ fn requirement(part: &str) -> Option<(&str, Test)> {
     is_key(key).then_some((key, test))
 }
 
-/// Key, whether unequal, value.
+/// Returns the key, whether the operator is `!=`, and the value.
 fn equality(part: &str) -> Option<(&str, bool, &str)> {
     let (operator, unequal) = if part.contains("!=") {
         ("!=", true)
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn each_operator_takes_what_it_says() {
+    fn label_operators_match() {
         let object = json!({"metadata": {"labels": {"app": "web", "tier": "", "n": "5", "example.com/x": "y"}}});
         for (text, matches) in [
             ("", true),
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_refused() {
+    fn invalid_selectors_are_rejected() {
         for text in ["a=b=c", "a in b", "a in (b", "a in b)", "in (a)", "a among (b)", "=b", ",", "a=b,", "a b", "-a=b"]
         {
             assert!(labels(text).is_none(), "{text}");
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_are_those_that_the_kind_knows() {
+    fn only_supported_fields_can_be_selected() {
         let kind = Kind::custom("example.com", &["v1"], "Thing", "things", true);
         let object = json!({"metadata": {"name": "a", "namespace": "n"}});
         for (text, matches) in [

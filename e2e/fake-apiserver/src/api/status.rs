@@ -1,22 +1,22 @@
-//! What a refused request is answered with: the `Status` objects of the real one.
+//! Builds the `Status` objects that kube-apiserver returns.
 
 use serde_json::{Map, Value, json};
 
 use crate::api::request::Response;
 use crate::kinds::Kind;
 
-/// A refusal, with what its `Status` object says.
+/// An API error.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Failure {
     /// The HTTP status code.
     pub code: u16,
-    /// `NotFound`, `Conflict` and so on; empty where the real one has none.
+    /// The reason, such as `NotFound`; empty if kube-apiserver sets none.
     pub reason: &'static str,
-    /// For people.
+    /// A human-readable description.
     pub message: String,
-    /// Which object, and what of it is wrong. Null where there are none.
+    /// The `details` field, or null.
     pub details: Value,
-    /// Where an expired list could go on, inconsistently.
+    /// A token for continuing an expired list inconsistently.
     pub continue_token: Option<String>,
     /// Seconds after which to try again.
     pub retry_after: Option<u32>,
@@ -46,7 +46,7 @@ impl Failure {
         Failure::new(409, "Conflict", message).about(kind, name)
     }
 
-    /// The object is not what the precondition of a deletion says. The real one names the kind here, not the resource.
+    /// A delete precondition failed. kube-apiserver reports the kind here, not the resource.
     pub(crate) fn precondition(kind: &Kind, name: &str, why: &str) -> Failure {
         let message = format!("Operation cannot be fulfilled on {} \"{name}\": {why}", kind.kind);
         let details = details(&kind.group, &kind.kind, name);
@@ -57,7 +57,7 @@ impl Failure {
         Failure::new(400, "BadRequest", message)
     }
 
-    /// One field of an object, or of the query (`kind` is `ListOptions` then), is wrong.
+    /// A field is invalid. For query parameters, `kind` is `ListOptions`.
     pub(crate) fn invalid(group: &str, kind: &str, name: &str, field: &str, cause: &str, why: &str) -> Failure {
         let dot = if group.is_empty() { "" } else { "." };
         let message = format!("{kind}{dot}{group} \"{name}\" is invalid: {field}: {why}");
@@ -67,12 +67,12 @@ impl Failure {
         failure
     }
 
-    /// The history does not go back that far.
+    /// The requested resourceVersion was compacted.
     pub(crate) fn expired(message: impl Into<String>) -> Failure {
         Failure::new(410, "Expired", message)
     }
 
-    /// A version was asked for that is not there yet.
+    /// The requested resourceVersion is in the future.
     pub(crate) fn too_large(requested: u64, current: u64) -> Failure {
         let message = format!("Timeout: Too large resource version: {requested}, current: {current}");
         let mut failure = Failure::new(504, "Timeout", message);
@@ -84,7 +84,7 @@ impl Failure {
         failure
     }
 
-    /// A method that a resource does not have.
+    /// The resource does not support the method.
     pub(crate) fn method(message: impl Into<String>) -> Failure {
         Failure { details: json!({}), ..Failure::new(405, "MethodNotAllowed", message) }
     }
@@ -95,7 +95,7 @@ impl Failure {
         Failure { details: json!({}), ..Failure::new(404, "NotFound", message) }
     }
 
-    /// What a fault answers with.
+    /// Returns the error for an injected fault.
     pub(crate) fn injected(code: u16, retry_after: Option<u32>, resource: &str) -> Failure {
         let (reason, message) = match code {
             401 => ("Unauthorized", "Unauthorized".to_owned()),
@@ -116,7 +116,7 @@ impl Failure {
         failure
     }
 
-    /// The `Status` object.
+    /// Returns the `Status` object.
     pub fn object(&self) -> Value {
         let mut metadata = Map::new();
         if let Some(token) = &self.continue_token {
@@ -135,7 +135,7 @@ impl Failure {
         status
     }
 
-    /// The whole answer.
+    /// Returns the HTTP response.
     pub fn response(&self) -> Response {
         Response { retry_after: self.retry_after, ..Response::json(self.code, &self.object()) }
     }
@@ -149,14 +149,14 @@ impl std::fmt::Display for Failure {
 
 impl std::error::Error for Failure {}
 
-/// Which object: empty fields are left out, as the real one does.
+/// Omits empty fields, like kube-apiserver.
 fn details(group: &str, kind: &str, name: &str) -> Value {
     let fields = [("name", name), ("group", group), ("kind", kind)];
     let fields = fields.into_iter().filter(|(_, text)| !text.is_empty());
     Value::Object(fields.map(|(field, text)| (field.to_owned(), text.into())).collect())
 }
 
-/// What a deletion answers with.
+/// Returns the `Status` of a successful deletion.
 pub(crate) fn deleted(kind: &Kind, name: &str, uid: &str) -> Value {
     let mut details = details(&kind.group, &kind.plural, name);
     details["uid"] = uid.into();

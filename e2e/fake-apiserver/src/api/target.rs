@@ -1,4 +1,4 @@
-//! What a path leads to.
+//! Resolves a URL path to a resource and a verb.
 
 use crate::api::query::{decode, is_watch, pairs};
 use crate::api::request::{Method, Request, Verb};
@@ -7,9 +7,8 @@ use crate::kinds::{Kind, Kinds};
 /// A resource, or one object of it.
 #[derive(Clone, Debug)]
 pub(crate) struct Resource {
-    /// How the kind behaves.
     pub(crate) kind: Kind,
-    /// The version of the path.
+    /// The API version in the path.
     pub(crate) version: String,
     /// Empty for all namespaces and for kinds without any.
     pub(crate) namespace: String,
@@ -29,17 +28,16 @@ impl Resource {
     }
 }
 
-/// What a path leads to.
 #[derive(Clone, Debug)]
 pub(crate) enum Target {
     Resource(Box<Resource>),
-    /// A path with no objects behind it: versions, health, discovery.
+    /// A non-resource URL.
     Path(Vec<String>),
-    /// A group and version that is served, but nothing of that name in it.
+    /// An unknown resource in a served group and version.
     NoResource,
 }
 
-/// A request that was read as far as its path.
+/// A parsed request URL.
 #[derive(Clone, Debug)]
 pub(crate) struct Route {
     pub(crate) target: Target,
@@ -68,7 +66,7 @@ fn segments(path: &str) -> Vec<String> {
     path.split('/').filter(|segment| !segment.is_empty()).map(decode).collect()
 }
 
-/// None where no kind is meant.
+/// Returns `None` for a non-resource URL.
 fn target(path: &[String], kinds: &Kinds) -> Option<Target> {
     let path: Vec<&str> = path.iter().map(String::as_str).collect();
     let (group, version, rest) = match path.as_slice() {
@@ -88,7 +86,7 @@ fn target(path: &[String], kinds: &Kinds) -> Option<Target> {
         _ => return None,
     };
     let Some(kind) = kinds.served(group, version, plural) else {
-        // What is built in answers for itself; a group of custom resources without the kind is as if it were not there.
+        // Built-in groups return a Status; custom groups return a plain 404.
         let built_in = |kind: &Kind| !kind.custom && kind.group == group && kind.versions.iter().any(|v| v == version);
         return kinds.all().any(built_in).then_some(Target::NoResource);
     };
@@ -125,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_lead_where_they_say() {
+    fn paths_resolve_to_verbs_and_resources() {
         let ingresses = "/apis/networking.k8s.io/v1/namespaces/n/ingresses";
         for (method, path, verb, text) in [
             (Method::Get, "/api/v1/secrets", Verb::List, "secrets /"),

@@ -1,4 +1,4 @@
-//! The script over HTTP: a client whose connections and whose way to forget changes are given, so that it reaches any server.
+//! Runs the script over HTTP against a fake or real API server.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -17,9 +17,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::Api;
 use crate::api::request::{Method, Request, Response};
 
-/// Within this a server answers, and a watch says something that it has to say.
+/// The timeout for a response or a watch event.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// Between two looks at a server that needs a moment.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A client of an API server.
@@ -34,12 +33,12 @@ pub struct Client<C, F> {
 #[derive(Debug)]
 pub struct Stream {
     body: Incoming,
-    /// What came of the next line.
+    /// The buffered part of the next line.
     read: BytesMut,
 }
 
 impl<C, F> Client<C, F> {
-    /// `connect` opens a connection; `forget` makes the server forget its changes.
+    /// Creates a client. `connect` opens a connection, and `compact` discards the server's history.
     pub fn new(connect: C, compact: F) -> Client<C, F> {
         Client { connect, compact, watches: BTreeMap::new() }
     }
@@ -51,10 +50,10 @@ where
     R: Future<Output = Result<S, String>>,
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    /// Sends a request on a new connection and gives the head and the stream of the answer.
+    /// Sends a request on a new connection and returns the streaming response.
     ///
     /// # Errors
-    /// When there is no answer within some seconds.
+    /// Fails on a connection error or timeout.
     pub async fn send(&self, request: &Request) -> Result<http::Response<Incoming>, String> {
         let method = match request.method {
             Method::Get => http::Method::GET,
@@ -71,7 +70,7 @@ where
         let exchange = async {
             let stream = (self.connect)().await?;
             let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(text)?;
-            // It lives as long as the body of the answer is read.
+            // The task runs until the response body is finished or dropped.
             tokio::spawn(connection);
             sender.send_request(request).await.map_err(text)
         };
@@ -113,20 +112,21 @@ where
     }
 
     async fn pause(&mut self) {
+        // sleep: polling interval.
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 impl Stream {
-    /// The body of a watch.
+    /// Wraps the body of a watch response.
     pub fn new(body: Incoming) -> Stream {
         Stream { body, read: BytesMut::new() }
     }
 
-    /// The next event; None when the stream ends properly.
+    /// Returns the next event, or `None` at a clean end.
     ///
     /// # Errors
-    /// When it breaks, ends in the middle of an event, or nothing comes within some seconds.
+    /// Fails if the stream is aborted, truncated or times out.
     pub async fn event(&mut self) -> Result<Option<Value>, String> {
         loop {
             if let Some(end) = self.read.iter().position(|byte| *byte == b'\n') {
@@ -143,10 +143,10 @@ impl Stream {
     }
 }
 
-/// Reads an answer to its end.
+/// Reads a complete response.
 ///
 /// # Errors
-/// When it does not come to one.
+/// Fails if the body is aborted.
 pub async fn whole(reply: http::Response<Incoming>) -> Result<Response, String> {
     let (head, body) = reply.into_parts();
     let body: Bytes = body.collect().await.map_err(text)?.to_bytes();

@@ -1,17 +1,16 @@
-//! What of an answer is compared: everything but what two servers cannot have in common.
+//! Normalizes responses by replacing the values that differ between servers.
 
 use serde_json::{Map, Value, json};
 
 use crate::api::request::Response;
 
-/// Versions and uids that were seen, in the order in which they came: the same object has the same label on both servers.
+/// Numbers resourceVersions and UIDs in order of appearance, so that they compare equal across servers.
 #[derive(Debug, Default)]
 pub(super) struct Labels {
     versions: Vec<String>,
     uids: Vec<String>,
 }
 
-/// The label of a value: where it stands in the list of those that were seen.
 fn label(seen: &mut Vec<String>, what: &str, value: &str) -> Value {
     let place = seen.iter().position(|one| one == value).unwrap_or_else(|| {
         seen.push(value.to_owned());
@@ -21,7 +20,7 @@ fn label(seen: &mut Vec<String>, what: &str, value: &str) -> Value {
 }
 
 impl Labels {
-    /// An answer as it is compared.
+    /// Normalizes a response.
     pub(super) fn response(&mut self, response: &Response, brief: bool) -> Value {
         let object = response.object();
         if !object.is_object() {
@@ -34,14 +33,14 @@ impl Labels {
         json!({"code": response.code, "body": self.object(object)})
     }
 
-    /// An event as it is compared. None for bookmarks that come when the server likes.
+    /// Normalizes an event. Returns `None` for periodic bookmarks.
     pub(super) fn event(&mut self, event: Value) -> Option<Value> {
         let object = &event["object"];
         if event["type"] != "BOOKMARK" {
             return Some(json!({"type": event["type"], "object": self.object(object.clone())}));
         }
         let annotations = object["metadata"].get("annotations")?;
-        // A typed server sends the whole object with nothing in it.
+        // For built-in kinds, kube-apiserver also sends empty fields.
         let metadata = json!({"annotations": annotations, "resourceVersion": "VERSION"});
         Some(json!({"type": "BOOKMARK", "object": {
             "apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": metadata,
@@ -78,7 +77,7 @@ impl Labels {
                 None => {}
             }
         }
-        // Lists of custom resources without another page say so with an empty token.
+        // The last page of a custom resource list has an empty token.
         if let Some(token) = metadata.get_mut("continue").filter(|token| *token != "") {
             *token = "TOKEN".into();
         }
@@ -113,7 +112,7 @@ mod tests {
     use super::Labels;
 
     #[test]
-    fn only_what_servers_cannot_have_in_common_is_replaced() {
+    fn only_server_specific_values_are_normalized() {
         let mut labels = Labels::default();
         let mut event = |version: &str, uid: &str| {
             let metadata = json!({"name": "a", "resourceVersion": version, "uid": uid, "managedFields": [1],
@@ -134,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn bookmarks_count_only_when_they_say_something() {
+    fn periodic_bookmarks_are_ignored() {
         let mut labels = Labels::default();
         let mut bookmark = |metadata| labels.event(json!({"type": "BOOKMARK", "object": {"metadata": metadata}}));
         assert_eq!(bookmark(json!({"resourceVersion": "1"})), None);

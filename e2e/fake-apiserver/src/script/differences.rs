@@ -1,4 +1,4 @@
-//! Where two transcripts differ: the request, the field, and both values.
+//! Reports the differences between two transcripts.
 
 use serde_json::Value;
 
@@ -7,7 +7,7 @@ use super::steps;
 /// A step or a field that one of the two lacks.
 static NONE: Value = Value::Null;
 
-/// Where two transcripts differ, in plain words; empty when they are the same.
+/// Describes each differing step and field. Returns an empty string if the transcripts are equal.
 pub fn differences(expected: &[Value], found: &[Value]) -> String {
     let requests: Vec<String> = steps().into_iter().flatten().map(|step| step.call).collect();
     let mut out = String::new();
@@ -25,7 +25,7 @@ pub fn differences(expected: &[Value], found: &[Value]) -> String {
     out
 }
 
-/// A line for each field that differs, named as in RFC 6901.
+/// Writes one line per differing field, identified by its JSON Pointer (RFC 6901).
 fn fields(path: &str, expected: &Value, found: &Value, out: &mut String) {
     match (expected, found) {
         (expected, found) if expected == found => {}

@@ -1,8 +1,7 @@
-//! One script of requests for this server and the real one: what is asked, what was answered, and what of it is compared.
+//! Runs the same requests against this server and kube-apiserver, to verify that they agree.
 //!
-//! The steps are in `script.yaml`. [`run`] plays them against anything that answers requests and gives a transcript, in which
-//! versions, uids, times and messages are replaced by what they have in common on both servers. `responses.json` is the transcript
-//! of a real Kubernetes 1.37, which `e2e/tests/cluster/api_script.rs` plays the script against again.
+//! [`run`] executes `script.yaml` and returns a normalized transcript. `responses.json` is the transcript of Kubernetes
+//! 1.37, which the cluster tests verify.
 
 pub mod client;
 mod compare;
@@ -19,38 +18,36 @@ use compare::Labels;
 
 pub use differences::differences;
 
-/// The steps.
 const STEPS: &str = include_str!("script.yaml");
-/// What the real one answered.
 const RESPONSES: &str = include_str!("responses.json");
-/// How often a step is repeated that waits for something of the real one, which takes a moment to follow a definition.
+/// The polling limit for `until` steps. kube-apiserver applies CRD changes asynchronously.
 const TRIES: u32 = 200;
 
-/// Something that answers requests.
+/// An API server under test.
 pub trait Api {
-    /// Sends a request and gives the answer. `Err` says in plain words why there is none.
+    /// Sends a request and returns the response.
     fn call(&mut self, request: &Request) -> impl Future<Output = Result<Response, String>>;
 
-    /// Opens a watch under a name. The answer, if it was refused.
+    /// Opens a named watch. Returns the response only if the watch is rejected.
     fn watch(&mut self, name: &str, request: &Request) -> impl Future<Output = Result<Option<Response>, String>>;
 
-    /// The next event of a watch, which is waited for; None when it ends properly.
+    /// Waits for the next event. Returns `None` at a clean end.
     fn event(&mut self, name: &str) -> impl Future<Output = Result<Option<Value>, String>>;
 
     /// Closes a watch.
     fn close(&mut self, name: &str);
 
-    /// Makes the server forget all changes up to now.
+    /// Discards the server's change history.
     fn compact(&mut self) -> impl Future<Output = Result<(), String>>;
 
-    /// Waits a moment for a server that needs one before the same is asked again.
+    /// Waits between two polls.
     fn pause(&mut self) -> impl Future<Output = ()>;
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Step {
-    /// What it shows.
+    /// The description.
     what: String,
     /// `GET /path`; together with `watch` it opens one.
     #[serde(default)]
@@ -59,13 +56,13 @@ struct Step {
     body: Option<Value>,
     #[serde(default)]
     accept: Option<String>,
-    /// Names for parts of the answer, which later steps write as `${name}`.
+    /// Variables extracted from the response, which later steps use as `${name}`.
     #[serde(default)]
     keep: BTreeMap<String, String>,
     /// Only the status code and the kind are compared.
     #[serde(default)]
     brief: bool,
-    /// Asked again until this is the status code.
+    /// Repeats the request until it returns this status.
     #[serde(default)]
     until: Option<u16>,
     /// The name of a watch to open.
@@ -74,7 +71,7 @@ struct Step {
     /// The name of a watch to read.
     #[serde(default)]
     from: Option<String>,
-    /// How many events are read from it; without a number all, to its end.
+    /// The number of events to read; all by default.
     #[serde(default)]
     events: Option<usize>,
     #[serde(default)]
@@ -85,10 +82,10 @@ fn steps() -> Result<Vec<Step>, String> {
     serde_saphyr::from_str(STEPS).map_err(|error| error.to_string())
 }
 
-/// Plays the script and gives one line for each step.
+/// Runs the script and returns one entry per step.
 ///
 /// # Errors
-/// When the script cannot be read or a request got no answer at all; it names the step.
+/// Fails if the script is invalid or a request gets no response.
 pub async fn run(api: &mut impl Api) -> Result<Vec<Value>, String> {
     let steps = steps()?;
     let mut kept = BTreeMap::new();
@@ -103,15 +100,15 @@ pub async fn run(api: &mut impl Api) -> Result<Vec<Value>, String> {
     Ok(transcript)
 }
 
-/// What the real one answered.
+/// Returns the transcript recorded from kube-apiserver.
 ///
 /// # Errors
-/// When it is not what [`write`] wrote.
+/// Fails if the recording is invalid.
 pub fn responses() -> Result<Vec<Value>, String> {
     serde_json::from_str(RESPONSES).map_err(|error| error.to_string())
 }
 
-/// A transcript as it is kept.
+/// Serializes a transcript for `responses.json`.
 pub fn write(transcript: &[Value]) -> String {
     let lines: Vec<String> = transcript.iter().map(Value::to_string).collect();
     format!("[\n{}\n]\n", lines.join(",\n"))
@@ -154,7 +151,7 @@ async fn play(
     Ok(labels.response(&response, step.brief))
 }
 
-/// Reads events of a watch: so many that count, or all to its end.
+/// Reads `count` events, or all of them, ignoring periodic bookmarks.
 async fn read(api: &mut impl Api, name: &str, count: Option<usize>, labels: &mut Labels) -> Result<Vec<Value>, String> {
     let mut events = Vec::new();
     while count.is_none_or(|count| events.len() < count) {
@@ -172,7 +169,7 @@ async fn read(api: &mut impl Api, name: &str, count: Option<usize>, labels: &mut
     Ok(events)
 }
 
-/// Fills in what was kept.
+/// Builds a step's request, substituting variables.
 fn request(step: &Step, kept: &BTreeMap<String, String>) -> Result<Request, String> {
     let fill =
         |text: &str| kept.iter().fold(text.to_owned(), |text, (name, v)| text.replace(&format!("${{{name}}}"), v));

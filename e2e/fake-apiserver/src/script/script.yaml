@@ -1,17 +1,17 @@
-# The script. Each step says what it shows; `${name}` is what an earlier step kept. See mod.rs for the fields.
+# The script. `${name}` is a variable that an earlier step saved. See mod.rs for the fields.
 
-# --- before anything is there
-- what: a list in a namespace that is not there is empty
+# --- empty cluster
+- what: a list in a namespace that does not exist is empty
   call: GET /api/v1/namespaces/script/configmaps
-- what: an object cannot go into a namespace that is not there
+- what: an object cannot go into a namespace that does not exist
   call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a}}
-- what: a namespace is made
+- what: a namespace is created
   call: POST /api/v1/namespaces
   body: {apiVersion: v1, kind: Namespace, metadata: {name: script}}
 - what: a resource that a built-in group does not have
   call: GET /api/v1/namespaces/script/nothings
-- what: a group that is not there
+- what: a group that does not exist
   call: GET /apis/nothing.example.com/v1/things
 
 # --- create
@@ -19,10 +19,10 @@
   call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, labels: {app: web}}, data: {x: "1"}}
   keep: {a1: /metadata/resourceVersion, a_uid: /metadata/uid}
-- what: an object that is there cannot be created
+- what: an object that exists cannot be created
   call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a}}
-- what: an object says another namespace than its path
+- what: an object has a namespace that differs from its path
   call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: b, namespace: default}}
 - what: an object has no name
@@ -44,15 +44,15 @@
 # --- get
 - what: an object is read
   call: GET /api/v1/namespaces/script/configmaps/a
-- what: an object that is not there is read
+- what: an object that does not exist is read
   call: GET /api/v1/namespaces/script/configmaps/z
 - what: only the metadata of an object is read
   call: GET /api/v1/namespaces/script/configmaps/a
   accept: application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1
-- what: a list of metadata is asked for one object
+- what: a list of metadata is requested for one object
   call: GET /api/v1/namespaces/script/configmaps/a
   accept: application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1
-- what: a form is asked for that nobody has
+- what: an unsupported media type is requested
   call: GET /api/v1/namespaces/script/configmaps/a
   accept: application/x-nothing
 
@@ -60,7 +60,7 @@
 - what: a write that changes nothing leaves the version
   call: PUT /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: script, labels: {app: web}, resourceVersion: "${a1}"}, data: {x: "1"}}
-- what: a write with the present version goes through
+- what: a write with the present version succeeds
   call: PUT /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, labels: {app: web}, resourceVersion: "${a1}"}, data: {x: "2"}}
   keep: {a2: /metadata/resourceVersion}
@@ -70,16 +70,16 @@
 - what: a write without a version overwrites where the kind allows it
   call: PUT /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, labels: {app: web}}, data: {x: "4"}}
-- what: a write says another name than its path
+- what: a write has a name that differs from its path
   call: PUT /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: b}}
-- what: a write says another namespace than its path
+- what: a write has a namespace that differs from its path
   call: PUT /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: default}}
-- what: a write of an object that is not there
+- what: a write of an object that does not exist
   call: PUT /api/v1/namespaces/script/configmaps/z
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: z}}
-- what: a write means another object of the same name
+- what: a write has a different UID
   call: PUT /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, uid: 00000000-1111-4222-8333-444444444444}, data: {x: "5"}}
 
@@ -93,16 +93,16 @@
 - what: a patch with an old version is a conflict
   call: PATCH /api/v1/namespaces/script/configmaps/a
   body: {metadata: {resourceVersion: "${a1}"}, data: {y: "2"}}
-- what: a patch of an object that is not there
+- what: a patch of an object that does not exist
   call: PATCH /api/v1/namespaces/script/configmaps/z
   body: {data: {y: "2"}}
 
-# --- leases: what an election lives on
+# --- leases
 - what: a lease is created by a write
   call: PUT /apis/coordination.k8s.io/v1/namespaces/script/leases/l
   body: {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: l}, spec: {holderIdentity: one, leaseTransitions: 0}}
   keep: {l1: /metadata/resourceVersion}
-- what: a lease that is there cannot be created
+- what: a lease that exists cannot be created
   call: POST /apis/coordination.k8s.io/v1/namespaces/script/leases
   body: {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: l}}
 - what: a lease is not overwritten without a version
@@ -119,16 +119,16 @@
   body: {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: gone, resourceVersion: "${l1}"}, spec: {holderIdentity: two}}
 
 # --- delete
-- what: a deletion means another object of the same name
+- what: a deletion has a different UID
   call: DELETE /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: DeleteOptions, preconditions: {uid: 00000000-1111-4222-8333-444444444444}}
-- what: a deletion means an older state
+- what: a deletion has an old resourceVersion
   call: DELETE /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: DeleteOptions, preconditions: {resourceVersion: "${a1}"}}
-- what: a deletion goes through
+- what: a deletion succeeds
   call: DELETE /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: DeleteOptions, preconditions: {uid: "${a_uid}"}}
-- what: a deletion of an object that is not there
+- what: a deletion of an object that does not exist
   call: DELETE /api/v1/namespaces/script/configmaps/a
 - what: an object with a finalizer is created
   call: POST /api/v1/namespaces/script/configmaps
@@ -137,16 +137,16 @@
   call: DELETE /api/v1/namespaces/script/configmaps/held
 - what: an object with a finalizer is deleted again
   call: DELETE /api/v1/namespaces/script/configmaps/held
-- what: the last finalizer goes and the object with it
+- what: the last finalizer is removed and the object with it
   call: PATCH /api/v1/namespaces/script/configmaps/held
   body: {metadata: {finalizers: null}}
-- what: the object whose last finalizer went is gone
+- what: the object whose last finalizer was removed is gone
   call: GET /api/v1/namespaces/script/configmaps/held
 
 - what: a watch of that object
   watch: held
   call: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=${l1}&fieldSelector=metadata.name%3Dheld&timeoutSeconds=60
-- what: it came, began to go, and went
+- what: it was added, marked for deletion and deleted
   from: held
   events: 3
 - what: a namespace selected by its name
@@ -172,7 +172,7 @@
   call: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i/status
   body: {status: {loadBalancer: {ingress: [{ip: 198.51.100.2}]}}}
   keep: {i2: /metadata/resourceVersion}
-- what: a status that says the same leaves the version
+- what: a status that is unchanged leaves the version
   call: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i/status
   body: {status: {loadBalancer: {ingress: [{ip: 198.51.100.2}]}}}
 - what: a status with an old version is a conflict
@@ -222,7 +222,7 @@
 # --- custom resources
 - what: a custom resource before its definition
   call: GET /apis/script.example.com/v1/namespaces/script/things
-- what: a definition is made
+- what: a definition is created
   call: POST /apis/apiextensions.k8s.io/v1/customresourcedefinitions
   brief: true
   body:
@@ -267,7 +267,7 @@
 - what: a custom status with an old version is a conflict
   call: PATCH /apis/script.example.com/v1/namespaces/script/things/t/status
   body: {metadata: {resourceVersion: "${t2}"}, status: {z: []}}
-- what: custom resources say in lists what they are
+- what: custom resources include their kind in lists
   call: GET /apis/script.example.com/v1/namespaces/script/things
 - what: the same in another version
   call: GET /apis/script.example.com/v1beta1/namespaces/script/things
@@ -281,24 +281,24 @@
   body: {apiVersion: script.example.com/v1beta1, kind: Thing, metadata: {name: u, finalizers: [example.com/hold]}, spec: {x: 1}}
 - what: a deletion that waits for a finalizer raises the generation
   call: DELETE /apis/script.example.com/v1/namespaces/script/things/u
-- what: a custom resource whose last finalizer goes
+- what: a custom resource whose last finalizer is removed
   call: PATCH /apis/script.example.com/v1/namespaces/script/things/u
   body: {metadata: {finalizers: []}}
 - what: a watch of custom resources
   watch: things
   call: GET /apis/script.example.com/v1/things?watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&timeoutSeconds=60
-- what: what custom resources there are, and the end of that
+- what: the initial events and the bookmark of custom resources
   from: things
   events: 2
 - what: a custom resource is deleted
   call: DELETE /apis/script.example.com/v1/namespaces/script/things/t
-- what: the watch of custom resources hears of it
+- what: the watch of custom resources reports it
   from: things
   events: 1
 - what: the definition is deleted
   call: DELETE /apis/apiextensions.k8s.io/v1/customresourcedefinitions/things.script.example.com
   brief: true
-- what: a custom resource after its definition went
+- what: a custom resource after its definition was removed
   call: GET /apis/script.example.com/v1/namespaces/script/things
   until: 404
 
@@ -320,10 +320,10 @@
 - what: the first page of a list
   call: GET /api/v1/namespaces/script/configmaps?limit=2
   keep: {page: /metadata/continue, listed: /metadata/resourceVersion}
-- what: an object comes between two pages
+- what: an object is added between two pages
   call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: qq}}
-- what: an object goes between two pages
+- what: an object is removed between two pages
   call: DELETE /api/v1/namespaces/script/configmaps/r
 - what: an object changes between two pages
   call: PATCH /api/v1/namespaces/script/configmaps/s
@@ -332,7 +332,7 @@
   call: GET /api/v1/namespaces/script/configmaps?limit=2&continue=${page}
 - what: a page with a version beside its token
   call: GET /api/v1/namespaces/script/configmaps?limit=2&continue=${page}&resourceVersion=${p1}
-- what: a token that is none
+- what: a token that is invalid
   call: GET /api/v1/namespaces/script/configmaps?limit=2&continue=nothing
 - what: the list as it was
   call: GET /api/v1/namespaces/script/configmaps?resourceVersion=${listed}&resourceVersionMatch=Exact
@@ -349,23 +349,23 @@
   call: GET /api/v1/namespaces/script/configmaps?resourceVersion=${listed}&limit=3
 - what: a list not older than a version of the future
   call: GET /api/v1/namespaces/script/configmaps?resourceVersion=999999999&resourceVersionMatch=NotOlderThan
-- what: a list of a version that is none
+- what: a list of a version that is invalid
   call: GET /api/v1/namespaces/script/configmaps?resourceVersion=abc
 - what: a match without a version
   call: GET /api/v1/namespaces/script/configmaps?resourceVersionMatch=Exact
 - what: an exact match of any version
   call: GET /api/v1/namespaces/script/configmaps?resourceVersion=0&resourceVersionMatch=Exact
-- what: a match that is none
+- what: a match that is invalid
   call: GET /api/v1/namespaces/script/configmaps?resourceVersion=5&resourceVersionMatch=Sometimes
 - what: initial events of a list
   call: GET /api/v1/namespaces/script/configmaps?sendInitialEvents=true
-- what: a limit that is none
+- what: a limit that is invalid
   call: GET /api/v1/namespaces/script/configmaps?limit=many
-- what: labels that are one of some
+- what: labels that match an in selector
   call: GET /api/v1/namespaces/script/configmaps?labelSelector=app%20in%20(web,%20api),!tier
-- what: labels that are none of some
+- what: labels that match a notin selector
   call: GET /api/v1/namespaces/script/configmaps?labelSelector=app%20notin%20(web)
-- what: a label that is there and another that is not so
+- what: a label that exists and another that is not so
   call: GET /api/v1/namespaces/script/configmaps?labelSelector=app,tier!%3Dfront
 - what: a label selector that cannot be read
   call: GET /api/v1/namespaces/script/configmaps?labelSelector=app%20in%20web
@@ -380,7 +380,7 @@
 - what: only the metadata of a list
   call: GET /api/v1/namespaces/script/configmaps?labelSelector=app%3Dapi
   accept: application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1
-- what: the metadata of one object is asked for a list
+- what: the metadata of one object is requested for a list
   call: GET /api/v1/namespaces/script/configmaps
   accept: application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1
 
@@ -401,7 +401,7 @@
   watch: metadata
   call: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=${s1}&fieldSelector=metadata.name%3Dw&timeoutSeconds=60
   accept: application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1
-- what: an object comes that is selected
+- what: an object is added that is selected
   call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: w, labels: {app: web}}, data: {x: "1"}}
 - what: it changes
@@ -416,43 +416,43 @@
 - what: it is selected again
   call: PATCH /api/v1/namespaces/script/configmaps/w
   body: {metadata: {labels: {app: web}}}
-- what: it goes
+- what: it is removed
   call: DELETE /api/v1/namespaces/script/configmaps/w
-- what: the watch with a selector hears of what comes into sight and leaves it
+- what: the watch with a selector reports objects entering and leaving the selection
   from: chosen
   events: 6
-- what: the watch of one name hears of everything
+- what: the watch of one name reports everything
   from: named
   events: 6
-- what: the watch of metadata hears of metadata
+- what: the watch of metadata reports metadata
   from: metadata
   events: 6
-- what: a watch that begins with what there is, with an end of that
+- what: a watch that begins with the initial events and a bookmark
   watch: streaming
   call: GET /api/v1/namespaces/script/configmaps?watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true&labelSelector=app&timeoutSeconds=60
 - what: the same for metadata
   watch: streaming-metadata
   call: GET /api/v1/namespaces/script/configmaps?watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true&labelSelector=app%3Dapi&timeoutSeconds=60
   accept: application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1
-- what: a watch from nowhere begins with what there is
+- what: a watch without a version begins with the initial events
   watch: nowhere
   call: GET /api/v1/namespaces/script/configmaps?watch=1&labelSelector=app%3Dweb&timeoutSeconds=60
-- what: a watch from nowhere with bookmarks also says where that ends
+- what: a watch without a version with bookmarks marks the end of the initial events
   watch: anywhere
   call: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=0&allowWatchBookmarks=true&labelSelector=app%3Dweb&timeoutSeconds=60
-- what: an object comes behind the initial events
+- what: an object is added behind the initial events
   call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: z, labels: {app: web}}}
-- what: what there is, the end of that, and what came
+- what: the initial events, the bookmark, and later events
   from: streaming
   events: 5
 - what: the same for metadata, to which nothing came
   from: streaming-metadata
   events: 2
-- what: what there is and what came, without an end between
+- what: the initial events and later events, without a bookmark
   from: nowhere
   events: 3
-- what: what there is, the end of that, and what came, from any version
+- what: the initial events, the bookmark, and later events, from any version
   from: anywhere
   events: 4
 - what: initial events without a match
@@ -470,8 +470,8 @@
 - what: it ends by itself
   from: short
 
-# --- what is forgotten
-- what: changes are forgotten
+# --- compaction
+- what: the history is compacted
   compact: true
 - what: a list as it was before that
   call: GET /api/v1/namespaces/script/configmaps?resourceVersion=2&resourceVersionMatch=Exact
@@ -480,11 +480,11 @@
 - what: a page of a list from before that
   call: GET /api/v1/namespaces/script/configmaps?limit=2&continue=eyJ2IjoibWV0YS5rOHMuaW8vdjEiLCJydiI6Miwic3RhcnQiOiJwXHUwMDAwIn0
   until: 410
-  keep: {anew: /metadata/continue}
+  keep: {inconsistent: /metadata/continue}
 - what: the rest of that list as it is now
-  call: GET /api/v1/namespaces/script/configmaps?limit=2&continue=${anew}
+  call: GET /api/v1/namespaces/script/configmaps?limit=2&continue=${inconsistent}
 - what: a watch from before that
   watch: expired
   call: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=2&timeoutSeconds=60
-- what: it says so and ends
+- what: it reports 410 and ends
   from: expired

@@ -1,4 +1,4 @@
-//! Paths without objects behind them: version, health, and which kinds there are.
+//! Serves the version, health and discovery endpoints.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::api::request::Response;
 use crate::kinds::{Kind, Kinds};
 
-/// The answer to a `GET`, or what the real one says to a path that leads nowhere.
+/// Responds to a GET for a non-resource URL.
 pub(crate) fn respond(path: &[String], kinds: &Kinds) -> Response {
     let path: Vec<&str> = path.iter().map(String::as_str).collect();
     let found = match path.as_slice() {
@@ -34,7 +34,7 @@ pub(crate) fn respond(path: &[String], kinds: &Kinds) -> Response {
     found.map_or_else(|| Response::text(404, "404 page not found\n"), |object| Response::json(200, &object))
 }
 
-/// The versions of each group but the core one, the preferred one first.
+/// Returns the versions of each named group, preferred version first.
 fn groups(kinds: &Kinds) -> BTreeMap<&str, Vec<&str>> {
     let mut groups: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for kind in kinds.all().filter(|kind| !kind.group.is_empty()) {

@@ -1,4 +1,4 @@
-//! The server without I/O: requests and the time go in, answers and watches come out.
+//! Implements the API server as a state machine without I/O.
 
 mod discovery;
 mod read;
@@ -18,16 +18,16 @@ use crate::kinds::Kinds;
 use crate::store::Store;
 use watch::{WatchId, Watches};
 
-/// How it behaves.
+/// The server's limits and intervals.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// How many changes are remembered: watches and continued lists from before are answered 410.
+    /// The number of changes retained. Older watches and continue tokens get 410.
     pub history: usize,
-    /// How many events may wait in one watch; one that is slower is ended.
+    /// The queue limit of a watch. A watch that exceeds it is closed.
     pub watch_queue: usize,
-    /// How often a watch that wants bookmarks gets one, in milliseconds.
+    /// The bookmark interval in milliseconds.
     pub bookmarks: u64,
-    /// How long a watch lasts that names no time, in milliseconds.
+    /// The default watch timeout in milliseconds.
     pub watch_timeout: u64,
 }
 
@@ -40,19 +40,19 @@ impl Default for Settings {
 /// A Kubernetes API server in memory.
 #[derive(Debug)]
 pub struct Server {
-    /// What goes wrong on purpose.
+    /// The injected faults.
     pub faults: Faults,
-    /// What was asked for.
+    /// The request counts.
     pub counts: Counts,
     pub(crate) settings: Settings,
     pub(crate) kinds: Kinds,
     pub(crate) store: Store,
     pub(crate) watches: Watches,
-    /// For names of objects: uids and generated names.
+    /// The counter for UIDs and generated names.
     pub(crate) names: u64,
 }
 
-/// A request on its way.
+/// A received request that has not been executed.
 #[derive(Clone, Debug)]
 pub struct Call {
     request: Request,
@@ -60,19 +60,19 @@ pub struct Call {
     triggered: Triggered,
 }
 
-/// What a request leads to.
+/// The outcome of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// An answer.
+    /// A response.
     Response(Response),
-    /// A watch: [`Server::next`] gives its frames. It ends with [`Server::close`].
+    /// An open watch. Poll it with [`Server::next`] and end it with [`Server::close`].
     Watch(WatchId),
-    /// The connection ends without an answer.
+    /// The connection closes without a response.
     Dropped,
 }
 
 impl Call {
-    /// The resource it is about; empty for paths without objects.
+    /// Returns the resource, or an empty string for a non-resource URL.
     pub fn resource(&self) -> String {
         match &self.route.target {
             Target::Resource(at) => at.kind.resource(),
@@ -80,7 +80,7 @@ impl Call {
         }
     }
 
-    /// What it wants.
+    /// Returns the API verb.
     pub fn verb(&self) -> Verb {
         self.route.verb
     }
@@ -93,7 +93,7 @@ impl Default for Server {
 }
 
 impl Server {
-    /// One with the namespaces that a new cluster has and nothing else.
+    /// Creates a server that contains only the default namespaces.
     pub fn new(settings: Settings) -> Server {
         let store = Store::new(settings.history);
         let mut server = Server {
@@ -109,7 +109,7 @@ impl Server {
         server
     }
 
-    /// Takes a request and counts it.
+    /// Routes and counts a request.
     pub fn receive(&mut self, request: Request) -> Call {
         let route = route(&request, &self.kinds);
         let call = Call { request, route, triggered: Triggered::default() };
@@ -117,12 +117,12 @@ impl Server {
         call
     }
 
-    /// Whether a request may go on. Until it may, nothing of it has been done.
+    /// Applies faults and returns whether the request may be executed.
     pub fn admit(&mut self, call: &mut Call) -> Admission {
         self.faults.admit(call.route.verb, &call.resource(), &mut call.triggered)
     }
 
-    /// Does what a request asks for. `now` is in milliseconds since 1970.
+    /// Executes a request. `now` is in Unix milliseconds.
     pub fn respond(&mut self, now: u64, call: Call) -> Reply {
         let Call { request, route, triggered } = call;
         let reply = match triggered.rejection {
@@ -133,7 +133,7 @@ impl Server {
         if triggered.dropped { Reply::Dropped } else { reply }
     }
 
-    /// All three steps at once, without waiting for delays: for tests and simulations that set none.
+    /// Receives, admits and executes a request, ignoring delays and hangs.
     pub fn request(&mut self, now: u64, request: Request) -> Reply {
         let mut call = self.receive(request);
         self.admit(&mut call);
@@ -166,13 +166,12 @@ impl Server {
         Ok(Reply::Response(response))
     }
 
-    /// A name for an object that no other object has.
     pub(crate) fn fresh_uid(&mut self) -> String {
         self.names += 1;
         format!("fa4e0000-0000-4000-8000-{:012x}", self.names)
     }
 
-    /// Writes or removes an object and tells the watches.
+    /// Writes or deletes an object and notifies watches.
     pub(crate) fn commit(&mut self, at: &Resource, after: Option<serde_json::Value>) {
         let resource = at.kind.resource();
         let change = self.store.write(&resource, &at.key(), after);

@@ -1,4 +1,4 @@
-//! `get` and `list`: one object, or a consistent list of many, in pages if that is wanted.
+//! Implements `get` and `list`, with consistent pagination.
 
 use std::borrow::Cow;
 use std::ops::Bound;
@@ -15,14 +15,13 @@ use crate::api::status::Failure;
 use crate::api::target::Resource;
 use crate::store::Objects;
 
-/// What a resource has that nothing was ever written of.
 static NONE: Objects = Objects::new();
 
-/// Where a list goes on.
+/// A continue token.
 struct Token {
-    /// The version of the first page; none to go on with what there is now.
+    /// The resourceVersion of the first page, or `None` to continue at the latest version.
     version: Option<u64>,
-    /// The first key that may come.
+    /// The inclusive start key.
     start: String,
 }
 
@@ -60,10 +59,10 @@ impl Server {
         }
         let resource = at.kind.resource();
         let (objects, version, start) = self.snapshot(&resource, options)?;
-        // The real one gives all of what it has in its cache at once.
+        // kube-apiserver ignores the limit when it serves from its watch cache.
         let limit = if options.version == "0" { 0 } else { options.limit };
         let objects = if empty { &NONE } else { objects.as_ref() };
-        // Tokens name keys as they are below the namespace, if there is one.
+        // Token keys are relative to the namespace.
         let prefix = if at.namespace.is_empty() { String::new() } else { format!("{}/", at.namespace) };
         let first = format!("{prefix}{start}");
         let range = objects.range::<String, _>((Bound::Included(first), Bound::Unbounded));
@@ -101,7 +100,7 @@ impl Server {
         Ok(Response::json(200, &list))
     }
 
-    /// The objects that a list is about, their version, and the key it begins with.
+    /// Returns the objects to list, their resourceVersion and the start key.
     fn snapshot(&self, resource: &str, options: &Options) -> Result<(Cow<'_, Objects>, u64, String), Failure> {
         let current = self.store.version();
         let present = || Cow::Borrowed(self.store.objects(resource).unwrap_or(&NONE));
@@ -138,14 +137,14 @@ impl Server {
         Ok((Cow::Owned(objects), requested, String::new()))
     }
 
-    /// The real one waits a moment for a version of the future; this one knows that it does not come.
+    /// Rejects a future resourceVersion immediately, whereas kube-apiserver waits briefly.
     pub(crate) fn not_older_than(&self, version: u64) -> Result<(), Failure> {
         let current = self.store.version();
         if version > current { Err(Failure::too_large(version, current)) } else { Ok(()) }
     }
 }
 
-/// An object in the version of the path.
+/// Returns the object in the requested API version.
 pub(crate) fn versioned(at: &Resource, object: &Value) -> Value {
     let mut object = object.clone();
     object["apiVersion"] = at.api_version().into();
@@ -153,7 +152,6 @@ pub(crate) fn versioned(at: &Resource, object: &Value) -> Value {
     object
 }
 
-/// One object as the answer.
 pub(crate) fn object_response(at: &Resource, object: &Value, form: Form, code: u16) -> Result<Response, Failure> {
     match form {
         Form::Whole => Ok(Response::json(code, &versioned(at, object))),
@@ -165,7 +163,7 @@ pub(crate) fn object_response(at: &Resource, object: &Value, form: Form, code: u
     }
 }
 
-/// One object in a list: those of built-in kinds do not say what they are.
+/// Returns a list item. Items of built-in kinds omit `apiVersion` and `kind`.
 fn listed(at: &Resource, object: &Value, form: Form) -> Value {
     if form != Form::Whole {
         return metadata_of(object);

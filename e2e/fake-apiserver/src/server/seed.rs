@@ -1,4 +1,4 @@
-//! What a test does to the world directly, beside all requests and faults.
+//! Lets tests read and change objects directly, bypassing requests and faults.
 
 use std::sync::Arc;
 
@@ -13,11 +13,11 @@ use crate::object::{created, meta, updated};
 use crate::store::Change;
 
 impl Server {
-    /// Creates an object or replaces it as a whole, status too; its namespace is made when it is missing. A given uid or
-    /// creationTimestamp is kept when it is new. `now` is in milliseconds since 1970.
+    /// Creates or replaces an object, including its status, and creates its namespace if needed. A new object keeps a
+    /// given `uid` and `creationTimestamp`. `now` is in Unix milliseconds.
     ///
     /// # Errors
-    /// When nothing serves its kind, or it has no name.
+    /// Fails if the kind is unknown or the name is missing.
     pub fn apply(&mut self, now: u64, object: Value) -> Result<(), Failure> {
         let api_version = object["apiVersion"].as_str().unwrap_or_default();
         let name = object["kind"].as_str().unwrap_or_default();
@@ -65,7 +65,8 @@ impl Server {
         Ok(())
     }
 
-    /// Removes an object at once, whatever its finalizers; says whether it was there. The namespace is empty for kinds without.
+    /// Deletes an object, ignoring finalizers, and returns whether it existed. `namespace` is empty for cluster-scoped
+    /// kinds.
     pub fn remove(&mut self, resource: &str, namespace: &str, name: &str) -> bool {
         let Some(kind) = self.kinds.by_resource(resource).cloned() else { return false };
         let version = kind.versions.first().cloned().unwrap_or_default();
@@ -77,33 +78,33 @@ impl Server {
         there
     }
 
-    /// An object as it is.
+    /// Returns a stored object.
     pub fn object(&self, resource: &str, namespace: &str, name: &str) -> Option<&Value> {
         let key = self.kinds.by_resource(resource)?.key(namespace, name);
         self.store.get(resource, &key).map(AsRef::as_ref)
     }
 
-    /// All objects of a resource as they are, in the order of namespaces and names.
+    /// Returns all objects of a resource, sorted by namespace and name.
     pub fn objects(&self, resource: &str) -> impl Iterator<Item = &Value> {
         self.store.objects(resource).into_iter().flatten().map(|(_, object)| object.as_ref())
     }
 
-    /// The version of the last change.
+    /// Returns the current resourceVersion.
     pub fn version(&self) -> u64 {
         self.store.version()
     }
 
-    /// Raises the version as writes of other kinds do, so that versions have gaps.
+    /// Advances the resourceVersion, as writes to other kinds would.
     pub fn skip_versions(&mut self, versions: u64) {
         self.store.pass(versions);
     }
 
-    /// Adds a kind without a definition, or changes how one behaves.
+    /// Adds or replaces a kind without a CRD.
     pub fn define(&mut self, kind: Kind) {
         self.kinds.add(kind);
     }
 
-    /// Removes a kind with all its objects and watches; says whether it was there.
+    /// Removes a kind with its objects and watches. Returns whether it existed.
     pub fn undefine(&mut self, resource: &str) -> bool {
         let objects: Vec<_> = self.store.objects(resource).into_iter().flatten().map(|(_, one)| one.clone()).collect();
         for object in objects {
@@ -113,7 +114,7 @@ impl Server {
         self.kinds.remove(resource).is_some()
     }
 
-    /// A definition of custom resources came, changed or went.
+    /// Updates the served kinds after a CRD changes.
     pub(crate) fn sync_crd(&mut self, change: &Change) {
         let kind = |object: &Option<Arc<Value>>| object.as_deref().and_then(crd::kind_of);
         match (kind(&change.before), kind(&change.after)) {

@@ -1,4 +1,4 @@
-//! Watches: a queue of events each, with bookmarks, an end, and faults of streams.
+//! Implements watches with bookmarks, timeouts and stream faults.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -16,31 +16,31 @@ use crate::api::target::Resource;
 use crate::object::meta;
 use crate::store::Change;
 
-/// Names an open watch.
+/// Identifies an open watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WatchId(u64);
 
-/// What a watch has to say.
+/// The result of polling a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// A line with an event, or the first half of one.
+    /// An event line, or half of one if it was truncated.
     Bytes(Bytes),
-    /// Nothing before this time, in milliseconds since 1970, unless something changes.
+    /// Poll again at this Unix time in milliseconds, or after a change.
     Wait(u64),
-    /// The stream ends properly.
+    /// The stream ended cleanly.
     End,
-    /// The connection breaks.
+    /// The connection was aborted.
     Aborted,
 }
 
-/// What waits in a watch.
+/// A queued watch event.
 #[derive(Clone, Debug)]
 enum Item {
     /// `ADDED`, `MODIFIED` or `DELETED`.
     Event(&'static str, Arc<Value>),
-    /// All that was there at the start has been sent.
+    /// The bookmark that ends the initial events.
     InitialEnd(u64),
-    /// The last that is sent.
+    /// Ends the watch.
     Error(Box<Failure>),
 }
 
@@ -51,16 +51,16 @@ struct Watch {
     selector: Selector,
     form: Form,
     queue: VecDeque<Item>,
-    /// Changes up to this version are not for it.
+    /// Only changes after this version are sent.
     from: u64,
-    /// When it gets the next bookmark, if it wants any.
+    /// The time of the next bookmark, if they are enabled.
     bookmarks: Option<u64>,
     ends_at: u64,
-    /// It ends when the queue is empty.
+    /// End once the queue is empty.
     ended: bool,
-    /// It breaks before anything else.
+    /// Abort at the next poll.
     aborted: bool,
-    /// It breaks in the middle of the next event.
+    /// Abort in the middle of the next event.
     truncated: bool,
 }
 
@@ -69,7 +69,7 @@ struct Watch {
 pub(crate) struct Watches {
     open: BTreeMap<WatchId, Watch>,
     next: u64,
-    /// For a resource, how many of the next changes no watch hears of.
+    /// The number of upcoming events to drop, by resource.
     dropped: BTreeMap<String, u64>,
 }
 
@@ -79,7 +79,7 @@ impl Watch {
         object.is_some_and(|object| in_scope(object) && self.selector.matches(object))
     }
 
-    /// Puts a change into the queue as what it is for this watch.
+    /// Queues the event that a change produces under this watch's selector.
     fn enqueue(&mut self, change: &Change) {
         if change.version <= self.from {
             return;
@@ -88,7 +88,7 @@ impl Watch {
         let item = match (&change.before, &change.after) {
             (_, Some(object)) if after => Item::Event(if before { "MODIFIED" } else { "ADDED" }, Arc::clone(object)),
             (Some(object), _) if before => {
-                // The last state that was of interest, under the version of the change.
+                // DELETED carries the last matching state with the new resourceVersion.
                 let mut gone = (**object).clone();
                 gone["metadata"]["resourceVersion"] = change.version.to_string().into();
                 Item::Event("DELETED", Arc::new(gone))
@@ -125,7 +125,7 @@ fn line(event: &str, object: &Value) -> Bytes {
 }
 
 impl Watches {
-    /// Tells every watch of the resource about a change; one with a longer queue than `longest` is ended.
+    /// Notifies the resource's watches, closing those whose queue exceeds `longest`.
     pub(crate) fn notify(&mut self, change: &Change, longest: usize) {
         if let Some(dropped) = self.dropped.get_mut(&*change.resource).filter(|dropped| **dropped > 0) {
             *dropped -= 1;
@@ -141,7 +141,7 @@ impl Watches {
         }
     }
 
-    /// Ends the watches of a resource properly.
+    /// Ends the watches of a resource cleanly.
     pub(crate) fn end(&mut self, resource: &str) {
         self.of(Some(resource)).for_each(|watch| watch.ended = true);
     }
@@ -190,7 +190,7 @@ impl Server {
         } else if let Some(changes) = self.store.since(requested) {
             changes.filter(|change| *change.resource == *resource).for_each(|change| watch.enqueue(change));
         } else {
-            // As the real one does it: the watch begins, and says so in its only event.
+            // Like kube-apiserver, accept the watch and send a single ERROR event.
             let message = format!("too old resource version: {requested} ({})", self.store.oldest());
             watch.queue.push_back(Item::Error(Box::new(Failure::expired(message))));
         }
@@ -200,7 +200,7 @@ impl Server {
         Ok(id)
     }
 
-    /// What a watch has to say now. After an end or a cut it is gone.
+    /// Polls a watch. It is removed once it ends or is aborted.
     pub fn next(&mut self, now: u64, id: WatchId) -> Next {
         let paused = self.faults.is_paused();
         let (version, every) = (self.store.version(), self.settings.bookmarks);
@@ -224,7 +224,7 @@ impl Server {
         let bookmark_at = watch.bookmarks.unwrap_or(u64::MAX);
         let over = now >= watch.ends_at;
         if !watch.ended && watch.bookmarks.is_some() && (over || now >= bookmark_at) {
-            // One more before the end, so that the next watch begins where this one was.
+            // A final bookmark lets the next watch resume from here.
             watch.ended |= over;
             watch.bookmarks = Some(now.saturating_add(every));
             return Next::Bytes(line("BOOKMARK", &watch.bookmark(version)));
@@ -236,51 +236,51 @@ impl Server {
         Next::Wait(watch.ends_at.min(bookmark_at))
     }
 
-    /// The client of a watch is gone.
+    /// Closes a watch whose client has disconnected.
     pub fn close(&mut self, id: WatchId) {
         self.watches.open.remove(&id);
     }
 
-    /// How many watches are open for a resource; None counts all.
+    /// Returns the number of open watches for a resource, or for all.
     pub fn open_watches(&self, resource: Option<&str>) -> usize {
         let watches = self.watches.open.values();
         watches.filter(|watch| resource.is_none_or(|one| watch.resource == one)).count()
     }
 
-    /// Breaks the connections of all watches of a resource, or of all.
+    /// Aborts the watches of a resource, or all watches.
     pub fn abort_watches(&mut self, resource: Option<&str>) {
         self.watches.of(resource).for_each(|watch| watch.aborted = true);
     }
 
-    /// Ends all watches of a resource, or all, as a server does that goes down in order.
+    /// Cleanly ends the watches of a resource, or all watches, as in a graceful shutdown.
     pub fn end_watches(&mut self, resource: Option<&str>) {
         self.watches.of(resource).for_each(|watch| watch.ended = true);
     }
 
-    /// Breaks each watch of a resource in the middle of its next event.
+    /// Aborts each watch of a resource in the middle of its next event.
     pub fn truncate_watches(&mut self, resource: &str) {
         self.watches.of(Some(resource)).for_each(|watch| watch.truncated = true);
     }
 
-    /// The next changes of a resource happen, but no open watch hears of them.
+    /// Hides the next `changes` changes to a resource from open watches.
     pub fn drop_events(&mut self, resource: &str, changes: u64) {
         *self.watches.dropped.entry(resource.to_owned()).or_default() += changes;
     }
 
-    /// From now on open watches hear of all changes again.
+    /// Cancels [`Server::drop_events`].
     pub fn stop_dropping_events(&mut self, resource: &str) {
         self.watches.dropped.remove(resource);
     }
 
-    /// Gives every watch that wants bookmarks one at its next turn.
+    /// Sends a bookmark at the next poll of each watch that allows them.
     pub fn send_bookmarks(&mut self) {
         for watch in self.watches.of(None) {
             watch.bookmarks = watch.bookmarks.map(|_| 0);
         }
     }
 
-    /// Forgets all changes up to now: watches from before are answered 410, and so are lists of before. Watches that are open
-    /// go on when they have heard everything, and end with 410 when they have not.
+    /// Discards the history, so that older watches and lists get 410. Open watches continue unless they have queued
+    /// events.
     pub fn compact(&mut self) {
         self.store.compact();
         for watch in self.watches.of(None).filter(|watch| !watch.queue.is_empty()) {

@@ -1,4 +1,4 @@
-//! `create`, `replace`, `patch` and `delete`, each with its preconditions.
+//! Implements `create`, `replace`, `patch` and `delete` with their preconditions.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ use crate::api::status::{Failure, deleted};
 use crate::api::target::Resource;
 use crate::object::{created, has_finalizers, is_terminating, merge, meta, rfc3339, updated, within};
 
-/// What the real one says when the version in a write is not the present one.
+/// kube-apiserver's message for a resourceVersion conflict.
 const MODIFIED: &str = "the object has been modified; please apply your changes to the latest version and try again";
 
 impl Server {
@@ -87,7 +87,7 @@ impl Server {
         })
     }
 
-    /// Replaces an object by what `make` makes of it.
+    /// Replaces an object with the result of `make`.
     fn update(
         &mut self,
         at: &Resource,
@@ -121,7 +121,7 @@ impl Server {
             return object_response(at, &new, form, 200);
         }
         if new == *old {
-            // Nothing is written, and no watch hears of it.
+            // A no-op update produces no event.
             return object_response(at, &old, form, 200);
         }
         self.store_and_respond(at, new, form, 200)
@@ -178,7 +178,7 @@ impl Server {
         object_response(at, object.ok_or_else(|| Failure::not_found(&at.kind, &at.name))?, form, code)
     }
 
-    /// Removes all that is in a namespace, as its controller would.
+    /// Deletes a namespace's objects, as the namespace controller would.
     fn empty_namespace(&mut self, namespace: &str) {
         let resources: Vec<_> = self.kinds.all().filter(|kind| kind.namespaced).map(crate::Kind::resource).collect();
         for resource in resources {
@@ -193,7 +193,7 @@ impl Server {
         }
     }
 
-    /// An object goes only into a namespace that is there, and into the one of the path.
+    /// Checks that the namespace exists and matches the URL.
     fn check_namespace(&self, at: &Resource, object: &Value) -> Result<(), Failure> {
         let written = meta(object, "namespace");
         if !written.is_empty() && written != at.namespace {
@@ -214,7 +214,7 @@ fn unreadable(error: serde_json::Error) -> Failure {
     Failure::bad_request(format!("the body is not JSON: {error}"))
 }
 
-/// Reads an object of the kind of the path; what it does not say of itself is filled in.
+/// Parses an object, defaulting `apiVersion` and `kind` from the URL.
 fn read_object(at: &Resource, body: &[u8]) -> Result<Value, Failure> {
     let mut object: Value = serde_json::from_slice(body).map_err(unreadable)?;
     if !object.is_object() {
@@ -236,7 +236,7 @@ fn read_object(at: &Resource, body: &[u8]) -> Result<Value, Failure> {
     Ok(object)
 }
 
-/// A write says the same name and namespace as its path.
+/// Checks that the name and namespace match the URL.
 fn check_name(at: &Resource, object: &Value) -> Result<(), Failure> {
     let (name, namespace) = (meta(object, "name"), meta(object, "namespace"));
     if name != at.name {

@@ -1,4 +1,4 @@
-//! Faults as a client over HTTP meets them.
+//! Tests injected faults over HTTP.
 
 use std::time::Duration;
 
@@ -8,10 +8,8 @@ use super::fixture::{MAPS, call, config_map, get, start, watch};
 use crate::http::Running;
 use crate::{Effect, Fault, Method, Request, Server, Verb};
 
-/// Longer than anything here takes.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Waits until the server says so.
 async fn until(running: &Running, what: &str, holds: impl Fn(&mut Server) -> bool) {
     testkit::until_async(TIMEOUT, what, async || running.with(&holds)).await;
 }
@@ -21,7 +19,7 @@ fn name(event: &serde_json::Value) -> String {
 }
 
 #[tokio::test]
-async fn a_refusal_meets_one_kind_and_says_when_to_come_again() {
+async fn a_rejection_affects_one_resource_and_sets_retry_after() {
     let running = start().await;
     for (code, retry_after, reason) in
         [(403, None, "Forbidden"), (429, Some(7), "TooManyRequests"), (500, None, "InternalError")]
@@ -37,7 +35,7 @@ async fn a_refusal_meets_one_kind_and_says_when_to_come_again() {
 }
 
 #[tokio::test]
-async fn a_request_that_hangs_is_answered_when_the_fault_goes() {
+async fn a_hung_request_completes_when_the_fault_is_removed() {
     let running = start().await;
     running.with(|server| server.faults.add(Fault::of("configmaps", Effect::Hang)));
     let hangs = async { get(&running, MAPS).await.unwrap().code };
@@ -77,7 +75,7 @@ async fn an_empty_list_comes_once_and_with_the_present_version() {
 }
 
 #[tokio::test]
-async fn a_lost_answer_was_done_all_the_same() {
+async fn a_request_with_a_dropped_response_is_executed() {
     let running = start().await;
     running.with(|server| server.faults.add(Fault::of("configmaps", Effect::DropResponse).verb(Verb::Create).once()));
     let create = || Request::new(Method::Post, MAPS).with("application/json", &config_map("c", "0"));
@@ -87,7 +85,7 @@ async fn a_lost_answer_was_done_all_the_same() {
 }
 
 #[tokio::test]
-async fn a_cut_breaks_open_watches_and_no_others() {
+async fn an_abort_affects_only_matching_open_watches() {
     let running = start().await;
     let version = running.with(|server| server.version());
     let mut maps = watch(&running, version).await;
@@ -98,7 +96,7 @@ async fn a_cut_breaks_open_watches_and_no_others() {
     let aborted = maps.event().await;
     assert!(aborted.is_err(), "the stream ended properly or went on: {aborted:?}");
     assert_eq!(running.with(|server| server.open_watches(None)), 0);
-    // The next watch goes on where this one was.
+    // A new watch resumes from the last version.
     running.with(|server| server.apply(1, config_map("b", "1"))).unwrap();
     let mut maps = watch(&running, version + 1).await;
     assert_eq!(name(&maps.event().await.unwrap().unwrap()), "MODIFIED b");
@@ -115,7 +113,7 @@ async fn a_truncated_stream_ends_in_the_middle_of_an_event() {
 }
 
 #[tokio::test]
-async fn a_lost_event_is_lost_for_open_watches_only() {
+async fn a_dropped_event_affects_only_open_watches() {
     let running = start().await;
     let version = running.with(|server| server.version());
     let mut maps = watch(&running, version).await;
@@ -130,7 +128,7 @@ async fn a_lost_event_is_lost_for_open_watches_only() {
 }
 
 #[tokio::test]
-async fn a_watch_from_before_a_compaction_is_told_so_and_a_current_one_goes_on() {
+async fn compaction_expires_only_older_watches() {
     let running = start().await;
     let version = running.with(|server| server.version());
     let mut current = watch(&running, version).await;
@@ -152,7 +150,7 @@ async fn a_pause_holds_requests_and_watches_and_loses_nothing() {
     let mut maps = watch(&running, running.with(|server| server.version())).await;
     running.with(|server| server.faults.pause());
     running.with(|server| server.apply(1, config_map("a", "1"))).unwrap();
-    let held = async { get(&running, MAPS).await.unwrap().code };
+    let blocked = async { get(&running, MAPS).await.unwrap().code };
     let resume = async {
         until(&running, "the request came", |server| server.counts.of(Verb::List, "configmaps") == 1).await;
         tokio::select! {
@@ -163,11 +161,11 @@ async fn a_pause_holds_requests_and_watches_and_loses_nothing() {
         running.with(|server| server.faults.resume());
         name(&maps.event().await.unwrap().unwrap())
     };
-    assert_eq!(tokio::join!(held, resume), (200, "MODIFIED a".to_owned()));
+    assert_eq!(tokio::join!(blocked, resume), (200, "MODIFIED a".to_owned()));
 }
 
 #[tokio::test]
-async fn a_server_that_went_away_comes_back_on_its_port_with_its_objects() {
+async fn a_restart_keeps_the_port_and_the_objects() {
     let mut running = start().await;
     let mut maps = watch(&running, running.with(|server| server.version())).await;
     running.stop().await;
@@ -179,7 +177,7 @@ async fn a_server_that_went_away_comes_back_on_its_port_with_its_objects() {
 }
 
 #[tokio::test]
-async fn a_watch_whose_client_goes_is_closed_and_all_requests_were_counted() {
+async fn requests_are_counted_and_a_disconnect_closes_the_watch() {
     let running = start().await;
     let version = running.with(|server| server.version());
     let watches = [watch(&running, version).await, watch(&running, version).await];

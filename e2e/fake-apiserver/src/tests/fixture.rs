@@ -1,4 +1,4 @@
-//! A server on a port, and a client that asks it.
+//! Provides a listening server and client functions.
 
 use std::net::SocketAddr;
 
@@ -31,7 +31,7 @@ pub(crate) fn config_map(name: &str, x: &str) -> Value {
 /// The path of the ConfigMaps.
 pub(crate) const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
 
-/// Asks a server; `Err` when no answer comes.
+/// Sends a request and reads the whole response.
 pub(crate) async fn call(running: &Running, request: Request) -> Result<Response, String> {
     let address = running.address();
     whole(Client::new(|| connect(address), ()).send(&request).await?).await

@@ -1,4 +1,4 @@
-//! Clients that list and watch always come to know what the server holds, whatever happens between.
+//! Tests that list-and-watch clients converge under random writes and faults.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,12 @@ use serde_json::{Value, json};
 use crate::{Method, Next, Reply, Request, Response, Server, Settings, WatchId};
 
 const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
-/// A client follows all objects, those with a label, or those of one name.
+/// Selects all objects, one label, or one name.
 const SELECTORS: [&str; 3] = ["", "&labelSelector=on%3Dyes", "&fieldSelector=metadata.name%3Db"];
 
-/// What happens.
 #[derive(Clone, Debug)]
 enum Operation {
-    /// An object is written: its name, whether it has the label, and a value.
+    /// The name index, whether the label is set, and a value.
     Write(usize, bool, u8),
     Delete(usize),
     Compact,
@@ -24,24 +23,23 @@ enum Operation {
     Truncate,
     /// Other kinds are written.
     Pass,
-    /// A client does the next thing that it has to do.
+    /// Advances one client.
     Step(usize),
 }
 
-/// A client: what it knows, and where it stands.
 struct Client {
     selector: &'static str,
-    /// Streaming lists, or pages.
+    /// Whether to use streaming lists instead of pagination.
     streams: bool,
     known: BTreeMap<String, Value>,
-    /// The version up to which it knows everything; None before the first list.
+    /// The last synced resourceVersion; `None` before the first list.
     version: Option<String>,
-    /// A list that has more pages.
+    /// The continue token.
     page: Option<String>,
-    /// Objects of a list that is not whole yet.
+    /// The items of an incomplete list.
     building: BTreeMap<String, Value>,
     watch: Option<WatchId>,
-    /// A watch that sends what there is, the end of which has not come.
+    /// Whether the watch is still sending initial events.
     initial: bool,
 }
 
@@ -68,7 +66,7 @@ impl Client {
         self.building.clear();
     }
 
-    /// Does the next thing; says whether there was something to do.
+    /// Takes one step. Returns `false` if the client is idle.
     fn step(&mut self, server: &mut Server) -> bool {
         if let Some(id) = self.watch {
             return self.read(server, id);
@@ -122,7 +120,7 @@ impl Client {
                 return true;
             }
         };
-        // Half an event is no event: the cut comes next.
+        // A truncated event is followed by an abort.
         let Ok(event) = serde_json::from_slice::<Value>(&line) else { return true };
         let object = &event["object"];
         let (name, version) = (text(&object["metadata"]["name"]), text(&object["metadata"]["resourceVersion"]));
@@ -192,7 +190,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn every_client_comes_to_know_what_the_server_holds(operations in operations(), history in 1..12_usize) {
+    fn every_client_converges(operations in operations(), history in 1..12_usize) {
         let mut server = Server::new(Settings { history, ..Settings::default() });
         let mut clients: Vec<_> =
             SELECTORS.iter().flat_map(|selector| [true, false].map(|streams| Client::new(selector, streams))).collect();
@@ -200,14 +198,14 @@ proptest! {
             apply(&mut server, &mut clients, operation);
         }
         for client in &mut clients {
-            // A few steps for each object and watch; many times more than it takes.
+            // The bound is far above the steps needed.
             let settled = (0..1000).any(|_| !client.step(&mut server));
             prop_assert!(settled, "a client has always something to do");
             let list = respond(&mut server, &format!("{MAPS}?x{}", client.selector)).unwrap_err().object();
             let strip = |object: &Value| (object["metadata"].clone(), object["data"].clone());
-            let held: Vec<_> = list["items"].as_array().unwrap().iter().map(strip).collect();
+            let stored: Vec<_> = list["items"].as_array().unwrap().iter().map(strip).collect();
             let known: Vec<_> = client.known.values().map(strip).collect();
-            prop_assert_eq!(known, held, "selector {:?}, streams {}", client.selector, client.streams);
+            prop_assert_eq!(known, stored, "selector {:?}, streams {}", client.selector, client.streams);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The script against this server, with and without sockets: it answers what the real one answered.
+//! Compares this server's responses with the kube-apiserver recording, with and without sockets.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::script::client::Client;
 use crate::script::{Api, differences, responses, run};
 use crate::{Next, Reply, Request, Response, Server, WatchId};
 
-/// The server without sockets; time is what the watches need to come to their end.
+/// The server without sockets. Virtual time advances whenever a watch waits.
 #[derive(Default)]
 struct Core {
     server: Server,
@@ -68,13 +68,13 @@ fn assert_as_recorded(found: &[Value]) {
 }
 
 #[tokio::test]
-async fn the_core_answers_what_the_real_server_answered() {
+async fn the_core_matches_the_recording() {
     let found = run(&mut Core::default()).await.unwrap();
     assert_as_recorded(&found);
 }
 
 #[tokio::test]
-async fn over_http_it_answers_what_the_real_server_answered() {
+async fn the_http_server_matches_the_recording() {
     let running = Running::start(Server::default()).await.unwrap();
     let address = running.address();
     let compact = || {

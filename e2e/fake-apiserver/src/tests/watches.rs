@@ -1,4 +1,4 @@
-//! What only a clock brings about: bookmarks, ends, and watches that are too slow; and what a test does beside all requests.
+//! Tests bookmarks, watch timeouts, direct object access and discovery.
 
 use serde_json::{Value, json};
 
@@ -35,7 +35,7 @@ fn event(next: &Next) -> Value {
 }
 
 #[test]
-fn bookmarks_come_in_time_to_those_who_want_them_and_carry_the_version() {
+fn bookmarks_are_periodic_and_opt_in() {
     let mut server = Server::new(settings());
     let [with, without] = ["&allowWatchBookmarks=true", ""].map(|query| open(&mut server, 0, query));
     assert_eq!(server.next(999, with), Next::Wait(1000));
@@ -82,7 +82,7 @@ fn events_after_the_end_of_a_watch_do_not_matter() {
 }
 
 #[test]
-fn what_a_test_applies_keeps_its_birth_and_makes_its_namespace() {
+fn apply_keeps_uid_and_creation_time_and_creates_the_namespace() {
     let mut server = Server::default();
     let mut ingress = json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}},
@@ -130,7 +130,7 @@ fn a_kind_is_there_only_while_it_is_defined() {
 }
 
 #[test]
-fn a_namespace_goes_with_all_that_is_in_it() {
+fn deleting_a_namespace_deletes_its_objects() {
     let mut server = Server::default();
     let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "shop"}});
     server.apply(0, map).unwrap();

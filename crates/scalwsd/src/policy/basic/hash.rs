@@ -1,4 +1,4 @@
-//! The password hashes of htpasswd files.
+//! Parses and verifies htpasswd password hashes.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -8,10 +8,10 @@ use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
 use sha_crypt::{PasswordHashRef, PasswordVerifier, ShaCrypt};
 use subtle::ConstantTimeEq;
 
-/// The digits of crypt(3).
+/// The base64 alphabet of crypt(3).
 const DIGITS: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
-/// A hash of a known kind and bearable cost.
+/// A supported hash whose cost is within the limits.
 pub(super) enum Hash {
     /// `$2a$`, `$2b$` or `$2y$`.
     Bcrypt(Box<str>),
@@ -52,7 +52,7 @@ impl Hash {
         }
     }
 
-    /// Whether it is the hash of this password. Slow by design; digests are compared in constant time.
+    /// Returns whether `password` matches. This is slow by design, and compares in constant time.
     pub(super) fn verify(&self, password: &[u8]) -> bool {
         match self {
             Hash::Bcrypt(text) => bcrypt::verify(password, text).unwrap_or(false),
@@ -70,7 +70,7 @@ impl Hash {
     }
 }
 
-/// The MD5 scheme of crypt(3). Its steps have no reasons but that everybody takes them.
+/// Computes md5-crypt as defined by crypt(3).
 fn md5_crypt(password: &[u8], prefix: &str, salt: &[u8]) -> [u8; 16] {
     let md5 = |parts: &[&[u8]]| -> [u8; 16] { parts.iter().fold(Md5::new(), Md5::chain_update).finalize().into() };
     let filler: Vec<u8> = md5(&[password, salt, password]).into_iter().cycle().take(password.len()).collect();
@@ -83,7 +83,7 @@ fn md5_crypt(password: &[u8], prefix: &str, salt: &[u8]) -> [u8; 16] {
     })
 }
 
-/// The 22 digits of such a digest: its bytes, shuffled, as one number with the lowest digit first.
+/// Encodes an md5-crypt digest: permuted bytes as 22 digits, least significant first.
 fn md5_digits(digest: [u8; 16]) -> [u8; 22] {
     let number = u128::from_le_bytes([12, 6, 0, 13, 7, 1, 14, 8, 2, 15, 9, 3, 5, 10, 4, 11].map(|at| digest[at]));
     std::array::from_fn(|place| DIGITS[(number >> (6 * place)) as usize % 64])
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hash_that_would_hold_a_thread_for_long_is_not_taken() {
+    fn expensive_hashes_are_rejected() {
         let bcrypt = |cost| Hash::read(&format!("$2b${cost}$abcdefghijklmnopqrstuu/LVz6MZlItEy42I2juLihZ66HnQx/cy"));
         assert_eq!([14, 15, 31].map(|cost| bcrypt(cost).is_some()), [true, false, false]);
         let sha = |rounds| Hash::read(&format!("$5$rounds={rounds}$fn6nUx.sE0fgz/VX03yrwL05pkenQ/0yTOmQ37f3fd4"));

@@ -1,4 +1,4 @@
-//! The Basic authentication scheme (RFC 7617).
+//! Implements HTTP Basic authentication (RFC 7617).
 
 mod hash;
 mod users;
@@ -19,10 +19,10 @@ use crate::resource::{Fault, Keys};
 
 pub(super) use self::verifier::Verifiers;
 
-/// The longest name, and the longest password, in bytes; `htpasswd` writes no longer ones. The cost of a hash grows with the password.
+/// The maximum user name or password length in bytes, as in `htpasswd`. Hashing cost grows with the length.
 const FIELD_MAX: usize = 256;
 
-/// [`config::BasicAuth`], built.
+/// The runtime form of [`config::BasicAuth`].
 #[derive(Debug)]
 pub(super) struct Basic {
     challenge: HeaderValue,
@@ -47,14 +47,14 @@ impl Basic {
         Ok(Basic { challenge, verifier })
     }
 
-    /// Whether a request with these headers is of a user.
+    /// Verifies the request's credentials.
     pub(super) async fn check(&self, headers: &HeaderMap) -> Result<(), Denial> {
         let credentials =
             Credentials::of(headers).ok_or_else(|| self.challenge("missing or malformed Basic credentials"))?;
         match self.verifier.check(credentials).await {
             Outcome::Valid => Ok(()),
             Outcome::Invalid(why) => Err(self.challenge(why)),
-            // Not 401: a browser would forget a password that may be right.
+            // A 401 would make browsers discard a password that may be correct.
             Outcome::Busy => Err(Denial::new(
                 Reason::BasicBusy,
                 StatusCode::SERVICE_UNAVAILABLE,
@@ -86,7 +86,7 @@ impl Credentials {
     fn new(text: Vec<u8>) -> Option<Credentials> {
         let text = Zeroizing::new(text);
         let credentials = Credentials { colon: text.iter().position(|b| *b == b':')?, text };
-        // To bcrypt, a password is the same as itself repeated with NUL between.
+        // bcrypt cannot distinguish a password from NUL-separated repetitions of it.
         let fits = |field: &[u8]| field.len() <= FIELD_MAX && !field.contains(&0);
         (fits(credentials.name()) && fits(credentials.password())).then_some(credentials)
     }

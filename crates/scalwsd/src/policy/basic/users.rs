@@ -1,4 +1,4 @@
-//! The users of an htpasswd file, and which of them logged in lately.
+//! Parses an htpasswd file and caches successful logins.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -10,22 +10,22 @@ use subtle::ConstantTimeEq;
 use super::Credentials;
 use super::hash::Hash;
 
-/// How long a login is remembered after its last use, in milliseconds.
+/// Measured from the last use.
 const CACHE_TTL_MS: u64 = 5 * 60 * 1000;
 
-/// One version of a file. Another version knows nothing of the logins to this one.
+/// One version of an htpasswd file. A changed file starts with an empty cache.
 pub(super) struct Users {
-    /// Places in `users`; none for a user whose hash cannot be used.
+    /// Indexes into `users`; `None` if the user's hash is unusable.
     names: HashMap<Box<[u8]>, Option<usize>>,
     users: Vec<User>,
-    /// Made of the file, which no client knows, so that all proxies choose the same stand-in for a name.
+    /// Derived from the file, so it is secret but selects the same decoy on every proxy.
     key: hmac::Key,
 }
 
 struct User {
     hash: Hash,
-    /// The keyed hash of the credentials that were right last, and when they were last shown. One for each user: nobody can push out
-    /// another's, and there are no more than the file has lines.
+    /// The HMAC of the last valid credentials and their last use. One entry per user bounds the cache and prevents
+    /// eviction by other users.
     login: Mutex<Option<(hmac::Tag, u64)>>,
 }
 
@@ -36,7 +36,7 @@ impl fmt::Debug for Users {
 }
 
 impl Users {
-    /// Reads lines of `name:hash[:comment]` and skips all others. The first line of a name counts.
+    /// Parses `name:hash[:comment]` lines and skips all others. The first entry for a name wins.
     pub(super) fn read(file: &[u8]) -> Users {
         let (mut names, mut users) = (HashMap::new(), Vec::new());
         for line in file.split(|b| *b == b'\n').map(<[u8]>::trim_ascii).filter(|line| !line.starts_with(b"#")) {
@@ -50,7 +50,7 @@ impl Users {
         Users { names, users, key: hmac::Key::new(hmac::HMAC_SHA256, file) }
     }
 
-    /// Whether these credentials were right lately. Quick.
+    /// Returns whether these credentials were verified recently, without computing the password hash.
     pub(super) fn is_cached(&self, credentials: &Credentials, now_ms: u64) -> bool {
         let presented = hmac::sign(&self.key, &credentials.text);
         let Ok(user) = self.find(credentials.name()) else { return false };
@@ -65,7 +65,7 @@ impl Users {
         }
     }
 
-    /// Checks credentials by their hash and remembers them, or says for the access log what is wrong. Slow, for unknown names too.
+    /// Verifies and caches credentials, or returns the reason for the access log. Unknown users take equally long.
     pub(super) fn verify(&self, credentials: &Credentials, now_ms: u64) -> Result<(), &'static str> {
         let user = self.find(credentials.name());
         let hashed = user.ok().or(self.decoy(credentials.name()));
@@ -83,7 +83,8 @@ impl Users {
         place.and_then(|place| self.users.get(place)).ok_or("the user's password hash is unsupported or too expensive")
     }
 
-    /// Whose hash an unknown name is tried against. Always the same user, and any: where kinds are mixed, no cost gives a name away.
+    /// Returns the user whose hash is computed for an unknown name. The choice is stable and spread over all users, so
+    /// timing does not reveal which names exist, even with mixed hash types.
     fn decoy(&self, name: &[u8]) -> Option<&User> {
         let drawn = u32::from_le_bytes(*hmac::sign(&self.key, name).as_ref().first_chunk()?);
         self.users.get((drawn as usize).checked_rem(self.users.len())?)
@@ -97,7 +98,7 @@ mod tests {
     const FILE: &[u8] = b"ali:{SHA}W8r/fyL/UzygmbNAjq2HbA67qac=\nbob:$apr1$saltsalt$HIDXe7D36X22w1CH4M1cQ.";
 
     #[test]
-    fn only_a_success_is_remembered_and_only_while_it_is_used() {
+    fn only_successful_logins_are_cached_until_idle() {
         let users = Users::read(FILE);
         let [valid, wrong] = ["ali:open sesame", "ali:open barley"].map(|text| Credentials::new(text.into()).unwrap());
         assert!(!users.is_cached(&valid, 0));

@@ -1,4 +1,4 @@
-//! Where passwords are hashed: on few threads beside those of requests, at which namespaces, and the files in each, take turns.
+//! Hashes passwords on a bounded number of blocking threads, shared fairly among namespaces and their files.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -14,12 +14,11 @@ use super::users::Users;
 use crate::clock;
 use crate::resource::Keys;
 
-/// How many logins to one file may wait. A browser opens a page with a hundred at once.
+/// The queue limit per file. A browser can send a hundred requests at once.
 const WAITING_MAX: usize = 256;
-/// How long one may wait for its result.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The verifiers in use. Policies of a namespace that name the same file share one, and so does a policy that is built anew.
+/// One verifier per namespace and file, shared between policies and across rebuilds.
 #[derive(Debug)]
 pub(in crate::policy) struct Verifiers {
     threads: Arc<Semaphore>,
@@ -27,7 +26,8 @@ pub(in crate::policy) struct Verifiers {
     files: HashMap<(String, SecretDigest), Weak<Verifier>>,
 }
 
-/// Checks logins to one file. Semaphores serve in the order of arrival, and a flood holds one place in each of the outer two.
+/// Verifies logins against one file. The semaphores are FIFO, so a flood occupies only one position in the namespace
+/// queue and one in the thread queue.
 #[derive(Debug)]
 pub(super) struct Verifier {
     users: Users,
@@ -37,26 +37,25 @@ pub(super) struct Verifier {
     threads: Arc<Semaphore>,
 }
 
-/// What came of a login.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Valid,
-    /// With a sentence for the access log.
+    /// Includes the reason for the access log.
     Invalid(&'static str),
-    /// It was not checked.
+    /// The queue was full or timed out.
     Busy,
 }
 
 impl Default for Verifiers {
     fn default() -> Verifiers {
-        // The other half of the cores is always there for requests.
+        // Leave half of the cores for requests.
         let threads = std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).max(1));
         Verifiers { threads: Arc::new(Semaphore::new(threads)), namespaces: HashMap::new(), files: HashMap::new() }
     }
 }
 
 impl Verifiers {
-    /// The verifier of a file, or why that cannot be read.
+    /// Returns the verifier for a file, reading the file if necessary.
     pub(super) fn of(&mut self, namespace: &str, file: &SecretDigest, keys: &Keys) -> Result<Arc<Verifier>, String> {
         let Ok(namespace_queue) =
             shared(&mut self.namespaces, namespace.to_owned(), || Ok::<_, Infallible>(Semaphore::new(1)));
@@ -72,7 +71,7 @@ impl Verifiers {
     }
 }
 
-/// The value of a key that is still in use, or a new one.
+/// Returns the value for `key` if it is still referenced, or creates it.
 fn shared<K: Eq + Hash, V, E>(
     all: &mut HashMap<K, Weak<V>>,
     key: K,
@@ -83,14 +82,14 @@ fn shared<K: Eq + Hash, V, E>(
     }
     if all.len() == all.capacity() {
         all.retain(|_, value| value.strong_count() > 0);
-        // So that the next sweep is as many values away as it looks at.
+        // Amortizes the cost of the sweep.
         all.reserve(all.len());
     }
     make().map(Arc::new).inspect(|value| drop(all.insert(key, Arc::downgrade(value))))
 }
 
 impl Verifier {
-    /// Checks a login. One that is remembered waits for nothing.
+    /// Verifies credentials. Cached logins skip the queue.
     pub(super) async fn check(self: &Arc<Self>, credentials: Credentials) -> Outcome {
         if self.users.is_cached(&credentials, clock::now_ms()) {
             return Outcome::Valid;
@@ -102,14 +101,14 @@ impl Verifier {
 
     async fn hash_when_scheduled(self: Arc<Self>, credentials: Credentials) -> Option<Outcome> {
         let file = Arc::clone(&self.file_queue).acquire_owned().await.ok()?;
-        // Of equal logins that came together, only the first is hashed.
+        // An identical login may have succeeded while this one was queued.
         if self.users.is_cached(&credentials, clock::now_ms()) {
             return Some(Outcome::Valid);
         }
         let namespace = Arc::clone(&self.namespace_queue).acquire_owned().await.ok()?;
         let thread = Arc::clone(&self.threads).acquire_owned().await.ok()?;
         let hashed = tokio::task::spawn_blocking(move || {
-            // Held by the work, not by the request: a client that leaves frees no thread.
+            // The task owns the permits, because hashing continues if the client disconnects.
             let _permits = (thread, namespace, file);
             self.users.verify(&credentials, clock::now_ms())
         });
@@ -140,7 +139,7 @@ mod tests {
         Credentials::new(format!("ali:{password}").into()).unwrap()
     }
 
-    /// A login that has taken its place in line, and goes on only when it is awaited.
+    /// Returns a queued login that makes progress only when awaited.
     fn waiting<'a>(verifier: &'a Arc<Verifier>, password: &str) -> Pin<Box<dyn Future<Output = Outcome> + 'a>> {
         let mut check = Box::pin(tokio::task::unconstrained(verifier.check(login(password))));
         assert_eq!(check.as_mut().now_or_never(), None, "it does not wait");
@@ -148,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_flood_is_bounded_costs_another_namespace_one_turn_and_a_remembered_user_none() {
+    async fn a_login_flood_is_bounded_and_does_not_starve_others() {
         let mut all = without_threads();
         let [flooded, sibling, other] =
             [("a", "1"), ("a", "2"), ("b", "1")].map(|(ns, file)| verifier(&mut all, ns, file));
@@ -165,7 +164,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn of_equal_logins_that_come_together_one_is_hashed() {
+    async fn concurrent_identical_logins_are_hashed_once() {
         let mut all = without_threads();
         let verifier = verifier(&mut all, "a", "");
         let (first, second) = (waiting(&verifier, "open sesame"), waiting(&verifier, "open sesame"));

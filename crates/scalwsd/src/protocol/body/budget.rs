@@ -1,28 +1,28 @@
-//! The memory that all bodies of the process may hold together. Who gets none streams; nobody waits for it.
+//! Limits the memory used for buffering bodies. When a budget is exhausted, bodies are streamed instead.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 
-/// For bodies of requests that are read before a member is chosen.
+/// For request bodies buffered before a member is selected.
 pub(super) static REQUESTS: Budget = Budget::of(32 << 20);
-/// For answers that are read ahead of their clients.
+/// For responses read ahead of the client.
 pub(super) static RESPONSES: Budget = Budget::of(32 << 20);
-/// For bodies on their way to mirrors.
+/// For request bodies copied to mirrors.
 pub(super) static MIRRORS: Budget = Budget::of(16 << 20);
 
-/// Bytes that are left.
+/// The remaining bytes.
 #[derive(Debug)]
 pub(super) struct Budget(AtomicUsize);
 
-/// A part of a budget, given back when it is dropped.
+/// A share of a budget, released on drop.
 #[derive(Debug)]
 pub(super) struct Reservation {
     budget: &'static Budget,
     bytes: usize,
 }
 
-/// Bytes in one piece, whose memory a budget pays for until the last reference to them is gone.
+/// A contiguous buffer that is charged to a budget until its last reference is dropped.
 #[derive(Debug)]
 pub(super) struct Buffer {
     bytes: Vec<u8>,
@@ -35,12 +35,12 @@ impl Budget {
         Budget(AtomicUsize::new(bytes))
     }
 
-    /// So many bytes, if they are left.
+    /// Reserves `bytes`, or returns `None` if the budget is too low.
     pub(super) fn reserve(&'static self, bytes: usize) -> Option<Reservation> {
         self.take(bytes).then(|| Reservation { budget: self, bytes })
     }
 
-    /// An empty buffer that grows to at most so many bytes.
+    /// Returns an empty buffer that can grow to `max_bytes`.
     pub(super) fn buffer(&'static self, max_bytes: usize) -> Buffer {
         Buffer { bytes: Vec::new(), reservation: Reservation { budget: self, bytes: 0 }, max_bytes }
     }
@@ -57,7 +57,7 @@ impl Drop for Reservation {
 }
 
 impl Buffer {
-    /// Adds all of these bytes, or says that there is no room. It grows by what has come, not by what a client announces.
+    /// Appends all of `more`, or returns `false`. Capacity depends on bytes received, never on a declared length.
     pub(super) fn push(&mut self, more: &[u8]) -> bool {
         let needed = self.bytes.len() + more.len();
         if needed > self.reservation.bytes {
@@ -72,7 +72,6 @@ impl Buffer {
         true
     }
 
-    /// What it holds.
     pub(super) fn freeze(self) -> Bytes {
         Bytes::from_owner(self)
     }
@@ -89,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn buffers_share_a_budget_and_give_it_back_with_their_last_reference() {
+    fn buffers_release_their_budget_on_drop() {
         static BUDGET: Budget = Budget::of(10);
         let (mut first, mut second) = (BUDGET.buffer(8), BUDGET.buffer(8));
         assert!(first.push(b"12345") && first.push(b"678"));

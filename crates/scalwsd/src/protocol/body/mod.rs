@@ -1,4 +1,4 @@
-//! Bodies on their way through: streamed or held, limited, watched for standstill, and counted.
+//! Streams and buffers message bodies, enforcing size limits and timeouts.
 
 mod budget;
 mod request;
@@ -7,22 +7,21 @@ mod response;
 pub use request::{Progress, RequestBody, Stage, UnreadBody};
 pub use response::{BodyObserver, ResponseBody};
 
-/// What a body can fail with.
+/// An error while reading a body.
 #[derive(Debug, thiserror::Error)]
 pub enum BodyError {
-    /// The peer broke off or broke the protocol.
+    /// The peer disconnected or violated the protocol.
     #[error(transparent)]
     Http(#[from] hyper::Error),
-    /// Nothing came for too long, or the whole took too long.
+    /// The idle timeout or the request deadline expired.
     #[error("the request timed out")]
     TimedOut,
-    /// It has more bytes than its route takes.
+    /// The body exceeds the route's size limit.
     #[error("the body exceeds the route's size limit")]
     TooLarge,
-    /// It ended before its length.
+    /// The body is shorter than its `Content-Length`.
     #[error("the body is shorter than its Content-Length")]
     Short,
 }
 
-/// What polling a body gives.
 type Polled = std::task::Poll<Option<Result<hyper::body::Frame<bytes::Bytes>, BodyError>>>;

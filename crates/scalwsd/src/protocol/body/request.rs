@@ -1,4 +1,4 @@
-//! The body of a request: limited, held or streamed, and read to its end when nobody wants it.
+//! Buffers or streams a request body, and drains it if it is not forwarded.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -18,30 +18,30 @@ use super::{BodyError, Polled};
 use crate::clock;
 use crate::protocol::headers;
 
-/// The most bytes of one body that are held.
+/// The maximum buffered bytes per request.
 const BUFFER_MAX: usize = 1 << 20;
-/// The most bytes of a body that is copied.
+/// The maximum size of a mirrored body in bytes.
 const COPY_MAX: usize = 4 << 20;
-/// How long the rest of an unwanted body is read: between two parts, and in all.
+/// The idle and total timeouts for draining an unused body.
 const LINGER: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(30));
 
-/// What a client's body is at.
+/// The transfer state of a request body.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Stage {
-    /// The member has yet to take what there is.
+    /// Waiting for the upstream to accept data.
     #[default]
     Sending,
-    /// The client has yet to send more.
+    /// Waiting for the client to send data.
     Receiving,
-    /// All of it was read.
+    /// The body was read completely.
     Done,
-    /// It is larger than its limit.
+    /// The body exceeds its size limit.
     TooLarge,
-    /// The client broke off or broke the protocol.
+    /// The client disconnected or violated the protocol.
     Broken,
 }
 
-/// How far a client's body is.
+/// The progress of a request body, shared with timeouts and telemetry.
 #[derive(Debug, Default)]
 pub struct Progress {
     bytes: AtomicU64,
@@ -49,31 +49,31 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// How many bytes were read.
+    /// Returns the number of bytes read.
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// What it is at, and when it last moved, as [`clock::now_ms`] counts.
+    /// Returns the stage and the [`clock::now_ms`] time of the last progress.
     pub fn stage(&self) -> (Stage, u64) {
         *self.stage.lock()
     }
 
-    /// Whether the whole body was read.
+    /// Returns whether the body was read completely.
     pub fn is_done(&self) -> bool {
         self.stage().0 == Stage::Done
     }
 
     pub(crate) fn enter(&self, stage: Stage) {
         let mut now = self.stage.lock();
-        // To be asked again in vain is no movement.
+        // Another poll without data is not progress.
         if stage != Stage::Receiving || now.0 != stage {
             *now = (stage, clock::now_ms());
         }
     }
 }
 
-/// The body of a request to an upstream: what is held, then what the client has still to send.
+/// An upstream request body: the buffered bytes, followed by the rest of the client's stream.
 #[derive(Debug, Default)]
 pub struct RequestBody {
     buffered: Bytes,
@@ -82,9 +82,9 @@ pub struct RequestBody {
 
 #[derive(Debug)]
 struct Remaining {
-    /// Read already, but not held: trailers, or data that there was no room for.
+    /// A frame that was read but not buffered: trailers, or data that did not fit.
     next: Option<Frame<Bytes>>,
-    /// None after its end.
+    /// `None` after the end of the stream.
     incoming: Option<Incoming>,
     progress: Arc<Progress>,
     limit: u64,
@@ -93,7 +93,7 @@ struct Remaining {
     stripped_trailers: Box<[http::HeaderName]>,
 }
 
-/// Collects a copy of a body that passes.
+/// Collects a copy of a body as it is read.
 struct Tap {
     buffer: Buffer,
     then: Box<dyn FnOnce(Bytes) + Send + Sync>,
@@ -112,7 +112,7 @@ impl From<Bytes> for RequestBody {
 }
 
 impl RequestBody {
-    /// The client's body, which fails beyond `limit` bytes. Its progress is there unless there is no body.
+    /// Wraps the client's body, which fails beyond `limit` bytes. The progress is `None` if there is no body.
     pub fn new(mut unread: UnreadBody, limit: u64) -> (RequestBody, Option<Arc<Progress>>) {
         let Some(incoming) = unread.incoming.take() else { return (RequestBody::default(), None) };
         let progress = Arc::new(Progress::default());
@@ -128,19 +128,19 @@ impl RequestBody {
         (RequestBody { buffered: Bytes::new(), rest: Some(Box::new(rest)) }, Some(progress))
     }
 
-    /// Lets no trailer of these names pass: some upstreams take trailers for headers.
+    /// Removes trailers with these names, because some upstreams treat trailers as headers.
     pub fn strip_trailers<'n>(&mut self, names: impl Iterator<Item = &'n http::HeaderName>) {
         if let Some(rest) = &mut self.rest {
             rest.stripped_trailers = names.cloned().collect();
         }
     }
 
-    /// All of it, if all of it is held.
+    /// Returns the body if it is completely in memory.
     pub fn fully_buffered(&self) -> Option<&Bytes> {
         self.rest.is_none().then_some(&self.buffered)
     }
 
-    /// Hands over a copy of a body that is yet unread, once it has passed; never if it fails or there is no room for it.
+    /// Calls `then` with a copy once the body has been read, unless it fails or is too large. Call this before reading.
     pub fn copy_to(&mut self, then: impl FnOnce(Bytes) + Send + Sync + 'static) {
         match &mut self.rest {
             Some(rest) => rest.tap = Some(Tap { buffer: budget::MIRRORS.buffer(COPY_MAX), then: Box::new(then) }),
@@ -148,16 +148,16 @@ impl RequestBody {
         }
     }
 
-    /// Reads a body that is yet unread up to its end, its trailers, a MiB, or the end of the budget.
+    /// Buffers an unread body until it ends, reaches trailers or 1 MiB, or exhausts the budget.
     ///
     /// # Errors
-    /// When it is too large or breaks.
+    /// Fails if the body is too large or cannot be read.
     pub async fn buffer(&mut self) -> Result<(), BodyError> {
         let Some(rest) = &mut self.rest else { return Ok(()) };
         let mut buffer = budget::REQUESTS.buffer(BUFFER_MAX);
         while let Some(frame) = std::future::poll_fn(|cx| rest.poll_next(cx)).await.transpose()? {
             match frame.data_ref() {
-                // Most bodies come in one piece, which is in memory anyway.
+                // Most bodies arrive in one frame, which needs no copy.
                 Some(only) if rest.is_finished() && buffer.as_ref().is_empty() => {
                     *self = RequestBody::from(only.clone());
                     return Ok(());
@@ -212,7 +212,7 @@ impl Remaining {
             self.tap.take_if(|tap| !tap.buffer.push(data));
         }
         if data.is_none() || incoming.is_end_stream() {
-            // A stream of HTTP/2 that is reset without an error looks as if it had ended.
+            // An HTTP/2 stream reset with NO_ERROR looks like a normal end.
             if incoming.size_hint().lower() > 0 {
                 return Poll::Ready(Some(Err(BodyError::Short)));
             }
@@ -231,16 +231,16 @@ impl Drop for Remaining {
     }
 }
 
-/// A client's body that nobody has asked for yet.
+/// A request body that has not been polled. Dropping it drains it.
 #[derive(Debug)]
 pub struct UnreadBody {
-    /// None: there is no body.
+    /// `None` if the request has no body.
     incoming: Option<Incoming>,
     awaits_continue: bool,
 }
 
 impl UnreadBody {
-    /// That of the request with these headers.
+    /// Wraps the body of a request with these headers.
     pub fn new(incoming: Incoming, headers: &http::HeaderMap) -> UnreadBody {
         let incoming = Some(incoming).filter(|incoming| !incoming.is_end_stream());
         UnreadBody { awaits_continue: incoming.is_some() && headers.contains_key(http::header::EXPECT), incoming }
@@ -253,9 +253,10 @@ impl Drop for UnreadBody {
     }
 }
 
-/// Reads what nobody wants. To close on a client that is sending resets the connection, and the answer is lost (RFC 9112 section 9.6).
+/// Drains an unused body. Closing while the client is sending would reset the connection and discard the response (RFC
+/// 9112 section 9.6).
 fn linger(incoming: Option<Incoming>, awaits_continue: bool) {
-    // To read would ask a client that waits for 100 to begin.
+    // Reading would send 100 Continue and start the upload.
     let Some(mut incoming) = incoming.filter(|_| !awaits_continue) else { return };
     let reading = async move { while let Ok(Some(Ok(_))) = timeout(LINGER.0, incoming.frame()).await {} };
     if let Ok(runtime) = Handle::try_current() {

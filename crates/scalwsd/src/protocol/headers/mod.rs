@@ -1,4 +1,4 @@
-//! Header rules of a proxy: what ends at this hop, and what tells the upstream where a request came from.
+//! Removes hop-by-hop and spoofed headers, and applies configured header changes.
 
 mod origin;
 
@@ -12,7 +12,7 @@ pub use origin::{CertificateHeaders, ForwardingOptions, Origin};
 const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
 const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
 const HTTP2_SETTINGS: HeaderName = HeaderName::from_static("http2-settings");
-/// What CGI programs take for the variable HTTP_PROXY (CVE-2016-5385).
+/// CGI applications read this header as HTTP_PROXY (CVE-2016-5385).
 const PROXY: HeaderName = HeaderName::from_static("proxy");
 
 /// `X-Forwarded-For`
@@ -32,18 +32,18 @@ pub const X_REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 /// `X-Request-ID`
 pub const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
-/// Headers that concern one connection only (RFC 9110 section 7.6.1), whether `Connection` names them or not.
+/// Headers that are hop-by-hop even if `Connection` does not list them (RFC 9110 section 7.6.1).
 const HOP_BY_HOP: [HeaderName; 8] =
     [CONNECTION, KEEP_ALIVE, PROXY_CONNECTION, PROXY_AUTHENTICATE, PROXY_AUTHORIZATION, TE, TRANSFER_ENCODING, UPGRADE];
 
-/// Headers that `Connection` cannot take away: they are meant for the other end, or are set here.
+/// Returns whether a header is kept even if `Connection` lists it.
 fn is_protected(name: &HeaderName) -> bool {
     [AUTHORIZATION, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, FORWARDED, HOST, SET_COOKIE].contains(name)
         || name.as_str().starts_with("x-forwarded-")
         || [X_REAL_IP, X_REQUEST_ID, X_SCHEME].contains(name)
 }
 
-/// Removes what ends at this hop.
+/// Removes hop-by-hop headers.
 pub fn remove_hop_by_hop(headers: &mut HeaderMap) {
     let mut named = Vec::new();
     for value in headers.get_all(CONNECTION) {
@@ -61,25 +61,25 @@ pub fn remove_hop_by_hop(headers: &mut HeaderMap) {
     }
 }
 
-/// Whether a comma-separated list in any line of this header holds the token, whatever its case.
+/// Returns whether any value of a comma-separated header contains `token`, ignoring case.
 pub fn has_token(headers: &HeaderMap, name: &HeaderName, token: &str) -> bool {
     let tokens = headers.get_all(name).iter().flat_map(|value| value.as_bytes().split(|b| *b == b','));
     tokens.map(<[u8]>::trim_ascii).any(|t| t.eq_ignore_ascii_case(token.as_bytes()))
 }
 
-/// Whether a header is one in which proxies tell each other of the client.
+/// Returns whether a header is accepted only from trusted proxies.
 fn is_forwarding(name: &str) -> bool {
     name.starts_with("x-forwarded-") || name == "forwarded"
 }
 
-/// Whether a header comes from this proxy or not at all, however much the peer is trusted.
+/// Returns whether a header is never accepted from a peer, even a trusted one.
 fn is_proxy_only(name: &str) -> bool {
     name.starts_with("ssl-client-")
         || name.starts_with("x-original-forwarded-")
         || ["x-real-ip", "x-scheme"].contains(&name)
 }
 
-/// A byte of a name as programs read it that make variables of headers (RFC 3875 section 4.1.18).
+/// Normalizes a header name byte as CGI does, which conflates punctuation (RFC 3875 section 4.1.18).
 fn cgi_byte(byte: u8) -> u8 {
     if byte.is_ascii_alphanumeric() { byte } else { b'-' }
 }
@@ -92,7 +92,7 @@ fn same_cgi_name(one: &str, other: &HeaderName) -> bool {
     one.bytes().map(cgi_byte).eq(other.as_str().bytes().map(cgi_byte))
 }
 
-/// Whether a name has nothing odd but `_`, and cannot be taken for a header that the proxy decides.
+/// Returns whether `_` is the only unusual character and the name cannot alias a header that the proxy controls.
 fn has_harmless_underscores(name: &str, changes: &Changes) -> bool {
     let read = name.replace('_', "-");
     let reserved = [CONTENT_LENGTH, X_REQUEST_ID].iter().chain(&HOP_BY_HOP).any(|reserved| reserved == read.as_str());
@@ -108,12 +108,12 @@ pub(crate) fn remove_where(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> b
     }
 }
 
-/// Removes a header and all that a program could take for it, such as `x_user` for `x-user`.
+/// Removes a header and its CGI aliases, such as `x_user` for `x-user`.
 pub fn remove_all_spellings(headers: &mut HeaderMap, name: &HeaderName) {
     remove_where(headers, |other| same_cgi_name(other, name));
 }
 
-/// Removes from the trailers of a request what only its head may say: some upstreams merge the two (RFC 9110 section 6.5.1).
+/// Removes spoofable request trailers, because some upstreams merge them into the headers (RFC 9110 section 6.5.1).
 pub fn clean_trailers(trailers: &mut HeaderMap) {
     remove_where(trailers, |name| {
         !is_plain(name)
@@ -123,14 +123,14 @@ pub fn clean_trailers(trailers: &mut HeaderMap) {
     });
 }
 
-/// Prepares the headers that a client sent for the upstream; gives the request's id.
+/// Prepares client headers for the upstream and returns the request ID.
 ///
-/// What is said of the client is replaced by what is believed. Names with more than letters, digits and `-` are dropped,
-/// because many programs cannot tell other characters from `-`.
+/// Forwarding headers are replaced with trusted values. By default, names with characters other than letters, digits
+/// and `-` are dropped, because many applications treat those characters as `-`.
 pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bool) -> HeaderValue {
     let options = origin.options;
     let (forwarded, trusted) = (origin.forwarded(headers), options.trust.trusts_all_headers(origin.peer));
-    // Before ours are set, so that no client can name ours in Connection.
+    // Remove hop-by-hop headers first, so that `Connection` cannot remove the headers set below.
     let trailers = keep_te && has_token(headers, &TE, "trailers");
     remove_hop_by_hop(headers);
     remove_where(headers, |name| {
@@ -140,7 +140,7 @@ pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bo
             !(options.underscores && has_harmless_underscores(name, &options.request_headers))
         }
     });
-    // Expect is answered by this proxy itself when it starts to read the body (RFC 9110 section 10.1.1).
+    // The proxy sends 100 Continue itself when it starts reading the body (RFC 9110 section 10.1.1).
     for name in &[PROXY, HTTP2_SETTINGS, EXPECT] {
         headers.remove(name);
     }
@@ -158,7 +158,7 @@ pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bo
     id
 }
 
-/// HTTP/2 clients send a line for each cookie, and many programs read only one (RFC 9113 section 8.2.3).
+/// HTTP/2 clients may split `Cookie`, but many applications read only one value (RFC 9113 section 8.2.3).
 fn join_cookies(headers: &mut HeaderMap) {
     let lines = headers.get_all(COOKIE);
     if lines.iter().nth(1).is_some()
@@ -169,16 +169,16 @@ fn join_cookies(headers: &mut HeaderMap) {
 }
 
 fn text(text: String) -> HeaderValue {
-    // An address or an authority that was checked: both are plain ASCII.
+    // Callers pass only validated ASCII.
     HeaderValue::from_maybe_shared(Bytes::from(text)).unwrap_or(HeaderValue::from_static(""))
 }
 
-/// A random id of 32 hexadecimal digits.
+/// Returns a random ID of 32 hexadecimal digits.
 pub fn new_request_id() -> HeaderValue {
     text(format!("{:032x}", rand::random::<u128>()))
 }
 
-/// Changes to headers, read once.
+/// The runtime form of [`config::HeaderChanges`].
 #[derive(Clone, Debug, Default)]
 pub struct Changes {
     remove: Box<[HeaderName]>,
@@ -187,10 +187,10 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// Reads them.
+    /// Parses the header names and values.
     ///
     /// # Errors
-    /// Names what is no header name or value.
+    /// Fails if one is invalid.
     pub fn compile(changes: &config::HeaderChanges) -> Result<Changes, String> {
         let name = |text: &String| {
             HeaderName::from_bytes(text.as_bytes()).map_err(|_| format!("{text:?} is not a valid header name"))
@@ -206,7 +206,7 @@ impl Changes {
         })
     }
 
-    /// Applies them: remove, set, add.
+    /// Applies the changes in the order remove, set, add.
     pub fn apply(&self, headers: &mut HeaderMap) {
         for name in &self.remove {
             headers.remove(name);
@@ -220,7 +220,7 @@ impl Changes {
     }
 }
 
-/// A text that a client had a hand in, if it is a host with or without a port.
+/// Validates client-influenced text as `host[:port]`.
 pub(crate) fn as_host(text: String) -> Option<HeaderValue> {
     router::authority(&text).ok()?;
     text.try_into().ok()
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ends_at_this_hop_does_not_reach_the_upstream() {
+    fn hop_by_hop_headers_are_removed() {
         let headers = prepared(&[
             ("connection", "close, X-Mine"),
             ("connection", "x-more"),
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_cannot_take_away_or_invent_what_the_proxy_says() {
+    fn a_client_cannot_remove_or_spoof_forwarding_headers() {
         let headers = prepared(&[
             ("connection", "x-forwarded-for, x-real-ip, host, authorization, cookie"),
             ("host", "a.example:8080"),
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn te_is_kept_only_as_trailers_and_only_where_it_is_asked_for() {
+    fn te_trailers_is_kept_only_for_http_2() {
         assert_eq!(prepared(&[("te", "gzip, trailers;q=1, Trailers")]).get("te").unwrap(), "trailers");
         assert!(!prepared(&[("te", "gzip")]).contains_key("te"));
         let authority = Authority { written: "a".to_owned(), host: "a".to_owned() };
@@ -334,7 +334,7 @@ mod tests {
         let mut headers = map(&[("a", "x"), ("b", "x"), ("c", "x"), ("c", "y")]);
         Changes::compile(&changes).unwrap().apply(&mut headers);
         let mut all: Vec<_> = headers.iter().map(|(n, v)| (n.as_str(), v.to_str().unwrap())).collect();
-        // The order of names means nothing, that of the values of one name does.
+        // Only the order of values within one name matters.
         all.sort_by_key(|(name, _)| *name);
         assert_eq!(all, [("b", "1"), ("c", "2"), ("c", "3")]);
         assert!(

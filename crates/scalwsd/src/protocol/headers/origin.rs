@@ -1,4 +1,4 @@
-//! Where a request came from, and the headers that tell it to the upstream.
+//! Describes the origin of a request and reports it to the upstream in headers.
 
 use std::net::IpAddr;
 
@@ -22,53 +22,53 @@ const SSL_CLIENT_CERT: HeaderName = HeaderName::from_static("ssl-client-cert");
 /// The listener options that determine the client address and the headers of forwarded requests.
 #[derive(Debug, Default)]
 pub struct ForwardingOptions {
-    /// Peers whose word about the client counts.
+    /// The peers whose forwarding headers are trusted.
     pub trust: TrustedProxies,
-    /// Backends get the list of addresses of such a peer, not the client alone.
+    /// Whether to append to a trusted peer's `X-Forwarded-For` instead of replacing it.
     pub append_forwarded: bool,
-    /// The port by which clients reach it, if that is not its own.
+    /// The port that clients use, if it differs from the listening port.
     pub public_port: Option<u16>,
-    /// Headers with `_` in their names are passed on.
+    /// Whether headers with `_` in their names are forwarded.
     pub underscores: bool,
     /// Changes to every request that is forwarded.
     pub request_headers: Changes,
 }
 
-/// Where a request came from, as far as that is believed.
+/// The origin of a request, based on the connection and on trusted proxies.
 #[derive(Clone, Copy, Debug)]
 pub struct Origin<'a> {
     /// The client's address.
     pub client: IpAddr,
-    /// Whether the client used https, be it to a proxy before this one.
+    /// Whether the client used HTTPS, possibly to an earlier proxy.
     pub https: bool,
     /// The port that the client connected to.
     pub port: u16,
-    /// The address of the connection: the client's, or a proxy's.
+    /// The remote address of the connection: the client or a proxy.
     pub peer: IpAddr,
     /// Whether the connection has TLS.
     pub tls: bool,
-    /// What the request is addressed to.
+    /// The HTTP authority of the request.
     pub authority: &'a Authority,
     /// The options of the listener.
     pub options: &'a ForwardingOptions,
-    /// What came of asking for a client certificate, if the host does.
+    /// The client certificate headers, if the host requests a certificate.
     pub certificate: Option<&'a CertificateHeaders>,
 }
 
-/// What upstreams are told of a client's certificate, in the forms of nginx.
+/// The values of the nginx-compatible `ssl-client-*` headers.
 #[derive(Debug)]
 pub struct CertificateHeaders {
     /// `SUCCESS`, `NONE`, or `FAILED:` and the reason.
     pub verify: HeaderValue,
-    /// Its subject (RFC 4514).
+    /// The subject DN (RFC 4514).
     pub subject: Option<HeaderValue>,
-    /// Its issuer.
+    /// The issuer DN.
     pub issuer: Option<HeaderValue>,
-    /// Itself, in percent-encoded PEM.
+    /// The certificate as percent-encoded PEM.
     pub pem: Option<HeaderValue>,
 }
 
-/// What a trusted peer said of the request's way.
+/// Forwarding headers received from a trusted proxy.
 #[derive(Default)]
 pub(super) struct Forwarded {
     addresses: Option<HeaderValue>,
@@ -77,13 +77,13 @@ pub(super) struct Forwarded {
 }
 
 impl<'a> Origin<'a> {
-    /// A client that made the connection itself and was asked for no certificate.
+    /// Returns the origin of a directly connected client without a certificate.
     pub fn direct(client: Hop, authority: &'a Authority, options: &'a ForwardingOptions) -> Origin<'a> {
         let Hop { address, https, port } = client;
         Origin { client: address, https, port, peer: address, tls: https, authority, options, certificate: None }
     }
 
-    /// The request as templates and policies see it; `path` is its normal form.
+    /// Returns the request data for templates and policies. `path` must be normalized.
     pub fn request_info<'f>(
         &'f self,
         head: &'f Parts,
@@ -103,7 +103,7 @@ impl<'a> Origin<'a> {
         }
     }
 
-    /// Adds `ssl-client-cert` to prepared headers, if the client showed a certificate.
+    /// Adds `ssl-client-cert` to prepared headers if the client presented a certificate.
     pub fn pass_certificate(&self, headers: &mut HeaderMap) {
         set(headers, SSL_CLIENT_CERT, self.certificate.and_then(|certificate| certificate.pem.clone()));
     }
@@ -146,7 +146,7 @@ fn set(headers: &mut HeaderMap, name: HeaderName, value: Option<HeaderValue>) {
     }
 }
 
-/// Several lines as one (RFC 9110 section 5.3); nothing if that is empty.
+/// Combines header values (RFC 9110 section 5.3). Returns `None` if the result is empty.
 fn joined<'v>(lines: impl IntoIterator<Item = &'v HeaderValue>) -> Option<HeaderValue> {
     let lines: Vec<&[u8]> = lines.into_iter().map(HeaderValue::as_bytes).collect();
     HeaderValue::try_from(lines.join(&b", "[..])).ok().filter(|line| !line.is_empty())

@@ -1,4 +1,4 @@
-//! Building resources: from a body that reads to what requests use, or to the reason why it is not live.
+//! Builds the runtime form of a decoded resource, or reports why it is not live.
 
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -21,27 +21,27 @@ use crate::upstream::dns::Resolver;
 use crate::upstream::member_sets::Members;
 use crate::upstream::{MemberTls, Pool};
 
-/// What building needs from outside.
+/// The dependencies needed to build resources.
 #[derive(Debug)]
 pub struct Builder {
     /// TLS settings.
     pub tls: Arc<Tls>,
     /// Member sets.
     pub members: Arc<Members>,
-    /// Names that are resolved.
+    /// Resolves the DNS names of pools.
     pub resolver: Arc<Resolver>,
     /// Secrets.
     pub keys: Keys,
 }
 
 impl Builder {
-    /// Builds one resource into the state. What is not live leaves what requests see of it: claims, and 503.
+    /// Builds one resource into `state`. A fragment that is not live keeps its claims, which return 503.
     pub(crate) fn build(&self, loaded: Loaded, state: &mut State, batch: &mut Batch) -> Result<(), Fault> {
         let Loaded { id, name, claims, state: body, .. } = loaded;
         let (body, fault) = match body {
             config::State::Live(body) => (Some(body), None),
             config::State::NotLive { code, message } => (None, Some(Fault { code, message })),
-            // The translator has told the owner already; what it sent is live as it is.
+            // Translation has already reported the reason, so this is not a fault.
             config::State::Disabled(_) => (None, None),
         };
         let built = match (name, body) {
@@ -95,7 +95,7 @@ impl Builder {
                     Some(Body::Fragment(body)) => Some(body),
                     _ => None,
                 };
-                // `config::load` gives claims with every fragment.
+                // `config::load` returns claims for every fragment.
                 claims.map_or(Ok(()), |claims| fragment(id.name, claims, body, state, batch))
             }
         };
@@ -131,7 +131,7 @@ impl Builder {
             None => return Ok(None),
             Some(HostTls::Terminate { certificates: names, fallback, client_auth }) => {
                 let client_auth = client_auth.as_ref().map(|auth| self.client_auth(auth, batch)).transpose()?;
-                // Where clients prove who they are, no other certificate steps in for one that was named.
+                // With client authentication, the default certificate never replaces a configured one.
                 let falls_back = *fallback == UnknownName::Default && (client_auth.is_none() || names.is_empty());
                 match candidates(names, state) {
                     None if !falls_back => Handshake::Refuse,
@@ -182,7 +182,7 @@ impl Builder {
     }
 }
 
-/// Those of these certificates that are live; nothing if none is.
+/// Returns the live certificates among `names`, or `None` if there are none.
 fn candidates(names: &[config::CertificateName], state: &State) -> Option<Arc<Candidates>> {
     let live: Vec<_> = names.iter().filter_map(|name| state.certificates.get(name).map(Arc::clone)).collect();
     (!live.is_empty()).then(|| Arc::new(Candidates(live)))

@@ -1,4 +1,4 @@
-//! The loaded resources and what is built from them. A change rebuilds what it touches and what refers to that.
+//! Tracks loaded resources and their references. A change rebuilds only the resource and its dependents.
 
 mod build;
 
@@ -20,27 +20,26 @@ pub use build::Builder;
 /// A resource that changed.
 #[derive(Clone, Debug)]
 pub struct Change {
-    /// Which.
+    /// The resource.
     pub id: ResourceId,
-    /// Its new bytes; `None` when it is gone.
+    /// The new content, or `None` for a deletion.
     pub bytes: Option<Bytes>,
 }
 
-/// Where the bytes of what is loaded are read again: they are not kept beside what is built from them.
+/// Rereads loaded resources, whose raw bytes are not kept in memory.
 pub trait Bodies {
-    /// The bytes of a loaded resource.
+    /// Returns the bytes of a loaded resource.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// Fails if they cannot be read.
     fn body(&self, id: &ResourceId) -> std::io::Result<Option<Bytes>>;
 }
 
-/// What is loaded. One writer; readers get [`Snapshot`]s.
+/// The loaded configuration. It has a single writer; readers use [`Snapshot`]s.
 #[derive(Debug, Default)]
 pub struct State {
-    /// With what each names.
     resources: HashMap<ResourceId, References>,
-    /// By what is named: those that name it.
+    /// The reverse index of `resources`.
     referrers: HashMap<ResourceId, Referrers>,
     faults: Faults,
     pub(crate) pools: Pools,
@@ -49,10 +48,10 @@ pub struct State {
     snapshot: Snapshot,
 }
 
-/// What a resource names, sorted, each once.
+/// The resources that a resource references, sorted and deduplicated.
 type References = Box<[ResourceId]>;
 
-/// Those that name a resource. Mostly it is one.
+/// The resources that reference a resource. There is usually only one.
 #[derive(Debug)]
 enum Referrers {
     One(ResourceId),
@@ -70,7 +69,7 @@ impl Referrers {
         }
     }
 
-    /// Says whether none is left.
+    /// Returns whether no referrer remains.
     fn remove(&mut self, id: &ResourceId) -> bool {
         match self {
             Referrers::One(one) => one == id,
@@ -89,39 +88,39 @@ impl Referrers {
     }
 }
 
-/// Work of one change.
+/// The scratch state of one rebuild.
 #[derive(Default)]
 pub(crate) struct Batch {
     pub(crate) router: Vec<router::Change<Routes, Host>>,
-    /// Hosts with the same authorities share what is read of them.
+    /// Lets hosts share a parsed CA bundle.
     pub(crate) ca_bundle: BTreeMap<SecretDigest, Arc<CaBundle>>,
 }
 
 impl State {
-    /// What requests see.
+    /// Returns a snapshot for serving requests.
     pub fn snapshot(&self) -> Snapshot {
         self.snapshot.clone()
     }
 
-    /// What is not live, by `kind/name`.
+    /// Returns the resources that are not live.
     pub fn faults(&self) -> &Faults {
         &self.faults
     }
 
-    /// How many resources are loaded.
+    /// Returns the number of loaded resources.
     pub fn len(&self) -> usize {
         self.resources.len()
     }
 
-    /// Whether none is.
+    /// Returns whether no resource is loaded.
     pub fn is_empty(&self) -> bool {
         self.resources.is_empty()
     }
 
-    /// Loads changes. Costs what changes and what refers to that. `bodies` has what is loaded already.
+    /// Applies changes and rebuilds their dependents, which are reread from `bodies`.
     ///
     /// # Errors
-    /// When an envelope does not decode: a controller's bug. Nothing changed.
+    /// Fails without changing anything if an envelope is invalid, which indicates a controller bug.
     pub fn apply(&mut self, changes: Vec<Change>, builder: &Builder, bodies: &dyn Bodies) -> Result<(), Vec<String>> {
         let mut decoded = BTreeMap::new();
         let mut errors = Vec::new();
@@ -151,10 +150,10 @@ impl State {
         Ok(())
     }
 
-    /// Loads these resources into an empty state, one after the other: what is read of one is gone before the next.
+    /// Loads resources into an empty state, decoding one at a time to limit peak memory.
     ///
     /// # Errors
-    /// As in [`State::apply`]. The state is empty then.
+    /// Fails and leaves the state empty if an envelope is invalid.
     pub fn fill(
         &mut self,
         ids: impl IntoIterator<Item = ResourceId>,
@@ -162,7 +161,7 @@ impl State {
         bodies: &dyn Bodies,
     ) -> Result<(), Vec<String>> {
         let ids: BTreeSet<ResourceId> = ids.into_iter().collect();
-        // What is named is there for those that name it.
+        // Register all IDs first, so that references resolve.
         self.resources = ids.iter().map(|id| (id.clone(), References::default())).collect();
         let mut errors = Vec::new();
         self.rebuild(&ids, BTreeMap::new(), builder, bodies, &mut errors);
@@ -173,7 +172,7 @@ impl State {
         Err(errors)
     }
 
-    /// Builds once more what is not live because of its environment. Says whether anything came to life.
+    /// Rebuilds resources with environment faults. Returns whether any such fault cleared.
     pub fn retry(&mut self, builder: &Builder, bodies: &dyn Bodies) -> bool {
         let environment = |fault: &Fault| proxy_api::admin::codes::is_environment(fault.code);
         let before: Vec<String> =
@@ -191,7 +190,7 @@ impl State {
     fn touch_referrers(&self, id: &ResourceId, touched: &mut BTreeSet<ResourceId>) {
         if let Some(referrers) = self.referrers.get(id) {
             referrers.each(|id| {
-                // What is built holds what it names: a route its policy, that its pool, that its certificate.
+                // Dependencies are transitive: route, policy, pool, certificate.
                 if touched.insert(id.clone()) {
                     self.touch_referrers(id, touched);
                 }
@@ -199,7 +198,7 @@ impl State {
         }
     }
 
-    /// Says again what was said before something went wrong.
+    /// Restores the faults after a failed retry.
     pub(crate) fn restore_faults(&mut self, faults: Faults) {
         self.faults = faults;
     }
@@ -207,7 +206,7 @@ impl State {
     fn index_references(&mut self, id: &ResourceId, new: Option<&Loaded>) {
         let mut names = new.map(references_of).unwrap_or_default();
         for named in &mut names {
-            // One copy of a name, whoever says it.
+            // Share the allocation of the name.
             if let Some((known, _)) = self.resources.get_key_value(named) {
                 *named = known.clone();
             }
@@ -230,7 +229,7 @@ impl State {
         }
     }
 
-    /// What is not `loaded` is read again. Only what was never loaded can fail to decode: `errors` says so.
+    /// Rebuilds `touched`, rereading what is not in `loaded`. Only the initial load can add decoding `errors`.
     fn rebuild(
         &mut self,
         touched: &BTreeSet<ResourceId>,
@@ -240,7 +239,7 @@ impl State {
         errors: &mut Vec<String>,
     ) {
         let mut batch = Batch::default();
-        // What is named is built before what names it.
+        // `Kind::ALL` is in dependency order.
         for kind in Kind::ALL {
             for id in touched.iter().filter(|id| id.kind == kind) {
                 self.faults.remove(&id.to_string());
@@ -280,7 +279,7 @@ impl State {
     }
 
     fn unload(&mut self, id: &ResourceId, batch: &mut Batch) {
-        // A name that does not read was never held.
+        // A resource with an invalid name was never loaded.
         let Ok(name) = TypedName::of(id) else { return };
         match name {
             TypedName::Listener(name) => {
@@ -306,7 +305,7 @@ impl State {
     }
 }
 
-/// What a resource names, sorted, each once. Listeners are left out: nothing is rebuilt when one comes or goes.
+/// Listeners are not included, because adding or removing one requires no rebuild.
 fn references_of(loaded: &Loaded) -> References {
     let config::State::Live(body) = &loaded.state else { return References::default() };
     body.references().into_iter().collect()

@@ -1,4 +1,4 @@
-//! The access log: one line a request, written by a thread of its own so that no request waits for a disk.
+//! Writes the access log on a dedicated thread, so that requests never wait for the disk.
 
 mod nginx_format;
 
@@ -18,15 +18,14 @@ use super::Metrics;
 use crate::clock::rfc3339;
 use nginx_format::NginxLine;
 
-/// How many lines may wait for the writer.
 const QUEUE_CAPACITY: usize = 8192;
-/// The longest text of a client's that goes into a line, in characters.
+/// The maximum characters of a client-supplied field.
 const TEXT_MAX: usize = 1024;
 
-/// Where the lines go.
+/// The output of the access log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Destination {
-    /// Nowhere.
+    /// Disabled.
     Off,
     /// Standard output.
     #[default]
@@ -46,66 +45,66 @@ impl FromStr for Destination {
     }
 }
 
-/// One request, or one connection that was passed through. Every form escapes its texts, so no text can end a line or start a field.
+/// The entry for a request or a passthrough connection. Every format escapes text, which prevents log injection.
 #[derive(Debug, Default, Serialize)]
 pub struct Line<'a> {
-    /// When it came (RFC 3339).
+    /// The start time.
     pub time: Time,
     /// The client.
     pub client: Option<Client>,
-    /// The trusted proxy that named the client.
+    /// The trusted proxy that reported the client address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<Client>,
-    /// The port it came to.
+    /// The listener's port.
     pub port: u16,
     /// `HTTP/1.0`, `HTTP/1.1`, `HTTP/2.0`, or `TLS` for passthrough.
     pub protocol: &'a str,
-    /// Whether it came over TLS.
+    /// Whether the connection used TLS.
     pub tls: bool,
-    /// The method.
+    /// The request method.
     pub method: &'a str,
-    /// What it was addressed to; empty if that could not be told.
+    /// The HTTP authority; empty if the request was invalid.
     pub host: &'a str,
-    /// Path and query as the client wrote them, cut to 1,024 characters.
+    /// The path and query as received, truncated to 1,024 characters.
     pub target: &'a str,
-    /// The answer.
+    /// The response status.
     pub status: u16,
-    /// Bytes of the answer's body.
+    /// Response body bytes sent.
     pub bytes: u64,
-    /// Bytes of the request's body that were read.
+    /// Request body bytes read.
     pub request_bytes: u64,
-    /// From its head to the end of the answer, in milliseconds.
+    /// Milliseconds from the request head to the end of the response.
     pub duration_ms: f64,
-    /// The id that the upstream saw.
+    /// The `X-Request-ID` sent upstream.
     #[serde(skip_serializing_if = "str::is_empty")]
     pub id: &'a str,
-    /// The fragment whose route was taken.
+    /// The fragment of the matched route.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fragment: Option<String>,
-    /// The member that answered, or was tried last.
+    /// The member of the last attempt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
-    /// How often a member was tried; not written if it was once.
+    /// The number of attempts; omitted without retries.
     #[serde(skip_serializing_if = "is_once")]
     pub tries: u32,
-    /// Why the proxy itself answered, or what went wrong.
+    /// The reason for a local response or an error.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub why: Option<&'a str>,
-    /// False if the answer did not go through whole.
+    /// `false` if the response was aborted.
     #[serde(skip_serializing_if = "is_true")]
     pub complete: bool,
-    /// The client's program, cut to 1,024 characters.
+    /// The `User-Agent`, truncated to 1,024 characters.
     #[serde(skip_serializing_if = "str::is_empty")]
     pub agent: &'a str,
-    /// The page that led to it; only in the form of ingress-nginx.
+    /// The `Referer`; only in the ingress-nginx format.
     #[serde(skip)]
     pub referer: &'a str,
-    /// Bytes of its head, as HTTP/1.1 writes it; only in the form of ingress-nginx.
+    /// The size of the request head in HTTP/1.1 encoding; only in the ingress-nginx format.
     #[serde(skip)]
     pub head_bytes: u64,
 }
 
-/// A time of day, which each form writes in its own way.
+/// A timestamp that serializes as RFC 3339.
 #[derive(Clone, Copy, Debug)]
 pub struct Time(pub SystemTime);
 
@@ -121,12 +120,12 @@ impl Serialize for Time {
     }
 }
 
-/// Who asked.
+/// A client or proxy address.
 #[derive(Clone, Copy, Debug)]
 pub struct Client {
-    /// Its address.
+    /// The IP address.
     pub address: IpAddr,
-    /// Its port; not known of one that a header names.
+    /// The source port; unknown if the address came from a header.
     pub port: Option<u16>,
 }
 
@@ -145,7 +144,7 @@ impl Serialize for Client {
     }
 }
 
-/// A duration in milliseconds, to the microsecond.
+/// Converts a duration to milliseconds with microsecond precision.
 pub fn milliseconds(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 1e6).round() / 1e3
 }
@@ -160,7 +159,7 @@ fn is_true(b: &bool) -> bool {
     *b
 }
 
-/// The beginning of a text, short enough for the log.
+/// Truncates text to the field length limit.
 pub fn truncate(text: &str) -> &str {
     match text.char_indices().nth(TEXT_MAX) {
         Some((at, _)) => text.get(..at).unwrap_or_default(),
@@ -168,7 +167,7 @@ pub fn truncate(text: &str) -> &str {
     }
 }
 
-/// Takes lines. Clones write to the same place.
+/// A cloneable handle to the access log writer.
 #[derive(Clone, Debug)]
 pub struct AccessLog {
     queue: Option<SyncSender<Vec<u8>>>,
@@ -179,7 +178,7 @@ impl AccessLog {
     /// Opens the destination and starts the writer.
     ///
     /// # Errors
-    /// When the file cannot be opened.
+    /// Fails if the file cannot be opened.
     pub fn open(destination: &Destination, metrics: Arc<Metrics>) -> io::Result<AccessLog> {
         let out: Box<dyn Write + Send> = match destination {
             Destination::Off => return Ok(AccessLog { queue: None, metrics }),
@@ -191,12 +190,12 @@ impl AccessLog {
         Ok(AccessLog { queue: Some(queue), metrics })
     }
 
-    /// Whether lines go anywhere.
+    /// Returns whether the log is enabled.
     pub fn is_on(&self) -> bool {
         self.queue.is_some()
     }
 
-    /// Logs a line. When the writer cannot keep up, the line is lost and counted.
+    /// Queues a line. If the queue is full, the line is dropped and counted.
     pub fn log(&self, line: &Line<'_>, format: AccessLogFormat) {
         let Some(queue) = &self.queue else { return };
         let written = match format {
@@ -219,7 +218,7 @@ fn write_lines(lines: &Receiver<Vec<u8>>, out: Box<dyn Write + Send>) {
     let mut out = BufWriter::with_capacity(64 * 1024, out);
     while let Ok(line) = lines.recv() {
         let mut result = out.write_all(&line);
-        // Whatever waits goes out together.
+        // Batch all queued lines into one flush.
         while let Ok(line) = lines.try_recv() {
             result = result.and_then(|()| out.write_all(&line));
         }
@@ -261,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn long_texts_are_cut_between_characters() {
+    fn truncation_respects_character_boundaries() {
         let long = "ü".repeat(TEXT_MAX + 1);
         assert_eq!(truncate(&long).chars().count(), TEXT_MAX);
         assert_eq!(truncate("short"), "short");

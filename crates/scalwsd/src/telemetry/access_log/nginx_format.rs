@@ -1,11 +1,11 @@
-//! A line of the access log with the fields of the default line of ingress-nginx, in their order.
+//! Formats access log lines like the default format of ingress-nginx.
 
 use std::fmt::{self, Display, Write};
 
 use super::Line;
 use crate::clock::common_log_time;
 
-/// Writes a line, without its end. The user is never named, and what is said of the upstream's answer is of the client's.
+/// Displays a line without a newline. The user is always `-`, and the upstream fields repeat the client response.
 pub(super) struct NginxLine<'a>(pub(super) &'a Line<'a>);
 
 impl Display for NginxLine<'_> {
@@ -13,7 +13,7 @@ impl Display for NginxLine<'_> {
         let line @ Line { status, bytes, protocol, .. } = self.0;
         let seconds = line.duration_ms / 1e3;
         let client = line.client.map(|client| client.address.to_string()).unwrap_or_default();
-        // A connection that is passed through has only a name.
+        // A passthrough connection has only an SNI.
         let target = if line.target.is_empty() { line.host } else { line.target };
         write!(f, "{} - - [{}] ", Field(&client), common_log_time(line.time.0))?;
         write!(f, "\"{} {} {protocol}\" {status} {bytes} ", Field(line.method), Field(target))?;
@@ -27,7 +27,7 @@ impl Display for NginxLine<'_> {
     }
 }
 
-/// A text that can end neither its quotes nor the line; `-` if it is empty.
+/// Displays escaped text, or `-` if it is empty.
 struct Field<'a>(&'a str);
 
 impl Display for Field<'_> {
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_fields_stand_in_their_order_and_none_can_break_out() {
+    fn fields_are_ordered_and_escaped() {
         let line = Line {
             client: Some("[::ffff:192.0.2.7]:4711".parse::<std::net::SocketAddr>().unwrap().into()),
             method: "GET",

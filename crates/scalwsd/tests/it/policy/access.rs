@@ -1,4 +1,4 @@
-//! Lists of networks, how controls are combined, and the order of the steps.
+//! Tests IP lists, `satisfy`, and the order of policy checks.
 
 use config::{Action, RouteAction, ToHttps};
 use scalwsd::telemetry::access_log::Destination;
@@ -9,7 +9,7 @@ use crate::client::{Tls, send, until};
 use crate::fixture::{Fixture, fragment, host, policy, policy_name, pool_name, terminate};
 
 #[tokio::test]
-async fn deny_beats_allow_an_empty_list_allows_nobody_and_no_client_names_its_own_address() {
+async fn deny_overrides_allow_and_an_empty_allow_list_denies_all() {
     let mut guarded = Guarded::new().await;
     for (body, expected) in [
         (json!({"allow": ["127.0.0.2/31"]}), [403, 200, 200]),
@@ -27,11 +27,11 @@ async fn deny_beats_allow_an_empty_list_allows_nobody_and_no_client_names_its_ow
 }
 
 #[tokio::test]
-async fn satisfy_has_its_truth_table_and_no_way_in_brings_a_password_or_a_forged_identity_along() {
+async fn satisfy_combines_controls_and_always_strips_credentials() {
     let mut guarded = Guarded::new().await;
     let basic = json!({"users": guarded.fixture.write_key(ALI)});
     let external = json!({"pool": pool_name("auth"), "target": [], "responseHeaders": ["x-role"]});
-    // By what the service answers: 200, 401, 403, 502.
+    // The expected statuses when the service returns 200, 401, 403 and 502.
     for (satisfy, listed, password, expected) in [
         ("all", true, true, [200, 401, 403, 500]),
         ("all", true, false, [401; 4]),
@@ -71,7 +71,7 @@ async fn every_policy_must_agree_before_a_redirect_but_not_before_the_one_to_htt
 }
 
 #[tokio::test]
-async fn a_route_for_tls_alone_believes_only_the_connection() {
+async fn tls_only_ignores_forwarded_headers() {
     let mut guarded = Guarded::new().await;
     guarded.listen(json!({"forwarded": {"trusted": ["127.0.0.0/8"]}})).await;
     let (http, https) = (guarded.fixture.http, guarded.fixture.https);
@@ -92,7 +92,7 @@ async fn a_route_for_tls_alone_believes_only_the_connection() {
 }
 
 #[tokio::test]
-async fn the_log_says_why_a_request_was_denied_and_the_client_is_not_told() {
+async fn the_denial_reason_is_logged_but_not_returned() {
     let log = tempfile::NamedTempFile::new().unwrap();
     let mut guarded = Guarded::on(Fixture::with_log(Destination::File(log.path().into())).await).await;
     guarded.set_policy(json!({"basic": {"users": guarded.fixture.write_key(ALI)}})).await;

@@ -1,4 +1,4 @@
-//! Cross-origin requests.
+//! Tests CORS.
 
 use serde_json::{Value, json};
 

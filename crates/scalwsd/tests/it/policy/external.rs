@@ -1,4 +1,4 @@
-//! External authentication: what the service is told, and what is made of its answer.
+//! Tests external authentication subrequests and the handling of their responses.
 
 use config::{Action, ForwardAction, PathRewrite, RouteAction};
 use http::Request;
@@ -9,7 +9,7 @@ use crate::backend::refusing;
 use crate::client::{H2, send};
 use crate::fixture::{Edit, act, forward_to, pool_id, pool_name};
 
-/// A policy that asks `auth` for `/check`, but for these fields.
+/// Returns a policy that calls `/check` on the pool `auth`, with `fields` overridden.
 fn external_auth(fields: Value) -> Value {
     let mut external = json!({"pool": pool_name("auth"), "target": [{"text": "/check"}]});
     external.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
@@ -17,7 +17,7 @@ fn external_auth(fields: Value) -> Value {
 }
 
 #[tokio::test]
-async fn the_service_is_told_the_facts_and_nothing_that_the_client_made_up() {
+async fn the_subrequest_has_no_spoofed_headers() {
     let mut guarded = Guarded::new().await;
     guarded.listen(json!({"underscoresInHeaders": true})).await;
     let more = json!([["x-from", [{"header": "x-real-ip"}]], ["x-empty", []]]);
@@ -59,7 +59,7 @@ async fn the_cookies_of_an_http_2_client_reach_the_service_in_one_line() {
 }
 
 #[tokio::test]
-async fn the_backend_hears_listed_headers_from_the_service_alone() {
+async fn identity_headers_come_only_from_the_service() {
     let mut guarded = Guarded::new().await;
     guarded.listen(json!({"underscoresInHeaders": true})).await;
     guarded
@@ -93,7 +93,7 @@ async fn the_backend_hears_listed_headers_from_the_service_alone() {
 }
 
 #[tokio::test]
-async fn nothing_but_2xx_lets_in_and_no_error_page_changes_that() {
+async fn only_2xx_allows_a_request_even_with_error_pages() {
     let mut guarded = Guarded::new().await;
     guarded.set_policy(external_auth(json!({}))).await;
     let mut forward = forward_to("app");
@@ -139,7 +139,7 @@ async fn only_401_leads_to_the_sign_in_and_cookies_come_below_400_or_always() {
 }
 
 #[tokio::test]
-async fn no_request_leads_the_question_to_another_path_of_the_service() {
+async fn the_subrequest_path_cannot_be_traversed() {
     let mut guarded = Guarded::new().await;
     guarded.set_policy(external_auth(json!({"target": [{"text": "/check/"}, {"header": "x-team"}, "target"]}))).await;
     assert_eq!(guarded.fetch(1, "GET /health", &["X-Team: .."]).await.status, 500);
@@ -148,7 +148,7 @@ async fn no_request_leads_the_question_to_another_path_of_the_service() {
 }
 
 #[tokio::test]
-async fn without_a_pool_the_own_host_is_asked_if_its_route_forwards_without_credentials() {
+async fn a_same_host_subrequest_needs_an_unauthenticated_forward_route() {
     let mut guarded = Guarded::new().await;
     guarded.set_policy(external_auth(json!({"pool": null, "target": [{"text": "/oauth2/auth?a=1"}]}))).await;
     let (path, host) = (Some(PathRewrite::Prefix("/v2".into())), Some("inner.example".into()));

@@ -1,4 +1,4 @@
-//! Rates, and requests under way.
+//! Tests rate and concurrency limits.
 
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
@@ -28,7 +28,7 @@ async fn a_rate_counts_each_address_before_its_password_and_outlives_a_change_of
 }
 
 #[tokio::test]
-async fn a_request_is_under_way_until_its_answer_or_its_tunnel_ends() {
+async fn a_concurrency_slot_lasts_until_the_response_or_tunnel_ends() {
     for (response, headers, status) in [("200 OK\r\nContent-Length: 9", &[][..], "200"), (UPGRADED, &[UPGRADE], "101")]
     {
         let mut guarded = Guarded::new().await;

@@ -1,4 +1,4 @@
-//! Policies: one guarded host, and clients from any address of loopback.
+//! Provides a host protected by a policy, and clients on different loopback addresses.
 
 mod access;
 mod basic;
@@ -18,14 +18,14 @@ use crate::backend::{Backend, read_head, scripted};
 use crate::client::{Reply, send, within};
 use crate::fixture::{Fixture, act, forward_to, fragment, host, policy, policy_name, pool, raw};
 
-/// A users file; the password is `open sesame`.
+/// An htpasswd file; the password is `open sesame`.
 const ALI: &str = "ali:{SHA}W8r/fyL/UzygmbNAjq2HbA67qac=";
-/// The headers that ask for WebSocket, and the answer that agrees.
+/// A WebSocket upgrade request and its matching response.
 const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==";
 const UPGRADED: &str =
     "101 Switching\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=";
 
-/// `a.example`, whose paths lead through the policy `p` to the pool `app`. The pool `auth` answers with the status in `X-Status`.
+/// Routes `a.example` through policy `p` to pool `app`. Pool `auth` returns the status in `X-Status`.
 struct Guarded {
     fixture: Fixture,
     backend: Backend,
@@ -65,7 +65,7 @@ impl Guarded {
         assert_eq!(self.fixture.commit([raw(id, None, &body.to_string())]).await.not_live, []);
     }
 
-    /// From now on `app` gives this status and these headers, and keeps the connection until the proxy ends it.
+    /// Makes `app` return this status and headers on keep-alive connections.
     async fn app_responds(&self, response: &'static str) {
         let script = move |_, mut stream: TcpStream| async move {
             while !read_head(&mut stream).await.is_empty() {
@@ -132,7 +132,7 @@ fn values<'h>(head: &'h str, name: &str) -> Vec<&'h str> {
     head.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(": ")).collect()
 }
 
-/// The values of a header of an answer.
+/// Returns all values of a response header.
 fn lines<'r>(reply: &'r Reply, name: &str) -> Vec<&'r str> {
     reply.headers.iter().filter(|(its, _)| its == name).map(|(_, value)| value.as_str()).collect()
 }

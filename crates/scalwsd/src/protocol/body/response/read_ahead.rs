@@ -1,4 +1,4 @@
-//! An answer that is read ahead of its client, so that a slow client does not hold a member up.
+//! Reads a response ahead of the client, so that a slow client does not block the upstream.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -13,12 +13,12 @@ use super::{BodyObserver, ResponseBody};
 use crate::protocol::body::budget::{self, Reservation};
 use crate::protocol::body::{BodyError, Polled};
 
-/// The most bytes of one answer that wait for the client.
+/// The maximum buffered bytes per response.
 const AHEAD_MAX: u32 = 1 << 20;
-/// The most parts, however small.
+/// The maximum buffered frames per response.
 const FRAMES_MAX: usize = 1024;
 
-/// The client's end of such an answer.
+/// The client side of a buffered response body.
 pub struct ReadAhead {
     frames: mpsc::Receiver<Result<Frame<Bytes>, BodyError>>,
     window: Window,
@@ -30,7 +30,7 @@ pub struct ReadAhead {
     _reservation: Option<Reservation>,
 }
 
-/// Bytes that may yet be read ahead.
+/// The remaining buffer space in bytes.
 #[derive(Clone)]
 struct Window {
     left: Arc<Semaphore>,
@@ -38,14 +38,14 @@ struct Window {
 }
 
 impl Window {
-    /// A frame that is larger than all of it passes alone.
+    /// A frame larger than the window uses the whole window.
     fn cost(&self, frame: &Frame<Bytes>) -> u32 {
         u32::try_from(frame.data_ref().map_or(0, Bytes::len)).unwrap_or(u32::MAX).min(self.size)
     }
 }
 
 impl ResponseBody {
-    /// Reads up to a MiB ahead, if the budget has it. `watch` learns what the client took.
+    /// Buffers up to 1 MiB if the budget allows. `observer` is notified of what the client consumed.
     pub fn read_ahead(self, observer: Box<dyn BodyObserver>) -> ResponseBody {
         let (length, complete) = (self.size_hint().exact(), self.is_end_stream());
         let wanted = length.and_then(|length| u32::try_from(length).ok()).unwrap_or(AHEAD_MAX).min(AHEAD_MAX);
@@ -97,7 +97,7 @@ impl ReadAhead {
         self.complete
     }
 
-    /// The bytes that are still to come, if the member said how many there are.
+    /// Returns the remaining bytes if the upstream declared a length.
     pub(super) fn left(&self) -> Option<u64> {
         self.length.map(|length| length.saturating_sub(self.bytes))
     }
