@@ -107,7 +107,7 @@ impl Agent {
     }
 
     /// Returns the configured listeners that are not open.
-    pub(crate) fn failed_listeners(&self) -> impl Iterator<Item = &NotLive> {
+    pub(super) fn failed_listeners(&self) -> impl Iterator<Item = &NotLive> {
         const KIND: &str = "listener/";
         self.not_live
             .range(KIND.to_owned()..)

@@ -88,7 +88,7 @@ impl Report {
     }
 
     /// Sets the wall clock in Unix seconds. It may move backward.
-    pub(crate) fn set_wall_clock(&mut self, now_s: i64) {
+    pub(super) fn set_wall_clock(&mut self, now_s: i64) {
         let before = std::mem::replace(&mut self.certificates.now_s, now_s);
         let passed = self.certificates.by_expiry.range(before.min(now_s)..before.max(now_s));
         for (fleet, id) in passed.flat_map(|(_, keys)| keys).cloned().collect::<Vec<_>>() {
@@ -98,7 +98,7 @@ impl Report {
     }
 
     /// Returns the certificates that an object is served with.
-    pub(crate) fn certificates_of(&self, object: &ObjectId) -> impl Iterator<Item = CertificateStatus> {
+    pub(super) fn certificates_of(&self, object: &ObjectId) -> impl Iterator<Item = CertificateStatus> {
         let resources = self.drafts.get(object).into_iter().flat_map(|draft| &draft.resources);
         resources.filter(|(_, id)| id.kind == Kind::Certificate).filter_map(|key| {
             let dates = *self.certificates.dates.get(key)?;
@@ -109,25 +109,25 @@ impl Report {
     }
 
     /// Returns the object's hosts whose TLS Secret does not exist.
-    pub(crate) fn issuance_candidates_of(&self, object: &ObjectId) -> Vec<IssuanceCandidate> {
+    pub(super) fn issuance_candidates_of(&self, object: &ObjectId) -> Vec<IssuanceCandidate> {
         let hosts = self.drafts.get(object).into_iter().flat_map(|draft| &draft.uncertified);
         hosts.map(|(host, secret)| IssuanceCandidate { host: host.to_string(), secret: secret.to_string() }).collect()
     }
 
     /// Returns the objects that are served with an expired certificate.
-    pub(crate) fn users_of_expired(&self) -> impl Iterator<Item = &ObjectId> {
+    pub(super) fn users_of_expired(&self) -> impl Iterator<Item = &ObjectId> {
         let expired = self.certificates.by_expiry.range(..self.certificates.now_s).flat_map(|(_, keys)| keys);
         expired.flat_map(|(fleet, id)| self.users(fleet, id))
     }
 
     /// Counts the certificates in a state.
-    pub(crate) fn count_certificates(&self, state: Expiry) -> usize {
+    pub(super) fn count_certificates(&self, state: Expiry) -> usize {
         self.certificates.dates.values().filter(|dates| self.certificates.state(**dates) == state).count()
     }
 
     /// Returns up to `count` certificates on each side of now, so that long-expired ones cannot crowd out the next to
     /// expire.
-    pub(crate) fn nearest_expiries(&self, count: usize) -> Vec<(Key, i64)> {
+    pub(super) fn nearest_expiries(&self, count: usize) -> Vec<(Key, i64)> {
         fn each((end, keys): (&i64, &BTreeSet<Key>)) -> impl Iterator<Item = (Key, i64)> {
             keys.iter().map(|key| (key.clone(), *end))
         }

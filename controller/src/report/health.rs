@@ -6,7 +6,7 @@ use status::AgentState;
 use super::{Agent, FleetReport, Report};
 
 /// How long an agent may take to acknowledge a publication or a heartbeat and still be current.
-pub(crate) const GRACE_US: u64 = 1_000_000;
+pub(super) const GRACE_US: u64 = 1_000_000;
 /// How long a disconnected agent without a known pod stays in the report.
 const ABSENT_RETENTION_US: u64 = 3_600_000_000;
 
@@ -36,7 +36,7 @@ impl Agent {
 
 impl FleetReport {
     /// Returns the generation that the agent applied in the current epoch, or 0.
-    pub(crate) fn applied_by(&self, agent: &Agent) -> u64 {
+    pub(super) fn applied_by(&self, agent: &Agent) -> u64 {
         agent.applied.filter(|version| version.epoch == self.version.epoch).map_or(0, |version| version.generation)
     }
 
@@ -55,7 +55,7 @@ impl FleetReport {
     }
 
     /// Returns the age of the agent's oldest unacknowledged publication.
-    pub(crate) fn behind_us(&self, agent: &Agent, now_us: u64) -> Option<u64> {
+    pub(super) fn behind_us(&self, agent: &Agent, now_us: u64) -> Option<u64> {
         let pending =
             [Lane::Configuration, Lane::Members].into_iter().filter_map(|lane| self.pending_since_us(agent, lane));
         pending.min().map(|since| now_us.saturating_sub(since))
@@ -89,7 +89,7 @@ impl FleetReport {
 
     /// Returns why an agent is not current, or "". The text contains no times, so it does not cause repeated status
     /// writes.
-    pub(crate) fn stuck_reason(&self, agent: &Agent, now_us: u64) -> String {
+    pub(super) fn stuck_reason(&self, agent: &Agent, now_us: u64) -> String {
         if let Some(why) = agent.unavailable_reason(now_us) {
             return why.to_owned();
         }
@@ -139,7 +139,7 @@ impl Report {
 }
 
 /// Returns an age in seconds, rounded down to a power of two, so that a day of lag changes a status only 17 times.
-pub(crate) fn rounded_seconds(age_us: u64) -> u64 {
+pub(super) fn rounded_seconds(age_us: u64) -> u64 {
     (age_us / 1_000_000).checked_ilog2().map_or(0, |power| 1 << power)
 }
 

@@ -14,7 +14,7 @@ use super::{Agent, FleetReport, Report};
 use crate::fleets::Fleets;
 
 /// The maximum number of agents named in an object's status.
-pub(crate) const MAX_NAMED_AGENTS: usize = 20;
+pub(super) const MAX_NAMED_AGENTS: usize = 20;
 
 /// What an agent of one fleet must have applied for an object to be live.
 struct Requirements<'a> {
@@ -219,6 +219,6 @@ impl Report {
     }
 }
 
-pub(crate) fn backend_status(backend: &BackendRef, members: &Members) -> BackendStatus {
+pub(super) fn backend_status(backend: &BackendRef, members: &Members) -> BackendStatus {
     BackendStatus { service: backend.to_string(), endpoints: members.iter().map(ToString::to_string).collect() }
 }

@@ -7,17 +7,17 @@ use translate::{Draft, FleetName, ObjectId, Served, Severity};
 use super::{FleetReport, Report};
 
 /// Larger batches of objects are logged as a count.
-pub(crate) const MAX_LOGGED_OBJECTS: usize = 20;
+pub(super) const MAX_LOGGED_OBJECTS: usize = 20;
 /// The number of generations kept in a fleet's history.
-pub(crate) const GENERATIONS: usize = 1024;
+pub(super) const GENERATIONS: usize = 1024;
 
 /// Returns whether the object's owner has something to fix.
-pub(crate) fn has_warning(draft: &Draft) -> bool {
+pub(super) fn has_warning(draft: &Draft) -> bool {
     draft.served != Served::Full || draft.findings.iter().any(|finding| finding.severity == Severity::Warning)
 }
 
 /// Logs a draft if its warnings or its served state changed.
-pub(crate) fn log_draft(reference: &ObjectId, old: Option<&Draft>, new: Option<&Draft>) {
+pub(super) fn log_draft(reference: &ObjectId, old: Option<&Draft>, new: Option<&Draft>) {
     let summary = |draft: Option<&Draft>| {
         draft.map(|d| {
             (d.served, d.findings.iter().filter(|f| f.severity == Severity::Warning).cloned().collect::<Vec<_>>())
@@ -60,7 +60,7 @@ impl FleetReport {
 
 impl Report {
     /// Logs the objects whose change has now reached all connected agents.
-    pub(crate) fn log_applied(&mut self, name: &FleetName, now_us: u64) {
+    pub(super) fn log_applied(&mut self, name: &FleetName, now_us: u64) {
         let Some(fleet) = self.fleets.get_mut(name) else { return };
         let Some((generation, since, objects)) = fleet.take_applied() else { return };
         let agents = fleet.agents.values().filter(|agent| agent.connected).count();

@@ -63,7 +63,7 @@ impl Report {
 
     /// Returns Events for the object's resources that proxies cannot serve, excluding failures of the proxy's
     /// environment.
-    pub(crate) fn rejection_events(&self, object: &ObjectId) -> Vec<Event> {
+    pub(super) fn rejection_events(&self, object: &ObjectId) -> Vec<Event> {
         let mut events = Vec::new();
         let Some(draft) = self.drafts.get(object) else { return events };
         if draft.served == Served::Refused {

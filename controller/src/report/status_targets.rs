@@ -39,7 +39,7 @@ pub(crate) struct StatusTargets {
 
 impl StatusTargets {
     /// Marks an object's status as possibly changed.
-    pub(crate) fn mark_dirty(&mut self, object: &ObjectId) {
+    pub(super) fn mark_dirty(&mut self, object: &ObjectId) {
         if let Some(dirty) = &mut self.dirty
             && self.all.contains_key(object)
         {
@@ -100,7 +100,7 @@ impl Report {
 
     /// Returns whether an object is another controller's Gateway, or a route that attaches to none of this
     /// controller's.
-    pub(crate) fn is_foreign(&self, object: &ObjectId) -> bool {
+    pub(super) fn is_foreign(&self, object: &ObjectId) -> bool {
         let target = (object.kind() != "Ingress").then(|| self.status_targets.all.get(object)).flatten();
         let Some(Object::Gateway(it)) = target.and_then(|target| target.stored.object.as_deref()) else {
             return false;

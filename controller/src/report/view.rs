@@ -37,12 +37,12 @@ impl StatusView {
         parts.flatten()
     }
 
-    pub(crate) fn object_statuses(&self) -> impl Iterator<Item = ObjectStatus> {
+    pub(super) fn object_statuses(&self) -> impl Iterator<Item = ObjectStatus> {
         self.objects(|report, object| report.object_status(object, &self.fleets, self.report.now_us()))
             .chain(self.report.read(Report::file_objects))
     }
 
-    pub(crate) fn backend_statuses(&self) -> impl Iterator<Item = BackendStatus> {
+    pub(super) fn backend_statuses(&self) -> impl Iterator<Item = BackendStatus> {
         let mut after = None;
         let parts = std::iter::from_fn(move || {
             let part = self.report.read(|report| report.backends_after(after.as_ref(), CHUNK));

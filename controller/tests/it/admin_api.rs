@@ -556,7 +556,7 @@ async fn an_applied_object_is_not_live_if_the_proxy_cannot_serve_it() {
         .with(|fleet| fleet.members().iter().next().unwrap().0.to_string());
     controller.record("other", AgentEvent::MembersRejected { set, message: "too many".to_owned() });
     controller.apply("other", Vec::new());
-    assert!(controller.not_live_reason("a").await.contains("too many"), "an acknowledgement takes no refusal back");
+    assert!(controller.not_live_reason("a").await.contains("too many"), "an ACK does not clear the rejection");
     let (code, response) = controller.wait(&[], 10_000).await;
     assert_eq!((code, &response["unserved"]), (200, &json!(2)), "{response}");
     let elsewhere = controller.call("POST", "/v1/wait", json!({ "namespace": "shop", "timeout_ms": 10_000 })).await.1;

@@ -153,7 +153,7 @@ async fn a_fleet_is_created_and_deleted_with_its_object() {
     assert!(shared.with(|fleet| fleet.is_ended()), "its sessions are closed");
     assert!(shared.with(|fleet| fleet.resources().next().is_some()), "and that is no removal");
     assert!(!declared.borrow_and_update().fleets.contains_key(&edge));
-    let gone = AgentEvent::Disconnected { session: 1, why: "told".to_owned(), silent: false };
+    let gone = AgentEvent::Disconnected { session: 1, why: "closed".to_owned(), silent: false };
     controller.publisher.report.record(&edge, "edge-0", gone);
     assert_eq!(controller.fleets(), ["scalws/default"], "a late event must not recreate the fleet");
     assert!(!controller.publisher.quarantine(&edge, "edge-0", &[]));
