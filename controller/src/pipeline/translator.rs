@@ -40,7 +40,7 @@ impl Translator {
     }
 
     /// Returns the active objects.
-    pub fn world(&self) -> &ClusterState {
+    pub fn cluster(&self) -> &ClusterState {
         self.engine.cluster()
     }
 
@@ -147,7 +147,7 @@ mod tests {
             let mut seen = Translation::default();
             outcome.deltas.iter().for_each(|delta| seen.apply(delta));
             assert_eq!(outcome.faults.len(), 1);
-            assert_eq!(seen, translate::translate(translator.world()), "including the listeners");
+            assert_eq!(seen, translate::translate(translator.cluster()), "including the listeners");
         }
     }
 
@@ -165,10 +165,10 @@ mod tests {
         assert_eq!(second.faults.iter().map(ToString::to_string).collect::<Vec<_>>(), ["ConfigMap/default/bad"]);
         assert_eq!(second.applied.len(), 2);
         take(&mut seen, &second);
-        assert_eq!(seen, translate::translate(translator.world()), "the deltas add up to a full translation");
-        assert_eq!(translator.world().len(), 3);
+        assert_eq!(seen, translate::translate(translator.cluster()), "the deltas add up to a full translation");
+        assert_eq!(translator.cluster().len(), 3);
         let third = translator.apply(vec![ingress("b", "d.example")]);
         take(&mut seen, &third);
-        assert_eq!(seen, translate::translate(translator.world()));
+        assert_eq!(seen, translate::translate(translator.cluster()));
     }
 }

@@ -279,7 +279,7 @@ impl Worker {
             }
         }
         self.publish(passed, oldest);
-        let state = self.translator.world();
+        let state = self.translator.cluster();
         for part in versions.chunks(CHUNK) {
             self.publisher
                 .report
@@ -311,14 +311,14 @@ impl Worker {
         let changed: Vec<_> = outcome.applied.iter().filter_map(Change::object_id).collect();
         if !self.declared || changed.iter().any(|object| Declared::depends_on(object.kind())) {
             self.declared = true;
-            self.publisher.fleets.declare(Declared::of(self.translator.world()));
+            self.publisher.fleets.declare(Declared::of(self.translator.cluster()));
         }
         self.update_status_inputs(changed);
     }
 
     /// Updates what only status writes depend on. Runs after publishing, so that it does not delay the push.
     fn update_status_inputs(&self, mut changed: Vec<ObjectId>) {
-        let state = self.translator.world();
+        let state = self.translator.cluster();
         if changed.iter().any(|object| matches!(object.kind(), "ProxyFleet" | "Service")) {
             let addresses = state.addresses();
             self.publisher.report.update(|report| report.set_addresses(addresses));
@@ -344,7 +344,7 @@ impl Worker {
     fn debug_objects(&self) -> Value {
         let objects: Vec<Value> = self
             .translator
-            .world()
+            .cluster()
             .iter()
             .map(|object| {
                 let metadata = object.metadata();

@@ -60,8 +60,8 @@ impl SharedReport {
     }
 
     /// Replaces a fleet's expected pods.
-    pub fn set_expected_pods(&self, fleet: &FleetName, roster: ExpectedPods) {
-        self.update(|report| report.set_expected_pods(fleet, roster, self.now_us()));
+    pub fn set_expected_pods(&self, fleet: &FleetName, pods: ExpectedPods) {
+        self.update(|report| report.set_expected_pods(fleet, pods, self.now_us()));
     }
 
     /// Records an agent event.
