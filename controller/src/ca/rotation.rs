@@ -146,6 +146,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(testkit::scaled(24, 256)))]
+
         /// Agents and signing replicas always trust each other, for any leader timing, partition and choice of replica.
         #[test]
         fn at_no_moment_does_an_end_distrust_the_other(

@@ -321,7 +321,7 @@ fn faults() -> impl Strategy<Value = Vec<(u64, Fault)>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: testkit::scaled(40, 200), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn each_epoch_has_one_leader_and_a_leader_emerges_after_faults(

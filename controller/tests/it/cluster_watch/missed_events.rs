@@ -73,7 +73,8 @@ async fn all_missed_events_are_detected() {
     let controller = Controller::start(server, &settings).await;
     controller.ready().await;
     let mut random = StdRng::seed_from_u64(0x5ca1ab1e);
-    for number in 0..1_000 {
+    let rounds = testkit::scaled(100, 1_000);
+    for number in 0..rounds {
         let truth = controller.api.with(|server| {
             match random.random_range(0..4) {
                 // An aborted watch resumes.
@@ -95,7 +96,7 @@ async fn all_missed_events_are_detected() {
         assert_eq!(active(&controller).await, truth, "round {number}");
     }
     let differed: u64 = SAMPLES.iter().map(|sample| controller.restarts(sample.kind, "differs")).sum();
-    assert!(differed > 100, "only {differed} rounds lost an event, so this shows little");
+    assert!(differed > rounds / 10, "only {differed} rounds lost an event, so this shows little");
 }
 
 #[tokio::test(flavor = "multi_thread")]

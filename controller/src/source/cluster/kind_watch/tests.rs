@@ -349,7 +349,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
+    #![proptest_config(ProptestConfig::with_cases(testkit::scaled(80, 400)))]
 
     #[test]
     fn the_cache_converges_to_the_server_state(streaming in any::<bool>(), steps in prop::collection::vec(step(), 0..120)) {
