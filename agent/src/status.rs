@@ -215,7 +215,7 @@ mod tests {
         let status = Arc::new(Status::default());
         let directory = tempfile::tempdir().unwrap();
         let admin = directory.path().join("admin.sock");
-        let _never_answers = UnixListener::bind(&admin).unwrap();
+        let _never_responds = UnixListener::bind(&admin).unwrap();
         let serving = serve_on(listener, Arc::clone(&status), &admin);
         let ask = async |path: &str| {
             let mut stream = TcpStream::connect(address).await.unwrap();

@@ -35,12 +35,12 @@ fn ca(signer: &CaPem, also: &[&CaPem]) -> Ca {
 /// Reads the CA file at each enrollment.
 struct Files {
     addresses: SharedAddresses,
-    trust: Arc<Mutex<String>>,
+    ca_file: Arc<Mutex<String>>,
 }
 
 impl Bootstrap for Files {
     async fn credentials(&mut self) -> Result<Bootstrapped, BootstrapError> {
-        let ca_bundle = bundle_from_pem(&self.trust.lock().unwrap()).unwrap();
+        let ca_bundle = bundle_from_pem(&self.ca_file.lock().unwrap()).unwrap();
         Ok(Bootstrapped { token: Zeroizing::new("right".to_owned()), ca_bundle })
     }
 
@@ -55,7 +55,7 @@ struct Agent {
     _fake: FakeProxy,
     status: Arc<Status>,
     addresses: SharedAddresses,
-    trust: Arc<Mutex<String>>,
+    ca_file: Arc<Mutex<String>>,
     tasks: Vec<tokio::task::AbortHandle>,
 }
 
@@ -68,14 +68,14 @@ impl Agent {
             Options { volume: dir.path().to_owned(), admin: fake.socket(), scalwsd: "/nonexistent/scalwsd".into() };
         let (hand_over, opened) = mpsc::channel(1);
         let status = Arc::new(Status::default());
-        let (addresses, trust) = (SharedAddresses::default(), Arc::new(Mutex::new(trusted.certificate_pem.clone())));
+        let (addresses, ca_file) = (SharedAddresses::default(), Arc::new(Mutex::new(trusted.certificate_pem.clone())));
         let driver = Driver::start(&options, Arc::clone(&status)).unwrap();
-        let files = Files { addresses: Arc::clone(&addresses), trust: Arc::clone(&trust) };
+        let files = Files { addresses: Arc::clone(&addresses), ca_file: Arc::clone(&ca_file) };
         let tasks = vec![
             tokio::spawn(driver.run(opened)).abort_handle(),
             tokio::spawn(connection::run(files, hand_over, Arc::clone(&status))).abort_handle(),
         ];
-        Agent { _dir: dir, _fake: fake, status, addresses, trust, tasks }
+        Agent { _dir: dir, _fake: fake, status, addresses, ca_file, tasks }
     }
 
     fn controller(&self, ca: Ca, epoch: u64) -> Controller {
@@ -137,7 +137,7 @@ async fn ca_rotation_succeeds_with_a_stale_ca_file() {
     .await;
     let controller = agent.controller(ca(&new, &[]), 2);
     applies(&controller, "under the new one alone, after a loss").await;
-    assert_eq!(*agent.trust.lock().unwrap(), old.certificate_pem);
+    assert_eq!(*agent.ca_file.lock().unwrap(), old.certificate_pem);
 }
 
 #[tokio::test]
@@ -146,7 +146,7 @@ async fn a_ca_replaced_without_overlap_is_read_from_the_ca_file() {
     let agent = Agent::start(&first);
     let controller = agent.controller(ca(&first, &[]), 1);
     applies(&controller, "under the first").await;
-    agent.trust.lock().unwrap().clone_from(&second.certificate_pem);
+    agent.ca_file.lock().unwrap().clone_from(&second.certificate_pem);
     controller.swap(ca(&second, &[]));
     controller.enrolls("renewed under the second, beside the stream", 2).await;
     applies(&controller, "under the second").await;
@@ -154,7 +154,7 @@ async fn a_ca_replaced_without_overlap_is_read_from_the_ca_file() {
 
     drop(controller);
     until("the stream is lost", || agent.status.connected.get() == 0).await;
-    agent.trust.lock().unwrap().clone_from(&third.certificate_pem);
+    agent.ca_file.lock().unwrap().clone_from(&third.certificate_pem);
     let controller = agent.controller(ca(&third, &[]), 2);
     applies(&controller, "under the third").await;
 }

@@ -103,7 +103,7 @@ async fn finds_the_leader_and_handles_a_leader_change() {
     let published = first.handler.fleet.publish(change("1"));
     let _agent = Agent::start(list, &ca);
     until("the leader's configuration is applied", || first.applied(published.root)).await;
-    assert!(!second.heard(|event| matches!(event, Event::Welcomed)), "a follower served");
+    assert!(!second.has_event(|event| matches!(event, Event::Welcomed)), "a follower served");
     // The second replica becomes the leader, and the first redirects to it.
     let published = second.handler.fleet.publish(change("2"));
     second.handler.role.send_replace(Role::Leading);
@@ -156,7 +156,7 @@ async fn stays_with_an_unsure_leader_until_another_replica_is_reachable() {
     let published = leader.handler.fleet.publish(change("2"));
     leader.handler.role.send_replace(Role::Leading);
     until("a recovered leader resumes pushing", || leader.applied(published.root)).await;
-    assert!(!leader.heard(|event| matches!(event, Event::Closed(_))), "the stream was given up for nothing");
+    assert!(!leader.has_event(|event| matches!(event, Event::Closed(_))), "the stream was given up for nothing");
     drop(agent);
 
     let second = Controller::replica(&ca, "127.0.0.2", 2, Role::Standby, 200);

@@ -151,7 +151,7 @@ fn an_agent_crash_during_recovery_does_not_change_the_nack() {
             model.push(&bad, (1, 3));
         }
         assert!(model.kill.is_none());
-        assert!(model.scalwsd.crashes <= 2, "effect {at}: {} deaths", model.scalwsd.crashes);
+        assert!(model.scalwsd.crashes <= 2, "effect {at}: {} crashes", model.scalwsd.crashes);
         assert_eq!(model.core.facts().quarantined, vec![leaf], "effect {at}");
         assert_eq!(last_refusal(&model).map(|r| r.1), Some(vec![leaf]), "effect {at}");
         model.assert_consistent();

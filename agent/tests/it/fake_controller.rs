@@ -128,7 +128,7 @@ impl Controller {
         let slots = slots(&ca.load());
         let [push_tls, enroll_tls] = slots.clone();
         let enrolled = Arc::new(AtomicUsize::new(0));
-        let (counted, held) = (enrolled.clone(), ca.clone());
+        let (counted, current) = (enrolled.clone(), ca.clone());
         let bind = || {
             let listener = std::net::TcpListener::bind((host, 0)).unwrap();
             listener.set_nonblocking(true).unwrap();
@@ -150,7 +150,7 @@ impl Controller {
             let tokens = Tokens(JoinKey::of(&ca.load()), counted);
             enroll::serve(enroll, enroll_tls, limits, rate, ca, tokens, std::future::pending()).await.unwrap();
         });
-        Controller { handler, addresses: here, enrolled, ca: held, slots, silenced: None, runtime: Some(runtime) }
+        Controller { handler, addresses: here, enrolled, ca: current, slots, silenced: None, runtime: Some(runtime) }
     }
 
     /// Replaces the CA without closing existing connections.
@@ -175,7 +175,7 @@ impl Controller {
         self.runtime.as_ref().unwrap().spawn(async move { receiver.recv().unwrap_or_default() });
     }
 
-    pub fn heard(&self, desired: impl Fn(&Event) -> bool) -> bool {
+    pub fn has_event(&self, desired: impl Fn(&Event) -> bool) -> bool {
         self.handler.events.lock().unwrap().iter().any(desired)
     }
 

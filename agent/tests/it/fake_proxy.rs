@@ -135,12 +135,12 @@ async fn response(directory: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<I
                 }
                 Method::PATCH => {
                     let patch: PatchMembers = serde_json::from_slice(&body).unwrap();
-                    let held = scalwsd.sets.get(name.as_str());
-                    let digest = held.map_or(digest::members(&name, []), |held| held.digest);
-                    match held.filter(|held| held.digest == patch.base) {
+                    let current = scalwsd.sets.get(name.as_str());
+                    let digest = current.map_or(digest::members(&name, []), |current| current.digest);
+                    match current.filter(|current| current.digest == patch.base) {
                         None => json(StatusCode::CONFLICT, &MembersResponse { digest }),
-                        Some(held) => {
-                            let set = held.changed(&name, &arcs(patch.add), &arcs(patch.remove));
+                        Some(current) => {
+                            let set = current.changed(&name, &arcs(patch.add), &arcs(patch.remove));
                             let digest = set.digest;
                             scalwsd.sets.insert(name.as_str().into(), set);
                             json(StatusCode::OK, &MembersResponse { digest })

@@ -63,8 +63,8 @@ async fn an_agent_killed_before_any_effect_loses_nothing() {
             loop {
                 tokio::select! {
                     () = until(&what, done) => break,
-                    died = agent.wait(), if !killed => {
-                        assert!(died.unwrap().signal().is_some(), "the fault ended it");
+                    crashed = agent.wait(), if !killed => {
+                        assert!(crashed.unwrap().signal().is_some(), "the fault ended it");
                         killed = true;
                         agent = spawn(&fake, dir.path(), None, &args);
                     }

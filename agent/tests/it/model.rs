@@ -89,7 +89,7 @@ impl Volume {
         let rewritten = Rewrite::of(&self.config[..settled], journal).expect("what settled can be read");
         let mut new = Vec::new();
         rewritten.write_to(&mut new).unwrap();
-        assert_eq!(new.len() as u64, rewritten.len(), "it is as long as it said");
+        assert_eq!(new.len() as u64, rewritten.len(), "the predicted length is correct");
         self.compacted = (new.len() <= self.room()).then_some(new);
         self.compacted.is_some()
     }
@@ -277,10 +277,10 @@ impl Model {
     fn perform(&mut self, effects: Vec<Effect>) {
         let mut queue: VecDeque<Effect> = effects.into();
         let mut failed: BTreeSet<File> = BTreeSet::new();
-        let mut answers: VecDeque<Input> = VecDeque::new();
+        let mut responses: VecDeque<Input> = VecDeque::new();
         loop {
             let Some(effect) = queue.pop_front() else {
-                let Some(response) = answers.pop_front() else { return };
+                let Some(response) = responses.pop_front() else { return };
                 failed.clear();
                 queue = self.core.step(response).into();
                 continue;
@@ -307,8 +307,8 @@ impl Model {
                     Crash::Agent | Crash::AgentTorn => return self.restart_agent(),
                     Crash::Scalwsd => {
                         self.restart_scalwsd();
-                        answers.push_back(Input::Down);
-                        answers.push_back(Input::Up(self.scalwsd.config()));
+                        responses.push_back(Input::Down);
+                        responses.push_back(Input::Up(self.scalwsd.config()));
                         match effect {
                             // A compaction is unaffected and is handled below.
                             Effect::Compact { .. } => {}
@@ -343,87 +343,88 @@ impl Model {
                     }
                     Some((_, Crash::Scalwsd)) => {
                         self.restart_scalwsd();
-                        answers.push_back(Input::Down);
-                        answers.push_back(Input::Up(self.scalwsd.config()));
+                        responses.push_back(Input::Down);
+                        responses.push_back(Input::Up(self.scalwsd.config()));
                     }
                 }
                 let len = self.volume.adopt();
-                answers.push_back(Input::Replaced { file: File::Config, len });
+                responses.push_back(Input::Replaced { file: File::Config, len });
                 continue;
             }
             if let Some(done) = self.volume.perform(&effect) {
                 match effect {
                     Effect::Replace { file, .. } => {
                         let len = done.then(|| self.volume.file(file).len() as u64);
-                        answers.push_back(Input::Replaced { file, len });
+                        responses.push_back(Input::Replaced { file, len });
                     }
                     other if !done => {
                         let file = other.file().expect("every write has its file");
                         failed.insert(file);
-                        answers.push_back(Input::VolumeFailed { file, message: "no room".to_owned() });
+                        responses.push_back(Input::VolumeFailed { file, message: "no room".to_owned() });
                     }
                     _ => {}
                 }
                 continue;
             }
-            self.call(effect, &mut answers);
+            self.call(effect, &mut responses);
         }
     }
 
-    fn call(&mut self, effect: Effect, answers: &mut VecDeque<Input>) {
-        let died = |model: &mut Model, answers: &mut VecDeque<Input>| {
+    fn call(&mut self, effect: Effect, responses: &mut VecDeque<Input>) {
+        let crashed = |model: &mut Model, responses: &mut VecDeque<Input>| {
             model.restart_scalwsd();
-            answers.push_back(Input::Down);
-            answers.push_back(Input::Up(model.scalwsd.config()));
+            responses.push_back(Input::Down);
+            responses.push_back(Input::Up(model.scalwsd.config()));
         };
         match effect {
             Effect::Reload { journal, commit } => {
                 let result = self.scalwsd.reload(&self.volume, &journal, commit);
                 let gone = result == Err(CallError::Gone);
-                answers.push_back(Input::Reloaded { result, timings: Timings::default() });
+                responses.push_back(Input::Reloaded { result, timings: Timings::default() });
                 if gone {
-                    died(self, answers);
+                    crashed(self, responses);
                 }
             }
             Effect::ReadBack => {
-                answers.push_back(Input::ReadBack { result: Ok(self.scalwsd.config()), took_us: 1 });
+                responses.push_back(Input::ReadBack { result: Ok(self.scalwsd.config()), took_us: 1 });
             }
             Effect::Check { journal, commit } => {
                 let read = Scalwsd::read(&self.volume, &journal, commit);
                 let (state, _) = read.expect("a commit that is checked is in the journal");
                 let crashing = |key: &Key| !self.scalwsd.check_is_blind && self.scalwsd.crashing.contains(&state[key]);
-                answers.push_back(Input::Checked { dead: state.keys().filter(|key| crashing(key)).cloned().collect() });
+                responses
+                    .push_back(Input::Checked { dead: state.keys().filter(|key| crashing(key)).cloned().collect() });
             }
             Effect::ListUpstreams => {
                 let sets = self.scalwsd.sets.iter().map(|(name, set)| (name.clone(), set.digest)).collect();
-                answers.push_back(Input::Upstreams(Ok(sets)));
+                responses.push_back(Input::Upstreams(Ok(sets)));
             }
             Effect::PutMembers { set, members } => {
                 if self.scalwsd.crashing_member.as_ref().is_some_and(|m| members.contains(m)) {
-                    answers.push_back(Input::MembersUpdated(Err(CallError::Gone)));
-                    return died(self, answers);
+                    responses.push_back(Input::MembersUpdated(Err(CallError::Gone)));
+                    return crashed(self, responses);
                 }
                 let taken = MemberSet::new(&set, members.to_vec());
-                answers.push_back(Input::MembersUpdated(Ok(Some(taken.digest))));
+                responses.push_back(Input::MembersUpdated(Ok(Some(taken.digest))));
                 self.scalwsd.sets.insert(set, taken);
             }
             Effect::PatchMembers { set, base, add, remove } => {
-                let held = self.scalwsd.sets.get(&set);
-                match held {
-                    Some(held) if held.digest == base => {
-                        let taken = held.changed(&set, &add, &remove);
-                        answers.push_back(Input::MembersUpdated(Ok(Some(taken.digest))));
+                let current = self.scalwsd.sets.get(&set);
+                match current {
+                    Some(current) if current.digest == base => {
+                        let taken = current.changed(&set, &add, &remove);
+                        responses.push_back(Input::MembersUpdated(Ok(Some(taken.digest))));
                         self.scalwsd.sets.insert(set, taken);
                     }
-                    held => {
-                        let has = held.map_or(digest::members(&set, []), |held| held.digest);
-                        answers.push_back(Input::MembersUpdated(Err(CallError::Conflict(has))));
+                    current => {
+                        let has = current.map_or(digest::members(&set, []), |current| current.digest);
+                        responses.push_back(Input::MembersUpdated(Err(CallError::Conflict(has))));
                     }
                 }
             }
             Effect::DeleteMembers { set } => {
                 self.scalwsd.sets.remove(&set);
-                answers.push_back(Input::MembersUpdated(Ok(None)));
+                responses.push_back(Input::MembersUpdated(Ok(None)));
             }
             Effect::Report(report) => self.reports.push(report),
             Effect::Fatal(why) => self.fatal = Some(why),
@@ -433,7 +434,7 @@ impl Model {
 
     /// Returns a transfer from the agent's state to the desired state.
     pub fn transfer_to(&mut self, desired: &Desired, version: (u64, u64)) -> Transfer {
-        let held: BTreeMap<Key, Bytes> = {
+        let current: BTreeMap<Key, Bytes> = {
             use push::agent_session::LocalState;
             let resources = Replay::of(&self.volume.config).resources;
             LocalState::tree(&self.core).iter().map(|(key, _)| (key.clone(), resources[key].body.clone())).collect()
@@ -441,7 +442,7 @@ impl Model {
         let base_root = self.core.facts().root;
         let puts: Vec<TransferPut> = desired
             .iter()
-            .filter(|(key, (body, _))| held.get(*key) != Some(body))
+            .filter(|(key, (body, _))| current.get(*key) != Some(body))
             .map(|(key, (body, secrets))| TransferPut {
                 key: key.clone(),
                 body: body.clone(),
@@ -457,7 +458,7 @@ impl Model {
             base_root,
             root: root_of(desired),
             puts,
-            removes: held.keys().filter(|key| !desired.contains_key(*key)).cloned().collect(),
+            removes: current.keys().filter(|key| !desired.contains_key(*key)).cloned().collect(),
             blobs,
         }
     }
@@ -484,8 +485,8 @@ impl Model {
         assert_eq!(self.fatal, None);
         let facts = self.core.facts();
         let resources = Replay::of(&self.volume.config).resources;
-        let held: BTreeMap<Key, Bytes> = resources.iter().map(|(k, s)| (k.clone(), s.body.clone())).collect();
-        assert_eq!(self.scalwsd.state, held, "scalwsd runs what the agent accepted");
+        let current: BTreeMap<Key, Bytes> = resources.iter().map(|(k, s)| (k.clone(), s.body.clone())).collect();
+        assert_eq!(self.scalwsd.state, current, "scalwsd runs what the agent accepted");
         let named: BTreeSet<Digest> = resources.values().flat_map(|s| s.secrets.iter().copied()).collect();
         let files: BTreeSet<Digest> = self.volume.keys.keys().copied().collect();
         assert_eq!(files, named, "exactly the keys that the accepted state names are on the volume");

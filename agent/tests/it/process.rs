@@ -42,7 +42,7 @@ fn a_supervised_agent_disables_core_dumps_and_exits_when_stdin_closes() {
         .args(accepting.agent_args(dir.path(), &certificate))
         .spawn()
         .unwrap();
-    let welcomed = || Ok(accepting.heard(|event| matches!(event, Event::Welcomed)));
+    let welcomed = || Ok(accepting.has_event(|event| matches!(event, Event::Welcomed)));
     testkit::until(Duration::from_secs(10), "the agent connects", welcomed).unwrap();
     let limits = std::fs::read_to_string(format!("/proc/{}/limits", child.id())).unwrap();
     let cores = limits.lines().find(|line| line.starts_with("Max core file size")).unwrap();
@@ -78,14 +78,14 @@ fn enrolls_with_a_join_token_and_exits_on_sigterm() {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
     let claims = Claims { agent: crate::fake_controller::identity(), not_after: now + 60 };
     let token = JoinKey::of(&ca.load()).issue(&claims).unwrap();
-    let (token_file, trust_file) = (dir.path().join("token"), dir.path().join("ca.crt"));
-    std::fs::write(&trust_file, certificate).unwrap();
+    let (token_file, ca_file) = (dir.path().join("token"), dir.path().join("ca.crt"));
+    std::fs::write(&ca_file, certificate).unwrap();
     let start = || {
         let port = |address: &str| address.rsplit_once(':').unwrap().1.to_owned();
         let mut command = agent();
         command.args(["--controller", "127.0.0.7", "--controller", "localhost", "--enroll-port"]);
         command.arg(port(&accepting.addresses.enroll)).arg("--push-port").arg(port(&accepting.addresses.push));
-        command.arg("--ca-file").arg(&trust_file).arg("--token").arg(&token_file);
+        command.arg("--ca-file").arg(&ca_file).arg("--token").arg(&token_file);
         command.arg("--volume").arg(dir.path()).arg("--admin").arg(dir.path().join("admin.sock")).arg("--scalwsd");
         command.arg("/nonexistent/scalwsd").spawn().unwrap()
     };
@@ -101,7 +101,7 @@ fn enrolls_with_a_join_token_and_exits_on_sigterm() {
         // Closing stdin does not stop an unsupervised agent.
         drop(child.stdin.take());
         let began = Instant::now();
-        while !accepting.heard(|event| matches!(event, Event::Welcomed)) {
+        while !accepting.has_event(|event| matches!(event, Event::Welcomed)) {
             assert!(child.try_wait().unwrap().is_none(), "it ended by itself");
             assert!(began.elapsed() < Duration::from_secs(10), "it is served within 10 s");
             // sleep: polling interval.

@@ -62,7 +62,7 @@ fn signing_uses_only_the_public_key_of_the_csr() {
     let (_, leaf) = x509_parser::parse_x509_certificate(&signed.chain[0]).unwrap();
     assert_eq!(AgentIdentity::from_certificate(&signed.chain[0]).unwrap().spiffe_id(), agent().spiffe_id());
     let subject: Vec<_> = leaf.subject().iter_attributes().map(|attribute| attribute.as_str().unwrap()).collect();
-    assert_eq!(subject, [agent().pod], "the name that was proven, and nothing of the request");
+    assert_eq!(subject, [agent().pod], "only the authenticated name is used");
     assert_eq!(leaf.public_key().subject_public_key.data.as_ref(), key.public_key_raw());
     let usage = leaf.extended_key_usage().unwrap().unwrap().value;
     assert!(usage.client_auth && !usage.server_auth && !usage.any && usage.other.is_empty());

@@ -92,7 +92,7 @@ fn errors_do_not_include_the_token() {
 #[test]
 fn a_ca_directory_is_private_reusable_and_never_overwritten() {
     let dir = tempfile::tempdir().unwrap();
-    let directory = dir.path().join("new/authority");
+    let directory = dir.path().join("new/ca");
     let make = || ca_dir::create(&directory, "test", SystemTime::now(), Duration::from_secs(3_600));
     make().unwrap();
     let mode = |path: &std::path::Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;

@@ -535,7 +535,7 @@ fn a_short_transfer_is_one_message_with_every_check_of_a_long_one() {
     let mut fixture = Fixture::new();
     let effects =
         fixture.receive(Down::Begin(Begin { bytes: 100, whole: whole.clone(), ..fixture.begin(2, &changes) }));
-    assert_eq!(closed(&effects), Some(&Close::Protocol("a chunk is missing")), "it is shorter than it says");
+    assert_eq!(closed(&effects), Some(&Close::Protocol("a chunk is missing")), "it is shorter than announced");
 
     let mut fixture = Fixture::new();
     let long = Some(Bytes::from(vec![0; limits::CHUNK + 1]));
@@ -619,20 +619,20 @@ fn a_member_delta_defaults_to_the_previous_message_as_base() {
     };
     let three = ["a", "b", "c"];
     let mut fixture = Fixture::new();
-    let held = MemberSet::new("s", three.map(Arc::from).to_vec());
-    let first = fixture.receive(message(1, "s", digest_prefix(held.digest), vec![1], &["a", "c"]));
+    let current = MemberSet::new("s", three.map(Arc::from).to_vec());
+    let first = fixture.receive(message(1, "s", digest_prefix(current.digest), vec![1], &["a", "c"]));
     let second = fixture.receive(message(2, "", Bytes::new(), vec![0], &["c"]));
-    let mut held = held;
+    let mut current = current;
     for (effects, left) in [(first, vec!["a", "c"]), (second, vec!["c"])] {
         let [Effect::Members { change, digest, .. }] = &effects[..] else { panic!("{effects:?}") };
-        held = change.result("s", Some(&held)).expect("the base is the message before");
-        assert!(digest.fits(&held.digest));
-        assert_eq!(held.members.iter().map(|member| &**member).collect::<Vec<_>>(), left);
-        assert_eq!(change.result("s", None), None, "nothing is held");
+        current = change.result("s", Some(&current)).expect("the base is the message before");
+        assert!(digest.fits(&current.digest));
+        assert_eq!(current.members.iter().map(|member| &**member).collect::<Vec<_>>(), left);
+        assert_eq!(change.result("s", None), None, "the set does not exist");
     }
     let effects = fixture.receive(message(3, "", Bytes::new(), vec![1], &["c"]));
     let [Effect::Members { change, .. }] = &effects[..] else { panic!("{effects:?}") };
-    assert_eq!(change.result("s", Some(&held)), None, "there is no second member");
+    assert_eq!(change.result("s", Some(&current)), None, "there is no second member");
     let effects = fixture.receive(message(4, "", Bytes::new(), vec![1, 0], &["c"]));
     assert!(matches!(sent(&effects)[..], [Up::MembersRefused(_), ..]), "not ascending: {effects:?}");
     let mut fixture = Fixture::new();

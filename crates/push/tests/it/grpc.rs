@@ -520,7 +520,7 @@ async fn connections_of_one_source_are_bounded() {
     assert!(third.is_err());
     // Closing a connection frees its permit.
     drop(second);
-    within("a free place", async {
+    within("a free permit", async {
         while client::connect(&controller.push.to_string(), &controller.good("uid-3")).await.is_err() {
             tokio::task::yield_now().await;
         }

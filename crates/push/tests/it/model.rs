@@ -49,7 +49,7 @@ impl LocalState for Volume {
 impl Volume {
     /// Applies a transfer as a real agent would, and checks what the session promised.
     pub fn apply(&mut self, transfer: &Transfer) {
-        assert_eq!(self.tree.root(), transfer.base_root, "the base is what is held");
+        assert_eq!(self.tree.root(), transfer.base_root, "the base is the current root");
         assert!(self.applied.is_none_or(|applied| applied <= transfer.version), "an agent never goes back");
         for (digest, secret) in &transfer.blobs {
             assert_eq!(*digest, secret.digest());
@@ -339,19 +339,23 @@ impl Model {
         for (at, node) in self.nodes.iter().enumerate() {
             let volume = &node.volume;
             let desired: BTreeMap<&Key, &Bytes> = self.desired.iter().map(|(key, (body, _))| (key, body)).collect();
-            let held: BTreeMap<&Key, &Bytes> = volume.bodies.iter().collect();
-            if desired != held {
-                return Some(format!("agent {at} holds {} resources, not the {} desired", held.len(), desired.len()));
+            let current: BTreeMap<&Key, &Bytes> = volume.bodies.iter().collect();
+            if desired != current {
+                return Some(format!(
+                    "agent {at} holds {} resources, not the {} desired",
+                    current.len(),
+                    desired.len()
+                ));
             }
             if volume.applied != Some(self.fleet.version()) {
                 return Some(format!("agent {at} is at {:?}, not at {}", volume.applied, self.fleet.version()));
             }
-            let held: BTreeMap<&Arc<str>, Vec<&Arc<str>>> =
+            let current: BTreeMap<&Arc<str>, Vec<&Arc<str>>> =
                 volume.sets.iter().map(|(name, all)| (name, all.members.iter().collect())).collect();
             let wanted: BTreeMap<&Arc<str>, Vec<&Arc<str>>> =
                 self.sets.iter().map(|(name, all)| (name, all.iter().collect())).collect();
-            if held != wanted {
-                return Some(format!("agent {at} has sets {held:?}, wanted {wanted:?}"));
+            if current != wanted {
+                return Some(format!("agent {at} has sets {current:?}, wanted {wanted:?}"));
             }
             let named: BTreeSet<Digest> = self.desired.values().flat_map(|(_, secrets)| secrets).copied().collect();
             if volume.keys != named {
@@ -422,7 +426,7 @@ fn work(
             }]))
         }
         Effect::Adopt { version, root } => {
-            assert_eq!(volume.tree.root(), root, "what is adopted is held");
+            assert_eq!(volume.tree.root(), root, "only the current root is adopted");
             assert!(volume.applied.is_none_or(|applied| applied <= version), "an agent never goes back");
             volume.applied = Some(version);
             Some(Next::Inputs(vec![Input::Applied {

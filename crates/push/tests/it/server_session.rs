@@ -275,7 +275,7 @@ fn a_transfer_below_the_minimum_rate_times_out() {
     let timeout_ms = limits::push_deadline_ms(30 << 20);
     for (slower, replies) in [(2, true), (2, false), (10, true), (10, false), (60, true), (60, false)] {
         let (mut fixture, chunks) = slowly(30 << 20, slower * CHUNK_MS, replies);
-        let (took, what) = (fixture.now - 1_000, format!("{slower} times too slow, answers: {replies}"));
+        let (took, what) = (fixture.now - 1_000, format!("{slower} times too slow, replies: {replies}"));
         // At half the minimum rate, the transfer lasts twice its timeout. A slower one lasts less.
         assert!(took <= 2 * timeout_ms + 2 * slower * CHUNK_MS, "{what}: {took} ms, {chunks} chunks");
         if replies {
@@ -334,10 +334,13 @@ fn admission_permits_expire() {
         next(&mut fixture);
         let other = fixture.fleet.admission().admit(true);
         assert!(other.is_some() && fixture.fleet.admission().admit(true).is_none(), "agent {number} has no permit");
-        let mut held = 0;
+        let mut held_ms = 0;
         while fixture.fleet.admission().admit(true).is_none() {
-            assert!(held < limits::PUSH_MS + limits::push_deadline_ms(bytes as u64), "agent {number} keeps its permit");
-            held += 1_000;
+            assert!(
+                held_ms < limits::PUSH_MS + limits::push_deadline_ms(bytes as u64),
+                "agent {number} keeps its permit"
+            );
+            held_ms += 1_000;
             fixture.later(1_000);
             fixture.receive(Up::HeartbeatReply(reply(&fixture)));
             next(&mut fixture);
@@ -465,12 +468,12 @@ fn a_leaf_that_crashed_scalwsd_is_not_pushed_again() {
 /// A crash of only one `scalwsd` has a local cause.
 #[test]
 fn a_leaf_live_elsewhere_is_retried_instead_of_quarantined() {
-    for said_in_hello in [false, true] {
+    for in_hello in [false, true] {
         let mut fixture = Fixture::new(put("a", "1"));
         let leaf = fixture.fleet.tree().get(&Key::new("fragment", "a")).unwrap();
         let root = fixture.fleet.root();
         fixture.fleet.agent_runs(&"other".into(), &root, std::iter::empty());
-        if said_in_hello {
+        if in_hello {
             fixture.receive(Up::Hello(Hello { quarantined: vec![raw(leaf)], ..hello() }));
         } else {
             fixture.receive(Up::Hello(hello()));
@@ -1046,7 +1049,7 @@ fn to_not_leader(at: &str) -> Input {
 
 #[test]
 fn a_former_leader_redirects_agents_in_every_phase() {
-    let told = |fixture: &mut Fixture, when: &str| {
+    let assert_redirected = |fixture: &mut Fixture, when: &str| {
         let messages = fixture.poll_all();
         let [Down::NotLeader(response)] = &messages[..] else { panic!("{when}: {messages:?}") };
         assert_eq!((&*response.leader_address, response.retry_ms), ("10.0.0.2:1", 70), "{when}");
@@ -1058,14 +1061,14 @@ fn a_former_leader_redirects_agents_in_every_phase() {
     assert_eq!(live.names(), ["Welcome", "Begin"]);
     live.input(to_not_leader("10.0.0.2:1"));
     live.fleet.publish(put("a", "2"));
-    told(&mut live, "live");
+    assert_redirected(&mut live, "live");
     // Parked by a follower that then learns of the leader.
     let mut parked = Fixture::with(Fleet::new(5));
     parked.input(Input::Role(Role::Standby));
     parked.receive(Up::Hello(hello()));
     assert_eq!(parked.names(), ["Standby"]);
     parked.input(to_not_leader("10.0.0.2:1"));
-    told(&mut parked, "parked");
+    assert_redirected(&mut parked, "parked");
     // Parked by a leader that was not sure.
     let mut unsure = Fixture::new(put("a", "1"));
     unsure.receive(Up::Hello(hello()));
@@ -1073,19 +1076,19 @@ fn a_former_leader_redirects_agents_in_every_phase() {
     unsure.input(Input::Role(Role::Unsure));
     assert_eq!(unsure.names(), ["Unsure"]);
     unsure.input(to_not_leader("10.0.0.2:1"));
-    told(&mut unsure, "unsure");
+    assert_redirected(&mut unsure, "unsure");
     // Waiting for a higher epoch.
     let mut waiting = Fixture::new(put("a", "1"));
     waiting.receive(Up::Hello(Hello { highest_epoch: 9, ..hello() }));
     waiting.input(to_not_leader("10.0.0.2:1"));
-    told(&mut waiting, "waiting for an epoch");
+    assert_redirected(&mut waiting, "waiting for an epoch");
     // Nothing is sent before Hello, and the role at that time applies.
     let mut early = Fixture::new(put("a", "1"));
     early.input(to_not_leader("10.0.0.9:1"));
     assert_eq!(early.names(), Vec::<&str>::new());
     early.input(to_not_leader("10.0.0.2:1"));
     early.receive(Up::Hello(hello()));
-    told(&mut early, "before Hello");
+    assert_redirected(&mut early, "before Hello");
     let mut won = Fixture::new(put("a", "1"));
     won.input(to_not_leader("10.0.0.2:1"));
     won.input(Input::Role(Role::Leading));
@@ -1096,7 +1099,7 @@ fn a_former_leader_redirects_agents_in_every_phase() {
     late.receive(Up::Hello(hello()));
     late.input(to_not_leader("10.0.0.2:1"));
     late.input(Input::Role(Role::Leading));
-    told(&mut late, "leading again");
+    assert_redirected(&mut late, "leading again");
 }
 
 #[test]
@@ -1154,7 +1157,7 @@ fn a_stream_without_hello_times_out_silently() {
 
 #[test]
 fn protocol_violations_close_the_stream() {
-    let lies: Vec<Up> = vec![
+    let violations: Vec<Up> = vec![
         Up::Hello(hello()),
         Up::Applied(Applied::default()),
         Up::Applied(Applied {
@@ -1177,13 +1180,13 @@ fn protocol_violations_close_the_stream() {
         Up::MembersResync(MembersResync { set_name: "x".repeat(2_000) }),
         Up::BlobRequest(BlobRequest { transfer: 1, digests: vec![Bytes::from_static(b"short")] }),
     ];
-    for lie in lies {
+    for violation in violations {
         let mut fixture = Fixture::new(put("a", "1"));
         fixture.receive(Up::Hello(hello()));
         fixture.poll_all();
-        let told = format!("{lie:?}");
-        fixture.receive(lie);
-        assert!(matches!(fixture.closed(), Some(Close::Protocol(_))), "{told}");
+        let what = format!("{violation:?}");
+        fixture.receive(violation);
+        assert!(matches!(fixture.closed(), Some(Close::Protocol(_))), "{what}");
         assert_eq!(fixture.names(), Vec::<&str>::new());
     }
 }
