@@ -209,7 +209,7 @@ impl Driver {
         self.stream =
             Some(Stream { link, outbox: VecDeque::new(), ended, unsure, served: false, responded: false, close: None });
         self.status.streams.inc();
-        self.agent.handle(Input::Connected { response_ms: response_ms });
+        self.agent.handle(Input::Connected { response_ms });
         self.drain();
     }
 
