@@ -83,7 +83,7 @@ mod tests {
             runtime_dir: "/dev/shm/scalws-1".into(),
             controller_socket: "/dev/shm/scalws-1/controller.sock".into(),
             replicas: 2,
-            agents: vec!["replica-0".into(), "replica-1".into()],
+            agents: vec!["proxy-0".into(), "proxy-1".into()],
             http: 80,
             https: 443,
         };

@@ -44,8 +44,7 @@ async fn edit(fixture: &ShopFixture, number: &mut u32) -> Result<()> {
 /// Checks edits and restarts with the current clock offsets.
 async fn works(fixture: &ShopFixture, what: &str, number: &mut u32) -> Result<()> {
     edit(fixture, number).await.with_context(|| format!("{what}: an edit"))?;
-    for (program, argument) in [("scalws-agent", "replica-0"), ("scalws-controller", ""), ("scalws-agent", "replica-1")]
-    {
+    for (program, argument) in [("scalws-agent", "proxy-0"), ("scalws-controller", ""), ("scalws-agent", "proxy-1")] {
         fixture.traffic.set_phase(&format!("{what}: {program} {argument} restarts"));
         let began = Instant::now();
         fixture.up.restart(program, argument)?;
@@ -108,9 +107,9 @@ async fn certificates_rejected_by_clock_skew_are_logged_and_recover() -> Result<
     // The agent now considers every controller certificate expired.
     fixture.traffic.set_phase("the agents' clock is a month ahead");
     clocks.set(&["scalws-agent"], 30 * 24 * HOUR)?;
-    fixture.up.restart("scalws-agent", "replica-0")?;
+    fixture.up.restart("scalws-agent", "proxy-0")?;
     until(RECOVERY, "the agent logs an expired certificate", || {
-        Ok(fixture.up.logs().lines().any(|line| line.contains("replica-0/agent") && line.contains("expired")))
+        Ok(fixture.up.logs().lines().any(|line| line.contains("proxy-0/agent") && line.contains("expired")))
     })
     .with_context(|| fixture.up.logs())?;
     // The other agent keeps its stream, and both proxies keep serving.

@@ -67,7 +67,7 @@ fn keys_are_written_only_to_private_tmpfs_files_and_removed_when_unused() -> Res
     let runtime = up.file().runtime_dir.clone();
     ensure!(holders(&runtime, &keys[0])? == 2, "both proxies have the key");
     let ours = rustix::process::geteuid().as_raw();
-    let credentials = ["ca/ca.key", "ca/replica-0.token", "ca/replica-1.token"].map(|name| runtime.join(name));
+    let credentials = ["ca/ca.key", "ca/proxy-0.token", "ca/proxy-1.token"].map(|name| runtime.join(name));
     for file in key_files(&runtime)?.into_iter().chain(credentials) {
         for (path, mode) in [(&*file, 0o600), (file.parent().context("no parent directory")?, 0o700)] {
             let data = fs::metadata(path)?;
@@ -81,7 +81,7 @@ fn keys_are_written_only_to_private_tmpfs_files_and_removed_when_unused() -> Res
     gone(&runtime, &keys[0], now, "the certificate is replaced")?;
     // The restarted agent finds an unused key on its volume.
     let now = Instant::now();
-    send(up.find("scalws-agent", "replica-0")?.pid, Signal::KILL)?;
+    send(up.find("scalws-agent", "proxy-0")?.pid, Signal::KILL)?;
     shop.write("shop/private-tls.yaml", &secrets[2])?;
     gone(&runtime, &keys[1], now, "it is replaced while an agent is dead")?;
     up.wait()?;

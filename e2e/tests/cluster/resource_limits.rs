@@ -58,7 +58,7 @@ async fn a_full_volume_keeps_serving_and_recovers() -> Result<()> {
     let volume = up.file().runtime_dir.join("r0");
     let Some(small) = Mounted::new(&volume, "size=512k,mode=0700", "the volume is full") else { return up.stop() };
     // Restart both processes on the small volume.
-    for (program, argument) in [("scalws-agent", "replica-0"), ("scalwsd", "/r0")] {
+    for (program, argument) in [("scalws-agent", "proxy-0"), ("scalwsd", "/r0")] {
         up.restart(program, argument)?;
     }
     up.wait()?;
@@ -77,7 +77,7 @@ async fn a_full_volume_keeps_serving_and_recovers() -> Result<()> {
     let waited = fixture.up.wait_output("1500ms")?;
     let text = e2e::process::stderr(&waited);
     ensure!(waited.status.code() == Some(1), "wait did not fail on a full volume: {}", waited.status);
-    ensure!(text.contains("replica-0"), "wait does not name the lagging proxy: {text}");
+    ensure!(text.contains("proxy-0"), "wait does not name the lagging proxy: {text}");
     let refusing = fixture.controller_metric("scalws_controller_agents", "state=\"refused\"").await?;
     ensure!(refusing == 1.0, "{refusing} agents are counted as refusing\n{}", fixture.up.logs());
     ensure!(fixture.up.logs().contains("failed to write to the volume"), "{}", fixture.up.logs());
@@ -162,7 +162,7 @@ async fn a_proxy_recovers_from_file_descriptor_exhaustion() -> Result<()> {
 async fn a_controller_or_agent_without_descriptors_changes_nothing_and_catches_up_by_itself() -> Result<()> {
     let fixture = ShopFixture::start(Shop::copy()?, &Options { replicas: 1, ..Options::default() }, |_, _| Vec::new())?;
     for (number, (program, argument)) in
-        [("scalws-controller", ""), ("scalws-agent", "replica-0")].into_iter().enumerate()
+        [("scalws-controller", ""), ("scalws-agent", "proxy-0")].into_iter().enumerate()
     {
         fixture.traffic.set_phase(&format!("{program} has no descriptors left"));
         let process = fixture.up.find(program, argument)?;

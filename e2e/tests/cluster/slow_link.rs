@@ -21,12 +21,12 @@ const SEED: u64 = 5;
 async fn behind_the_link(fixture: &ShopFixture) -> Result<(Value, String)> {
     let view = unix_json(&fixture.up.file().controller_socket, "/debug/agents").await?;
     let fleet = view["fleets"][0].clone();
-    let agent = fleet["agents"].as_array().into_iter().flatten().find(|agent| agent["name"] == "replica-0").cloned();
-    Ok((agent.context("replica-0 is not known")?, fleet["version"].as_str().unwrap_or_default().to_owned()))
+    let agent = fleet["agents"].as_array().into_iter().flatten().find(|agent| agent["name"] == "proxy-0").cloned();
+    Ok((agent.context("proxy-0 is not known")?, fleet["version"].as_str().unwrap_or_default().to_owned()))
 }
 
 fn count_log_lines(up: &Up, replica: u16, what: &str) -> usize {
-    let prefix = format!("replica-{replica}/agent");
+    let prefix = format!("proxy-{replica}/agent");
     up.logs().lines().filter(|line| line.contains(&prefix) && line.contains(what)).count()
 }
 
@@ -35,7 +35,7 @@ fn over_a_slow_and_lossy_link_everything_converges_without_flapping() -> Result<
     let Some(link) = Link::new(SLOW, SEED, "a link with 200 ms and 5 % of loss")? else { return Ok(()) };
     link.near().enter()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let programs = link.behind("replica-0")?;
+    let programs = link.behind("proxy-0")?;
     let shop = Shop::copy()?;
     let began = Instant::now();
     let up = shop.up(&Options { programs: programs.dir(), ..Options::default() })?;
@@ -123,7 +123,7 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
     };
     link.near().enter()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let programs = link.behind("replica-0")?;
+    let programs = link.behind("proxy-0")?;
     let options = Options { replicas: 1, programs: programs.dir(), ..Options::default() };
     let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
     fixture.shop.write("shop/web-ingress.yaml", &ingress("shop", "web-only", "web.example.com", "web", 80))?;
@@ -211,7 +211,7 @@ fn a_configuration_that_takes_long_over_a_lossy_link_is_live_in_the_end_and_sent
     link.near().set("ipv4/tcp_congestion_control", "reno")?;
     link.near().enter()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let programs = link.behind("replica-0")?;
+    let programs = link.behind("proxy-0")?;
     let options = Options { replicas: 1, programs: programs.dir(), ..Options::default() };
     let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
     let sent =

@@ -13,16 +13,16 @@ fn top_shows_stuck_agents_and_stale_data() -> Result<()> {
     up.wait()?;
     operator.run("top", 1, &["needs a terminal"])?;
     let Some(top) = operator.open_terminal("top")? else { return up.stop() };
-    top.shows(&["local `up`", "2 current", "> replica-0"])?;
-    let (agent, controller) = (up.find("scalws-agent", "replica-1")?, up.find("scalws-controller", "")?);
+    top.shows(&["local `up`", "2 current", "> proxy-0"])?;
+    let (agent, controller) = (up.find("scalws-agent", "proxy-1")?, up.find("scalws-controller", "")?);
     send(agent.pid, Signal::STOP)?;
     shop.write("shop/late.yaml", &ingress("shop", "late", "late.example.com", "web", 80))?;
-    top.shows(&["1 current", "> replica-1"])?;
+    top.shows(&["1 current", "> proxy-1"])?;
     send(controller.pid, Signal::STOP)?;
     top.shows(&["STALE"])?;
     send(controller.pid, Signal::KILL)?;
     // The stopped agent never connects to the restarted controller.
-    top.shows(&["1 current", "> replica-1", "not connected"])?;
+    top.shows(&["1 current", "> proxy-1", "not connected"])?;
     send(agent.pid, Signal::CONT)?;
     top.shows(&["2 current"])?;
     top.quit()?;

@@ -29,7 +29,7 @@ fn start() -> Result<(Shop, Operator, Up)> {
 fn unserved_objects_are_reported_and_never_live() -> Result<()> {
     let (shop, operator, up) = start()?;
     operator.run("wait --strict", 0, &["# local `up` on .scalws", "live: "])?;
-    operator.run("why ing first -n shop", 0, &["is live on 2 of 2", "replica-1", "shop/web:80"])?;
+    operator.run("why ing first -n shop", 0, &["is live on 2 of 2", "proxy-1", "shop/web:80"])?;
     operator.run("check", 0, &["All checks passed."])?;
     operator.run("why ingress/first", 1, &["Ingress/default/first"])?;
     operator.run("wait ingres", 2, &["unknown kind"])?;

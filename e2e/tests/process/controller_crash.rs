@@ -65,9 +65,9 @@ async fn controller_crashes_and_hangs_do_not_affect_traffic() -> Result<()> {
 
     // An agent that restarts at the same time must be recognized as current too.
     fixture.traffic.set_phase("kill -9 of the controller and of an agent");
-    let agent = fixture.up.kill("scalws-agent", "replica-1")?;
+    let agent = fixture.up.kill("scalws-agent", "proxy-1")?;
     fixture.up.restart("scalws-controller", "")?;
-    fixture.up.wait_restarted(&agent, "replica-1")?;
+    fixture.up.wait_restarted(&agent, "proxy-1")?;
     ensure_nothing_resent(&fixture, "killing both").await?;
 
     fixture.end()?.ensure_undisturbed()

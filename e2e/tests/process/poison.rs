@@ -59,7 +59,7 @@ async fn ensure_isolated(up: &Up) -> Result<()> {
 
 /// Returns the number of crashes of each proxy.
 fn crashes(up: &Up) -> [usize; 2] {
-    ["replica-0", "replica-1"].map(|name| up.logs().matches(&format!("restarted scalwsd of {name} ")).count())
+    ["proxy-0", "proxy-1"].map(|name| up.logs().matches(&format!("restarted scalwsd of {name} ")).count())
 }
 
 /// Checks that only the bad Ingress has a Warning, and that it contains `word`.
@@ -104,7 +104,7 @@ async fn poison_is_isolated(service: &str, word: &str, most: usize) -> Result<()
     ensure!(after < before * 3 + Duration::from_millis(100), "others take {after:?} now, {before:?} before");
 
     // The quarantine must survive a restart of each process.
-    for (program, argument) in [("scalws-controller", ""), ("scalws-agent", "replica-0"), ("scalwsd", "/r1")] {
+    for (program, argument) in [("scalws-controller", ""), ("scalws-agent", "proxy-0"), ("scalwsd", "/r1")] {
         up.restart(program, argument)?;
         up.wait()?;
     }

@@ -45,7 +45,7 @@ async fn connections_wait_for_a_killed_proxy_and_it_comes_back_without_the_contr
     let web = fixture.shop.read("shop/web.yaml")?;
     fixture.shop.write("shop/web.yaml", &web.replacen("{ready: true}", "{ready: false}", 1))?;
     fixture.up.wait()?;
-    let quiet = [fixture.up.find("scalws-controller", "")?, fixture.up.find("scalws-agent", "replica-0")?];
+    let quiet = [fixture.up.find("scalws-controller", "")?, fixture.up.find("scalws-agent", "proxy-0")?];
     for process in &quiet {
         send(process.pid, Signal::STOP)?;
     }

@@ -113,7 +113,7 @@ async fn no_key_and_no_password_of_a_secret_shows_anywhere() -> Result<()> {
         }
     }
     // Exercise the restart paths, which handle the keys again.
-    for (program, argument) in [("scalws-controller", ""), ("scalws-agent", "replica-0"), ("scalwsd", "/r0")] {
+    for (program, argument) in [("scalws-controller", ""), ("scalws-agent", "proxy-0"), ("scalwsd", "/r0")] {
         up.restart(program, argument)?;
         up.wait()?;
     }

@@ -95,11 +95,11 @@ async fn killed_processes_are_restarted() -> Result<()> {
     let up = shop.up(&Options::default())?;
     let http = up.file().http;
     let victims = [
-        ("scalws-agent", "replica-0", "agent of replica-0"),
-        ("scalws-agent", "replica-1", "agent of replica-1"),
+        ("scalws-agent", "proxy-0", "agent of proxy-0"),
+        ("scalws-agent", "proxy-1", "agent of proxy-1"),
         ("scalws-controller", "", "controller"),
-        ("scalwsd", "/r0", "scalwsd of replica-0"),
-        ("scalwsd", "/r1", "scalwsd of replica-1"),
+        ("scalwsd", "/r0", "scalwsd of proxy-0"),
+        ("scalwsd", "/r1", "scalwsd of proxy-1"),
     ];
     for (program, argument, name) in victims {
         up.restart(program, argument)?;

@@ -24,7 +24,7 @@ impl Releases {
         let dir = tempfile::tempdir()?;
         let path = dir.path().display();
         let read = |file: &str| format!("SCALWS_TEST_SKEW=$(cat '{path}/{file}' 2>/dev/null); export SCALWS_TEST_SKEW");
-        let which = "case \"$*\" in *replica-0*) replica=agent-0;; *) replica=agent-1;; esac";
+        let which = "case \"$*\" in *proxy-0*) replica=agent-0;; *) replica=agent-1;; esac";
         let agent = format!("{which}\nSCALWS_TEST_SKEW=$(cat '{path}/'$replica 2>/dev/null); export SCALWS_TEST_SKEW");
         let programs = Programs::new(&[("scalws-controller", &read("controller")), ("scalws-agent", &agent)])?;
         Ok(Releases { dir, programs })
@@ -122,20 +122,20 @@ async fn a_newer_agent_works_and_an_incompatible_one_is_rejected() -> Result<()>
     let fixture = releases.start()?;
     fixture.traffic.set_phase("a newer agent");
     releases.set("agent-0", "newer")?;
-    fixture.up.restart("scalws-agent", "replica-0")?;
+    fixture.up.restart("scalws-agent", "proxy-0")?;
     fixture.shop.write("shop/first.yaml", &ingress("shop", "first", "first.example.com", "web", 80))?;
     fixture.up.wait()?;
     ensure!(answers(&fixture.up, "first.example.com").await? == StatusCode::OK, "it is live on both");
 
     fixture.traffic.set_phase("an agent that shares no protocol");
     releases.set("agent-0", "incompatible")?;
-    fixture.up.restart("scalws-agent", "replica-0")?;
+    fixture.up.restart("scalws-agent", "proxy-0")?;
     let told = "Unsupported { what: \"protocol\" }";
     until(TIMEOUT, "the agent logs the unsupported protocol", || Ok(fixture.up.logs().contains(told)))
         .with_context(|| fixture.up.logs())?;
     fixture.shop.write("shop/second.yaml", &ingress("shop", "second", "second.example.com", "web", 80))?;
     let waited = fixture.up.wait_output("2s")?;
-    ensure!(waited.status.code() == Some(1) && stderr(&waited).contains("replica-0"), "{}", stderr(&waited));
+    ensure!(waited.status.code() == Some(1) && stderr(&waited).contains("proxy-0"), "{}", stderr(&waited));
     // The compatible agent is updated, and the other proxy keeps its configuration.
     let mut seen = Vec::new();
     for _ in 0..24 {
@@ -146,7 +146,7 @@ async fn a_newer_agent_works_and_an_incompatible_one_is_rejected() -> Result<()>
 
     fixture.traffic.set_phase("an agent as before");
     releases.set("agent-0", "")?;
-    fixture.up.restart("scalws-agent", "replica-0")?;
+    fixture.up.restart("scalws-agent", "proxy-0")?;
     fixture.up.wait()?;
     ensure!(answers(&fixture.up, "second.example.com").await? == StatusCode::OK, "it catches up");
     fixture.end()?.ensure_undisturbed()

@@ -166,7 +166,7 @@ Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused (with --str
     Ca(CaCommand),
     /// Print a token that enrolls one agent with any controller that uses this CA.
     #[command(
-        after_help = "The token is reusable until it expires; the agent presents it at startup and at each certificate renewal (every 12 hours). Keep it secret: it grants a certificate for the pod. The agent rereads the token file each time, so replace it before it expires.\n\nExamples:\n  scalwsctl join-token --ca-dir /etc/scalws/ca --pod replica-0 > replica-0.token\n  scalwsctl join-token --ca-dir DIR --pod edge-1 --uid 7d1f0c52 --fleet scalws/edge --valid 30d\n\nExit codes: 0 printed, 1 the CA is unreadable, or a name is invalid."
+        after_help = "The token is reusable until it expires; the agent presents it at startup and at each certificate renewal (every 12 hours). Keep it secret: it grants a certificate for the pod. The agent rereads the token file each time, so replace it before it expires.\n\nExamples:\n  scalwsctl join-token --ca-dir /etc/scalws/ca --pod proxy-0 > proxy-0.token\n  scalwsctl join-token --ca-dir DIR --pod edge-1 --uid 7d1f0c52 --fleet scalws/edge --valid 30d\n\nExit codes: 0 printed, 1 the CA is unreadable, or a name is invalid."
     )]
     JoinToken(JoinTokenArguments),
     /// Print the ProxyFleet CustomResourceDefinition of this release as YAML.

@@ -56,7 +56,7 @@ mod tests {
             runtime_dir: "/nonexistent".into(),
             controller_socket: "/nonexistent/controller.sock".into(),
             replicas: 1,
-            agents: vec!["replica-0".into()],
+            agents: vec!["proxy-0".into()],
             http: 1,
             https: 2,
         };

@@ -62,7 +62,7 @@ mod tests {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
         let mut arguments = JoinTokenArguments {
             ca_dir: dir.path().to_owned(),
-            pod: "replica-0".to_owned(),
+            pod: "proxy-0".to_owned(),
             uid: None,
             fleet: ("scalws".to_owned(), "default".to_owned()),
             valid: Duration::from_secs(60),
@@ -74,7 +74,7 @@ mod tests {
         let agent = key.verify(&token(&arguments, now).unwrap(), 1_800_000_060).unwrap();
         assert_eq!(
             (&*agent.pod, &*agent.uid, agent.fleet.to_string()),
-            ("replica-0", "replica-0", "scalws/default".to_owned())
+            ("proxy-0", "proxy-0", "scalws/default".to_owned())
         );
         assert!(key.verify(&token(&arguments, now).unwrap(), 1_800_000_061).is_err());
         arguments.uid = Some("7d1f".to_owned());

@@ -70,12 +70,12 @@ mod tests {
     fn unhealthy_entries_come_first_with_a_reason() {
         let text = text(
             r#"{"fleets":[{"name":"scalws/default","generation":7,"agents":[
-                  {"name":"replica-0","state":"current","applied":7,"lag_us":1500},
-                  {"name":"replica-1","state":"lagging","why":"slow","applied":6,"behind_us":3000000,
+                  {"name":"proxy-0","state":"current","applied":7,"lag_us":1500},
+                  {"name":"proxy-1","state":"lagging","why":"slow","applied":6,"behind_us":3000000,
                    "refused":[{"resource":"fragment/x","code":"invalid","message":"bad regex","objects":["Ingress/a/x"]}]}]}],
                 "objects":[
                   {"ref":"Ingress/a/ok","conditions":[],"events":[],"liveness":{"live":2,"of":2}},
-                  {"ref":"Ingress/a/slow","liveness":{"live":1,"of":2,"lagging":["replica-1"]}},
+                  {"ref":"Ingress/a/slow","liveness":{"live":1,"of":2,"lagging":["proxy-1"]}},
                   {"ref":"Ingress/a/alien","served":"not ours"},
                   {"ref":"Ingress/b/bad","events":[{"type":"Warning","reason":"Rejected","message":"spec.rules[0]: no\nhost"}]}],
                 "backends":[{"service":"a/web:80","endpoints":[]},{"service":"a/api:80","endpoints":["10.0.0.1:80"]}],
@@ -83,14 +83,14 @@ mod tests {
         );
         let wanted = "\
 FLEET scalws/default, generation 7: 1 lagging, 1 current
-AGENT      STATE    APPLIED  LAG    BEHIND  WHY
-replica-1  lagging  6               3.0s    slow
-replica-0  current  7        1.5ms
-replica-1 cannot use fragment/x of Ingress/a/x: bad regex (invalid)
+AGENT    STATE    APPLIED  LAG    BEHIND  WHY
+proxy-1  lagging  6               3.0s    slow
+proxy-0  current  7        1.5ms
+proxy-1 cannot use fragment/x of Ingress/a/x: bad regex (invalid)
 
 OBJECT           RESULT    LIVE  REASON
 Ingress/b/bad    refused         Rejected: spec.rules[0]: no\u{fffd}host
-Ingress/a/slow   accepted  1/2   Lagging: not live on replica-1
+Ingress/a/slow   accepted  1/2   Lagging: not live on proxy-1
 Ingress/a/ok     accepted  2/2
 Ingress/a/alien  not ours        NotOurs: its class does not belong to this controller
 

@@ -110,8 +110,8 @@ mod tests {
     #[test]
     fn lagging_agents_are_listed() {
         let response: WaitResponse =
-            serde_json::from_str(r#"{"live":false,"lagging":[{"agent":"replica-1","why":"not connected"}]}"#).unwrap();
-        assert_eq!(render_lagging(&response, false), "  replica-1: not connected\n");
+            serde_json::from_str(r#"{"live":false,"lagging":[{"agent":"proxy-1","why":"not connected"}]}"#).unwrap();
+        assert_eq!(render_lagging(&response, false), "  proxy-1: not connected\n");
     }
 
     #[test]

@@ -108,13 +108,13 @@ mod tests {
     fn a_token_is_private_and_valid_for_the_whole_run_but_no_other() {
         let temp = tempfile::tempdir().unwrap();
         let [this, next] = ["a", "b"].map(|run| Enrollment::create(&temp.path().join(run)).unwrap());
-        this.write_token("replica-0").unwrap();
-        let file = this.token_file("replica-0");
+        this.write_token("proxy-0").unwrap();
+        let file = this.token_file("proxy-0");
         assert_eq!(file.metadata().unwrap().mode() & 0o777, 0o600);
         let token = std::fs::read_to_string(file).unwrap();
-        assert_eq!(JoinKey::of(&this.ca).verify(&token, u64::MAX).unwrap().pod, "replica-0");
+        assert_eq!(JoinKey::of(&this.ca).verify(&token, u64::MAX).unwrap().pod, "proxy-0");
         assert!(JoinKey::of(&next.ca).verify(&token, 0).is_err());
-        let visible = format!("{this:?} {:?} {:?}", this.agent_args("replica-0"), this.controller_args());
+        let visible = format!("{this:?} {:?} {:?}", this.agent_args("proxy-0"), this.controller_args());
         assert!(!visible.contains(&token) && !visible.contains("PRIVATE KEY"), "{visible}");
     }
 }

@@ -61,7 +61,7 @@ impl Plan {
 
     /// Returns the agent name of a proxy.
     pub fn agent_name(proxy: u16) -> String {
-        format!("replica-{proxy}")
+        format!("proxy-{proxy}")
     }
 
     /// Returns the path of the keeper's socket.

@@ -25,8 +25,8 @@ impl Role {
     pub fn prefix(self) -> String {
         match self {
             Role::Controller => "controller".to_owned(),
-            Role::Proxy(i) => format!("replica-{i}/scalwsd"),
-            Role::Agent(i) => format!("replica-{i}/agent"),
+            Role::Proxy(i) => format!("proxy-{i}/scalwsd"),
+            Role::Agent(i) => format!("proxy-{i}/agent"),
         }
     }
 }
@@ -35,8 +35,8 @@ impl std::fmt::Display for Role {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Role::Controller => f.write_str("controller"),
-            Role::Proxy(i) => write!(f, "scalwsd of replica-{i}"),
-            Role::Agent(i) => write!(f, "agent of replica-{i}"),
+            Role::Proxy(i) => write!(f, "scalwsd of proxy-{i}"),
+            Role::Agent(i) => write!(f, "agent of proxy-{i}"),
         }
     }
 }

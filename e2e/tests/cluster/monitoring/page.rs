@@ -69,10 +69,10 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
     browser.press("Enter")?;
     let link = "a[href='#/Ingress/shop/cart']";
     browser.tab_to(link)?;
-    let agent = up.find("scalws-agent", "replica-4")?;
+    let agent = up.find("scalws-agent", "proxy-4")?;
     send(agent.pid, Signal::STOP)?;
     shop.write("shop/news.yaml", &ingress("shop", "news", "news.example.com", "web", 80))?;
-    let named = browser.shows("#banner", "replica-4").and_then(|took| {
+    let named = browser.shows("#banner", "proxy-4").and_then(|took| {
         eprintln!("the page names a stopped proxy after {took:.1?}");
         while_one_is_stopped(&mut browser, &shop, link)
     });
@@ -99,8 +99,8 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
 }
 
 fn while_one_is_stopped(browser: &mut Browser, shop: &Shop, link: &str) -> Result<()> {
-    browser.shows("tbody tr", "replica-4")?;
-    is_usable(browser, "overview", &["rowheader: replica-4", "columnheader: Push lag", "link: Ingress/shop/cart"])?;
+    browser.shows("tbody tr", "proxy-4")?;
+    is_usable(browser, "overview", &["rowheader: proxy-4", "columnheader: Push lag", "link: Ingress/shop/cart"])?;
 
     let hostile = ingress("shop", &"a".repeat(200), &format!("'{MARKUP}'"), "web", 80);
     shop.write("shop/a.yaml", &hostile)?;
@@ -120,7 +120,7 @@ fn while_one_is_stopped(browser: &mut Browser, shop: &Shop, link: &str) -> Resul
         browser.press("Enter")?;
         browser.shows("#banner", expected)?;
     }
-    browser.shows("tbody tr", "replica-4").map(drop)
+    browser.shows("tbody tr", "proxy-4").map(drop)
 }
 
 #[test]

@@ -44,7 +44,7 @@ fn sample(fixture: &ShopFixture, at: f64, series: &mut Series) -> Result<()> {
     let mut processes = vec![("up", fixture.up.file().pid)];
     // Those of the other replica are killed.
     for (name, program, argument) in
-        [("controller", "scalws-controller", ""), ("agent", "scalws-agent", "replica-1"), ("scalwsd", "scalwsd", "/r1")]
+        [("controller", "scalws-controller", ""), ("agent", "scalws-agent", "proxy-1"), ("scalwsd", "scalwsd", "/r1")]
     {
         processes.push((name, u32::try_from(fixture.up.find(program, argument)?.pid)?));
     }
@@ -101,7 +101,7 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
     let programs = match &link {
         Some(link) => {
             link.near().enter()?;
-            Some(link.behind("replica-0")?)
+            Some(link.behind("proxy-0")?)
         }
         None => None,
     };
@@ -136,7 +136,7 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
             // In the second half the controller lives, so that its slopes mean something.
             2 if !late => ("kill -9 of the controller", Some(("scalws-controller", ""))),
             2 | 3 => ("SIGSTOP of the controller", None),
-            4 => ("kill -9 of an agent", Some(("scalws-agent", "replica-0"))),
+            4 => ("kill -9 of an agent", Some(("scalws-agent", "proxy-0"))),
             5 | 6 => (ROLLING, None),
             7 if link.is_some() => (CUT, None),
             7 | 8 => (DESCRIPTORS, None),
@@ -178,7 +178,7 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
             }
             (DESCRIPTORS, _) => {
                 let (program, argument) =
-                    [("scalws-controller", ""), ("scalws-agent", "replica-1")][rng.random_range(0..2)];
+                    [("scalws-controller", ""), ("scalws-agent", "proxy-1")][rng.random_range(0..2)];
                 let process = fixture.up.find(program, argument)?;
                 allow_more(&process, Some(0))?;
                 edit(&fixture, rng.random_range(0..20), &mut rng)?;

@@ -56,7 +56,7 @@ fn an_update_survives_an_agent_crash_at_any_step() -> Result<()> {
     let step = scaled(2, 1);
     for (turn, effect) in (1..=MANY).step_by(step).enumerate() {
         let turn = u32::try_from(turn)? + 1;
-        let agent = fixture.up.find("scalws-agent", "replica-0")?;
+        let agent = fixture.up.find("scalws-agent", "proxy-0")?;
         fixture.traffic.set_phase(&format!("the agent dies before effect {effect}"));
         fs::write(&order, effect.to_string())?;
         let (certificate, text) = tls_secret("shop", "moving", HOST)?;
@@ -73,7 +73,7 @@ fn an_update_survives_an_agent_crash_at_any_step() -> Result<()> {
         died = died || fs::remove_file(&order).is_err();
         if died {
             crashes += 1;
-            fixture.up.wait_restarted(&agent, "replica-0")?;
+            fixture.up.wait_restarted(&agent, "proxy-0")?;
             let back = Instant::now();
             fixture.up.wait()?;
             slowest = slowest.max(back.elapsed());

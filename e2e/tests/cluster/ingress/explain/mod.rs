@@ -94,7 +94,7 @@ fn explain_matches_the_guide_and_reports_lagging_proxies() -> Result<()> {
     let (code, text) = typed("c.test", controller)?;
     send(agent, Signal::CONT)?;
     ensure!(
-        code == Some(4) && text.contains("NOT LIVE on 1 of 1") && text.contains("replica-0: "),
+        code == Some(4) && text.contains("NOT LIVE on 1 of 1") && text.contains("proxy-0: "),
         "the proxy does not have it: {code:?}\n{text}"
     );
     Ok(())
