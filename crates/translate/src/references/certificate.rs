@@ -286,7 +286,7 @@ mod tests {
         let key = c.key.serialize_pem();
         assert!(why_not(&c.leaf, &other.key.serialize_pem()).contains("does not match"));
         assert!(why_not(&c.leaf[..c.leaf.len() - 30], &key).contains("no END line"));
-        assert!(why_not("", &key).contains("no tls.crt"));
+        assert!(why_not("", &key).contains("tls.crt is missing"));
         assert!(why_not(&key, &key).contains("no certificate"));
         assert!(why_not(&c.leaf, &c.leaf).contains("no private key"));
         assert!(why_not(&c.leaf, &format!("{key}{key}")).contains("several"));
