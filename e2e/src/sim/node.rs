@@ -91,12 +91,11 @@ pub(crate) struct Node {
     pub(crate) counted: bool,
     /// Leaders never overlapped or started with stale state, so objects must not revert.
     pub(crate) in_order: bool,
-    /// Nothing goes wrong in this run.
+    /// Whether the run has no faults.
     pub(crate) calm: bool,
 }
 
 impl Node {
-    /// A pod with an empty volume.
     pub(crate) fn new(fleet: usize, number: usize, readings: &mut Readings) -> Node {
         let mut node = Node {
             fleet,
@@ -155,7 +154,7 @@ impl Node {
         self.stream.is_none() && self.waiting.is_none() && self.starts_at.is_none() && now >= self.connect_at
     }
 
-    /// The stream ends for both sides.
+    /// Closes both ends of the stream.
     pub(crate) fn cut(&mut self, now: u64, wait: u64, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
         self.waiting = None;
         self.connect_at = now + wait;
@@ -164,7 +163,7 @@ impl Node {
         }
     }
 
-    /// The agent dies and starts again on its volume.
+    /// Restarts the agent on its volume.
     pub(crate) fn crash(&mut self, now: u64, rng: &mut Rng, readings: &mut Readings) {
         self.boots += 1;
         (self.stream, self.waiting) = (None, None);

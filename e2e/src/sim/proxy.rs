@@ -278,7 +278,7 @@ impl Proxy {
         Ok(ReloadResponse { root: self.root(), changed: 0, not_live: self.not_live.clone() })
     }
 
-    /// `scalwsd check`: the puts of a commit on which it dies.
+    /// Models `scalwsd check`: returns the resources of a commit that crash the proxy.
     pub(crate) fn check(volume: &Volume, readings: &mut Readings, journal: &str, commit: u64) -> Vec<Key> {
         let Some((state, puts)) = Proxy::read(volume, journal, commit) else { return Vec::new() };
         puts.into_iter().filter(|key| readings.of(key, &state[key]).deadly).collect()

@@ -117,7 +117,7 @@ impl Simulation {
         }
     }
 
-    /// Every controller dies, and one is started.
+    /// Kills every controller and restarts one.
     fn fail_over(&mut self) {
         self.control.restart_only(self.now, &BTreeSet::from([0]));
         self.cut_all();

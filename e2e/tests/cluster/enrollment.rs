@@ -54,7 +54,6 @@ struct Fixture {
     runtime: Runtime,
 }
 
-/// An owner reference, as a controller writes it.
 fn owned_by(kind: &str, name: &str, uid: &str) -> Value {
     json!([{ "apiVersion": "apps/v1", "kind": kind, "name": name, "uid": uid, "controller": true, "blockOwnerDeletion": true }])
 }

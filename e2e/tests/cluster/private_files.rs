@@ -30,7 +30,6 @@ fn key_in(secret: &str) -> Result<String> {
     Ok(key.lines().next().context("no key")?.trim().to_owned())
 }
 
-/// The files with keys of all proxies.
 fn key_files(runtime: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for replica in ["r0", "r1"] {
@@ -47,7 +46,7 @@ fn holders(runtime: &Path, key: &str) -> Result<usize> {
     Ok(key_files(runtime)?.iter().filter(|file| fs::read_to_string(file).is_ok_and(|text| text.contains(key))).count())
 }
 
-/// How long it takes until no proxy has this key in a file.
+/// Waits until no proxy has this key in a file.
 fn gone(runtime: &Path, key: &str, since: Instant, what: &str) -> Result<()> {
     until(GONE, what, || Ok(holders(runtime, key)? == 0))?;
     eprintln!("{what}: {:?}", since.elapsed());

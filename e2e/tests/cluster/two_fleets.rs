@@ -318,7 +318,6 @@ fn outputs(fixture: &Fixture) -> Result<Vec<Artifact>> {
     Ok(seen)
 }
 
-/// What a controller leaves behind.
 fn of_controller(controller: &Pod) -> Result<Vec<Artifact>> {
     let mut seen = files(&controller.state())?;
     seen.push(("a controller's log".to_owned(), controller.log().into_bytes()));

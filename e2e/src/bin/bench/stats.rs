@@ -26,24 +26,22 @@ impl Samples {
     }
 }
 
-/// The CPU time that this thread has used.
 pub(crate) fn thread_cpu() -> Duration {
     let now = clock_gettime(ClockId::ThreadCPUTime);
     let seconds = u64::try_from(now.tv_sec).unwrap_or_default();
     Duration::new(seconds, u32::try_from(now.tv_nsec).unwrap_or_default())
 }
 
-/// Microseconds with one digit.
+/// Formats microseconds with one decimal.
 pub(crate) fn micros(time: Duration) -> String {
     format!("{:.1}", time.as_secs_f64() * 1e6)
 }
 
-/// Milliseconds with two digits.
+/// Formats milliseconds with two decimals.
 pub(crate) fn millis(time: Duration) -> String {
     format!("{:.2}", time.as_secs_f64() * 1e3)
 }
 
-/// A share of a time.
 pub(crate) fn per(time: Duration, count: usize) -> Duration {
     time / u32::try_from(count.max(1)).unwrap_or(u32::MAX)
 }
@@ -58,7 +56,6 @@ pub(crate) fn ms(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
 
-/// For a plot.
 pub(crate) fn point(x: usize, y: f64) -> (f64, f64) {
     (x as f64, y)
 }

@@ -62,7 +62,7 @@ struct Workload {
     results: [(Samples, Samples); 2],
 }
 
-/// The kinds of point changes, in the order of `World::results`.
+/// The kinds of changes, in the order of `Workload::results`.
 const KINDS: [&str; 2] = ["Ingress path", "endpoint"];
 
 pub(crate) fn run(options: &Options) -> Result<()> {

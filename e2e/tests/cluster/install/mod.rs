@@ -189,7 +189,7 @@ impl Release {
     }
 }
 
-/// The port that the PodMonitor names gives the metrics of both containers of each proxy.
+/// Checks that the PodMonitor's port serves the metrics of both containers.
 fn scrape(release: &Release, runtime: &Runtime) -> Result<()> {
     for (port, (proxy, node)) in (METRICS..).zip(release.proxies()?) {
         let _way = Relay::start(

@@ -23,7 +23,7 @@ const FIREWALL: &str = "table inet cut {
     chain received { type filter hook input priority 0; tcp sport 9444 drop; }
 }";
 
-/// A command that the guide has to show.
+/// Asserts that the guide contains this command.
 fn step(line: &str) -> &str {
     assert!(GUIDE.contains(&format!("ctl {line}\n")), "the guide does not have `{line}`");
     line

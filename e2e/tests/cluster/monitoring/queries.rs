@@ -85,7 +85,7 @@ fn unit_of(query: &str) -> (&'static str, RangeInclusive<f64>) {
     }
 }
 
-/// The query has data that fits its unit and has the labels of its legend, and each metric in it is there.
+/// Checks that the query's metrics exist, and that its data fits its unit and legend.
 fn has_data(prometheus: &Prometheus, query: &str, legend: &str) -> Result<()> {
     for name in query
         .split(|c: char| !c.is_alphanumeric() && c != '_')
@@ -156,7 +156,7 @@ fn work(fixture: &MonitoringFixture, prometheus: &Prometheus) -> Result<()> {
     })
 }
 
-/// Each line is JSON, and an event of the reference page with no field beyond those listed.
+/// Checks that each line is JSON and matches an entry of the log reference.
 fn is_documented(log: &str) -> Result<()> {
     let page = include_str!("../../../../docs/reference/logs.md");
     for line in log.split_inclusive('\n').filter(|line| line.ends_with('\n')) {

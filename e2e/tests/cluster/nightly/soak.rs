@@ -83,7 +83,7 @@ fn slack(what: &str, level: f64) -> f64 {
     }
 }
 
-/// A route with a certificate of its own comes, or changes.
+/// Creates or changes a route with its own certificate.
 fn edit(fixture: &ShopFixture, slot: u32, rng: &mut StdRng) -> Result<()> {
     let (object, host) = (format!("soak-{slot}"), format!("soak-{slot}.example.com"));
     let (_, secret) = tls_secret("shop", &object, &host)?;
@@ -156,7 +156,7 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
                 send(controller.pid, Signal::CONT)?;
             }
             (ROLLING, _) => {
-                // One of two pods goes while the other one is there, a hundred changes a second.
+                // Toggle the readiness of one pod at a time.
                 at_rate(100, 50, |turn| {
                     let gone = ["{ready: true}", "{ready: false}", "{ready: false, serving: true, terminating: true}"];
                     let mut parts = web.splitn(3, "{ready: true}");

@@ -46,7 +46,6 @@ impl App {
         self.addresses()[usize::from(self.second)].clone()
     }
 
-    /// One edit by chance.
     pub(crate) fn change(&mut self, rng: &mut Rng) {
         let host = *rng.pick(&HOSTS);
         match rng.below(8) {

@@ -54,7 +54,7 @@ fn claims<'a>(
     Ok(claims)
 }
 
-/// Whether the routes of an app lead to its endpoint, and nothing else leads to any that it had.
+/// Returns whether exactly the app's current routes lead to its endpoint.
 fn is_served(app: &App, targets: &[(&str, &str)], answers: &[String]) -> bool {
     targets.iter().zip(answers).all(|((host, path), answered)| match app.hosts.contains(host) && app.path == *path {
         true => *answered == app.endpoint(),

@@ -161,7 +161,6 @@ impl AuditFixture {
         found.context("none leads")
     }
 
-    /// A metric of the leader.
     pub(crate) fn metric(&mut self, name: &str) -> Result<f64> {
         let leader = self.leader()?;
         self.environment.runtime.block_on(self.replicas[leader].metric(&format!("scalws_controller_{name}"), ""))

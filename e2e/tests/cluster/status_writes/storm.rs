@@ -81,7 +81,7 @@ fn push_lag(fixture: &AuditFixture, serials: std::ops::Range<u64>) -> Result<Str
     Ok(spread(times.collect::<Result<_>>()?))
 }
 
-/// Waits until so many objects have an address, and an Event with this reason.
+/// Waits until `count` objects have an address and an Event with this reason.
 fn until_stored(fixture: &mut AuditFixture, count: usize, reason: &str) -> Result<()> {
     fixture.until_written(STORM, reason, count)?;
     let ingresses = ("/apis/networking.k8s.io/v1/ingresses".to_owned(), "/status/loadBalancer/ingress/0/ip", ADDRESS);

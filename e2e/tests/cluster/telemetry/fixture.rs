@@ -76,7 +76,6 @@ impl TelemetryFixture {
         self.environment.plane.kubectl_stdin(manifests, &["create", "--validate=false", "--filename", "-"]).map(drop)
     }
 
-    /// A file of the controller.
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.controller.log().with_file_name(name)
     }

@@ -202,7 +202,7 @@ impl State {
         self.controllers[who] = Controller { late, ..controller(self.lives, mutation) };
     }
 
-    /// The rules of the API server.
+    /// Applies a write with the API server's optimistic concurrency.
     fn write(&mut self, Write { record, over }: Write, mutation: Mutation) -> Request {
         let uid = match (&self.lease, over) {
             (None, None) => format!("b{}", self.now),

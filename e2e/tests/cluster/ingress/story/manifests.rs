@@ -122,7 +122,7 @@ fn secret(name: &str, data: &Value, fixture: &IngressFixture) -> Result<Value> {
     Ok(objects::tls_secret(name, &*fixture.certificates.issue(common_name, &hosts, Some("ca"))?))
 }
 
-/// The entries that are there, by name.
+/// Returns the entries that are not marked `missing`.
 fn named(map: &Value) -> BTreeMap<&String, &Value> {
     map.as_object().into_iter().flatten().filter(|(_, value)| *value != "missing").collect()
 }

@@ -39,7 +39,7 @@ impl Step {
         1 + self.each.len() + copies as usize
     }
 
-    /// Whether it gives an annotation to an Ingress that is not refused.
+    /// Returns whether the step sets the annotation on an accepted Ingress.
     pub(super) fn shows(&self, annotation: &str) -> bool {
         !self.refuses() && self.ingresses.values().any(|ingress| !ingress[annotation].is_null())
     }
