@@ -294,7 +294,7 @@ mod tests {
         assert!(why_not(&c.leaf, &encrypted).contains("encrypted"));
         let older = "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\neA==\n-----END RSA PRIVATE KEY-----\n";
         assert!(why_not(&c.leaf, older).contains("encrypted"));
-        assert!(why_not(&c.leaf, &pem::write("PRIVATE KEY", b"nonsense")).contains("cannot be used"));
+        assert!(why_not(&c.leaf, &pem::write("PRIVATE KEY", b"nonsense")).contains("invalid or unsupported"));
     }
 
     #[test]
