@@ -72,7 +72,7 @@ fn costs(n: usize, one_host: bool) -> Vec<(usize, usize)> {
 
 #[test]
 fn a_point_change_costs_the_same_in_a_large_cluster() {
-    assert_eq!(costs(20, false), costs(3_000, false));
+    assert_eq!(costs(20, false), costs(testkit::scaled(500, 3_000), false));
 }
 
 #[test]
