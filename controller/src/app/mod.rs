@@ -38,6 +38,7 @@ fn start(args: &Args) -> anyhow::Result<()> {
     if let (SourceKind::Cluster, Some(directory)) = (args.source, &args.manifests) {
         bail!("--manifests {} conflicts with --source cluster", directory.display());
     }
+    check_leader_election(args)?;
     if args.supervised {
         process::hardening::signal_on_parent_exit(process::hardening::Signal::TERM)
             .context("failed to set the parent-death signal")?;
@@ -48,4 +49,30 @@ fn start(args: &Args) -> anyhow::Result<()> {
         );
     }
     startup::run(args)
+}
+
+/// Only the Lease keeps two controllers, such as those of a rolling update, from both writing status and rotating the CA.
+fn check_leader_election(args: &Args) -> anyhow::Result<()> {
+    if !args.replica.leader_elect && (args.source == SourceKind::Cluster || args.replica.ca_secret.is_some()) {
+        bail!("--source cluster and --ca-secret require leader election; remove --leader-elect=false");
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[test]
+    fn writing_to_a_cluster_requires_leader_election() {
+        let allowed = |flags: &str| {
+            let line = format!("scalws-controller --state s --socket c {flags}");
+            check_leader_election(&Args::try_parse_from(line.split(' ')).unwrap()).is_ok()
+        };
+        assert!(allowed("--source cluster --ca-secret a/b"));
+        assert!(allowed("--leader-elect=false --manifests m --ca-dir ca"));
+        assert!(!allowed("--leader-elect=false --source cluster --ca-dir ca"));
+        assert!(!allowed("--leader-elect=false --manifests m --ca-secret a/b"));
+    }
 }
