@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_found_however_it_is_written_and_its_certificate_is_no_secret() -> Result<()> {
+    fn keys_are_detected_in_any_encoding_and_certificates_are_ignored() -> Result<()> {
         let (key, other) = (rcgen::KeyPair::generate()?, rcgen::KeyPair::generate()?);
         let certificate = rcgen::CertificateParams::new(vec!["a.example.com".to_owned()])?.self_signed(&key)?;
         let mut secrets = Secrets::default();

@@ -72,7 +72,7 @@ fn run_one(binary: &Path, name: &str, seconds: u64) -> Result<String> {
     if !status.success() {
         let lines: Vec<&str> = text.lines().collect();
         let end = lines[lines.len().saturating_sub(LOG_LINES)..].join("\n");
-        let keep = format!("keep the input as a test: copy it to {SEEDS}/{name}/ under a name that says what it is");
+        let keep = format!("keep the input as a test: copy it to {SEEDS}/{name}/ under a descriptive name");
         bail!("{name} failed ({status}):\n{end}\n{keep}; the whole log is {}", log.display());
     }
     Ok(text.lines().rfind(|line| line.starts_with("Done ")).unwrap_or("no summary").to_owned())

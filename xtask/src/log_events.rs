@@ -60,7 +60,7 @@ pub(crate) fn program_of(path: &Path) -> Option<&'static str> {
     PROGRAMS.iter().find(|(_, crates)| crates.iter().any(is_in)).map(|(program, _)| *program)
 }
 
-/// The events of a source file. A call that is not understood has no message, which tidy refuses.
+/// Returns the log events of a source file. An unparsable call has no message, which tidy rejects.
 pub(crate) fn read(source: &str) -> Vec<Event> {
     let event = |(at, mark): (usize, &str)| {
         let before = &source[..at];
@@ -130,7 +130,7 @@ mod tests {
     use super::{LEVELS, read};
 
     #[test]
-    fn an_event_is_read_with_level_message_and_fields_and_a_comment_is_none() {
+    fn events_are_parsed_and_comments_ignored() {
         let source = "// info!(\"no\")\nfn f() { tracing::warn!(%a, b = ?g(1, \"{x}\"), c, \"it, \\\n  broke\",); }";
         let [event] = &read(source)[..] else { panic!("not one event") };
         assert_eq!((event.line, LEVELS[event.level], event.message.as_deref()), (2, "warn", Some("it, broke")));

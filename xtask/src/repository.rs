@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use anyhow::{Context, Result, bail};
 
-/// The root of the repository: the folder above this crate.
+/// Returns the repository root.
 pub(crate) fn root() -> &'static Path {
     // Prefer the value that `cargo run` sets: the compiled one is stale after the repository was moved.
     static XTASK: LazyLock<PathBuf> =
@@ -14,7 +14,7 @@ pub(crate) fn root() -> &'static Path {
     XTASK.parent().unwrap_or(Path::new("."))
 }
 
-/// The folder that builds go to.
+/// Returns the build output directory.
 pub(crate) fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |dir| root().join(dir))
 }

@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_alone_keep_the_default_folder() {
+    fn flags_alone_keep_the_default_directory() {
         check("--no-echo --replicas 3", "up examples/shop --replicas 3");
     }
 }

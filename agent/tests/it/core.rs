@@ -121,7 +121,7 @@ fn a_crashing_resource_is_rejected_and_quarantined() {
     model.push(&bad, (1, 3));
     assert_eq!(last_refusal(&model), Some((rejection::CRASHED, vec![leaf], false)));
     assert_eq!(model.scalwsd.crashes, 1);
-    // Other bytes are tried.
+    // A changed body is retried.
     resource(&mut good.clone(), "poison", "fixed", &[]);
     let mut fixed = good;
     resource(&mut fixed, "poison", "fixed", &[]);

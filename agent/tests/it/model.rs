@@ -101,7 +101,7 @@ impl Volume {
     }
 }
 
-/// A `scalwsd` as far as the agent sees it.
+/// A model of `scalwsd` as the agent observes it.
 #[derive(Clone, Debug, Default)]
 pub struct Scalwsd {
     pub starts: u64,

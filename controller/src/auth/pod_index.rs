@@ -119,7 +119,7 @@ mod tests {
         pod_index.listed("a", [("2".to_owned(), None)], start - VERIFIED_TTL / 7);
         assert!(pod_index.contains("a", "4", start), "the list may be older than the enrollment");
         pod_index.listed("b", [], start + VERIFIED_TTL / 7);
-        assert!(pod_index.contains("a", "4", start), "a list of another namespace says nothing of it");
+        assert!(pod_index.contains("a", "4", start), "listing another namespace must not remove the pod");
         pod_index.listed("a", [("2".to_owned(), None)], start + VERIFIED_TTL / 7);
         assert!(!pod_index.contains("a", "4", start), "a later list overrides the enrollment");
         pod_index.forget("a");

@@ -190,10 +190,14 @@ async fn over_tcp_there_are_health_and_metrics_and_nothing_else() {
     let (status, metrics) = probe(&fixture, address, "GET", "/metrics").await;
     assert!(status == 200 && metrics.contains("scalws_controller_leader 1"), "{status} {metrics}");
     for path in ["/v1/status", "/debug/objects", "/debug/config", "/debug/agents", "/", "/metrics/"] {
-        assert_eq!(probe(&fixture, address, "GET", path).await.0, 404, "{path} is open to everybody");
+        assert_eq!(probe(&fixture, address, "GET", path).await.0, 404, "{path} is exposed without authentication");
     }
     for (method, path) in [("POST", "/v1/confirm"), ("POST", "/v1/wait"), ("POST", "/metrics")] {
-        assert_eq!(probe(&fixture, address, method, path).await.0, 404, "{method} {path} is open to everybody");
+        assert_eq!(
+            probe(&fixture, address, method, path).await.0,
+            404,
+            "{method} {path} is exposed without authentication"
+        );
     }
 }
 

@@ -51,7 +51,7 @@ pub(crate) struct Candidate {
     pub(crate) watches: Watches,
     /// The epoch and ticket of the pending check that the watch caches are current.
     proving: Option<(u64, u64)>,
-    /// The highest epoch that an agent reported, and whether the elector knows.
+    /// The highest epoch reported by an agent, and whether the elector has received it.
     reported: (u64, bool),
     step_down: bool,
     /// Shutdown has started. `asked_to_end` stays set until the elector is notified.

@@ -77,7 +77,7 @@ pub(crate) struct Node {
     /// The last applied version, across restarts.
     applied: Option<Version>,
     seen_kept: BTreeSet<Key>,
-    /// The newest mark that it had of each thing that is marked.
+    /// The newest mark seen for each marked object.
     marks: BTreeMap<String, u64>,
     /// Permanently rejected roots, and how often each was resent.
     refused: BTreeMap<Digest, u64>,

@@ -10,7 +10,7 @@ use fake_apiserver::script::client::Client;
 use fake_apiserver::script::{differences, responses, run, write};
 
 #[test]
-fn a_real_api_server_answers_the_script_as_it_was_recorded() -> Result<()> {
+fn a_real_api_server_matches_the_recording() -> Result<()> {
     let what = "the script of requests, on a real API server";
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(()) };
     let runtime = plane.enter()?;

@@ -403,7 +403,7 @@ fn an_agent_is_disconnected_when_its_pod_workload_fleet_or_class_is_removed() ->
 }
 
 #[test]
-fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_gone() -> Result<()> {
+fn methods_reject_misused_tokens_and_certificates_of_deleted_pods() -> Result<()> {
     let what = "every method of a controller at a real API server, with tokens and certificates of pods";
     let Some(fixture) = start(what, &[])? else { return Ok(()) };
     let plane = &fixture.plane;

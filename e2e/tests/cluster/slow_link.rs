@@ -205,7 +205,7 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
 }
 
 #[test]
-fn a_configuration_that_takes_long_over_a_lossy_link_is_live_in_the_end_and_sent_once() -> Result<()> {
+fn a_slow_transfer_over_a_lossy_link_completes_without_a_resend() -> Result<()> {
     let Some(link) = Link::new(SLOW, SEED, "a large configuration over a link with loss")? else { return Ok(()) };
     // Reno treats loss as congestion, which is the worst case.
     link.near().set("ipv4/tcp_congestion_control", "reno")?;

@@ -116,7 +116,7 @@ async fn a_second_object_of_one_name_is_refused_and_the_first_stays() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_good_file_that_becomes_something_else_keeps_its_objects() -> Result<()> {
+async fn a_file_that_becomes_unusable_keeps_its_objects() -> Result<()> {
     let shop = Shop::copy()?;
     let good = ingress("shop", "mine", "mine.example.com", "web", 80);
     shop.write("shop/mine.yaml", &good)?;

@@ -83,7 +83,7 @@ async fn everything(shop: &Shop, up: &Up) -> Result<Vec<Artifact>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_key_and_no_password_of_a_secret_shows_anywhere() -> Result<()> {
+async fn keys_and_passwords_never_leak() -> Result<()> {
     let shop = Shop::copy()?;
     let (first, second) = (Pair::new(HOST)?, Pair::new(HOST)?);
     shop.write("shop/canary-tls.yaml", &first.secret("shop", "canary-tls", &first.key))?;

@@ -170,7 +170,7 @@ async fn an_open_connection_does_not_delay_shutdown() -> Result<()> {
 }
 
 #[test]
-fn children_end_with_an_up_that_is_killed_and_the_next_one_starts_clean() -> Result<()> {
+fn killing_up_stops_its_children_and_allows_a_clean_restart() -> Result<()> {
     let shop = Shop::copy()?;
     let up = shop.up(&Options::default())?;
     let children = up.children();

@@ -75,12 +75,12 @@ fn scenario(run: fn(&mut Simulation) -> Result<(), String>) {
 }
 
 #[test]
-fn a_configuration_that_takes_long_never_holds_back_members() {
+fn a_slow_configuration_never_delays_members() {
     scenario(Simulation::members_pass_a_stuck_reload);
 }
 
 #[test]
-fn an_agent_that_does_not_answer_never_holds_back_another() {
+fn an_unresponsive_agent_never_delays_another() {
     scenario(Simulation::others_pass_a_stuck_reload);
 }
 
@@ -115,7 +115,7 @@ fn a_new_leader_serves_nothing_before_it_has_seen_what_the_agents_have() {
 }
 
 #[test]
-fn a_deposed_leader_never_takes_an_agent_back() {
+fn a_deposed_leader_never_rolls_an_agent_back() {
     scenario(Simulation::a_deposed_leader_is_fenced);
 }
 

@@ -61,7 +61,7 @@ pub(super) fn run(go: &Go, mode: Mode) -> Result<PathBuf> {
 
 /// Builds one binary under a temporary name, so that the cache never holds a partial file.
 fn build(go: &Go, inputs: &BuildInputs, program: &Program, to: &Path, name: &str) -> Result<()> {
-    let folder = to.parent().context("a program is in a folder")?;
+    let folder = to.parent().context("the binary has no parent directory")?;
     std::fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
     let partial = folder.with_file_name(format!(".{}-{}", program.path.replace('/', "-"), std::process::id()));
     let mut command = Command::new(&go.program);

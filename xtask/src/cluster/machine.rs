@@ -133,14 +133,14 @@ mod tests {
     use crate::cluster::programs::Mode;
 
     #[test]
-    fn an_older_release_of_go_is_told_from_a_newer_one() {
+    fn go_releases_are_ordered() {
         assert_eq!(release("go1.26.8"), (1, 26));
         assert_eq!(release("go1.27rc1"), (1, 27));
         assert!(release("go1.19.8") < release("1.26.0") && release("go1.26.8") >= release("1.26.0"));
     }
 
     #[test]
-    fn what_is_missing_is_named_by_package_once() {
+    fn missing_packages_are_listed_once() {
         assert_eq!(
             packages(&missing(Mode::ControlPlane, |what| what == "curl")),
             ["iproute2", "openssl", "util-linux"]
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_is_looked_for_on_the_search_path_and_a_file_where_it_is() {
+    fn binaries_are_looked_up_in_path_and_files_directly() {
         assert!(is_installed("sh") && is_installed("/bin/sh"));
         assert!(!is_installed("no-such-program-anywhere") && !is_installed("/no/such/file"));
     }

@@ -19,7 +19,7 @@ pub(super) struct Program {
     pub(super) path: &'static str,
     /// The Go package.
     pub(super) package: &'static str,
-    /// The folder of its go.mod below [`FOLDER`]; empty for that of the cluster.
+    /// The directory of its go.mod under [`FOLDER`]; empty for the cluster module.
     pub(super) module: &'static str,
 }
 
@@ -98,7 +98,7 @@ mod tests {
     use super::{ALL, Mode, arguments, kubernetes};
 
     #[test]
-    fn the_version_in_go_mod_is_what_the_servers_say() {
+    fn servers_report_the_version_in_go_mod() {
         let go_mod = std::fs::read_to_string(crate::repository::root().join(super::FOLDER).join("go.mod")).unwrap();
         let version = kubernetes(&go_mod).expect("go.mod requires Kubernetes");
         let linker = arguments(version).pop().unwrap();

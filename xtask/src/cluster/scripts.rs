@@ -26,7 +26,7 @@ pub(super) fn refuse_other(state: &Path, nodes: u8) -> Result<()> {
     Ok(())
 }
 
-/// Starts a cluster. Without nodes nothing needs controllers either.
+/// Starts a cluster. Without nodes, the Kubernetes controllers are not started.
 pub(super) fn up(state: &Path, nodes: u8) -> Result<()> {
     let mut up = script("up.sh");
     up.arg(state).env("NODE", nodes.to_string()).env("KCM", if nodes == 0 { "0" } else { "1" }).env("LB", "1");

@@ -23,7 +23,7 @@ pub(super) struct Workspace {
 /// One of our crates.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Member {
-    /// Its folder, relative to the root.
+    /// The crate directory, relative to the root.
     pub(super) folder: PathBuf,
     /// The workspace crates that it depends on, excluding dev-dependencies.
     pub(super) uses: BTreeSet<String>,
@@ -95,7 +95,7 @@ fn edges(workspace: &Workspace) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (name, member) in &workspace.crates {
         if !member.folder.ends_with(name) {
-            problems.push(problem(format!("the folder of crate {name} must be called {name}")));
+            problems.push(problem(format!("the directory of crate {name} must be called {name}")));
         }
         let Some(allowed) = workspace.layers.get(name) else {
             problems.push(problem(format!("crate {name} is missing in [workspace.metadata.layers]")));
@@ -122,7 +122,7 @@ fn edges(workspace: &Workspace) -> Vec<Problem> {
 fn forbidden_crates(name: &str, forbidden: &[String], tree: &str) -> Vec<Problem> {
     let found: BTreeSet<&str> = tree.lines().filter_map(|line| line.split_whitespace().next()).collect();
     let bad = forbidden.iter().filter(|krate| found.contains(krate.as_str()));
-    bad.map(|krate| problem(format!("{krate} is in the tree of {name}; `cargo tree -p {name} -i {krate}` says why")))
+    bad.map(|krate| problem(format!("{krate} is in the tree of {name}; `cargo tree -p {name} -i {krate}` shows why")))
         .collect()
 }
 

@@ -4,7 +4,7 @@ use std::path::{Component, Path, PathBuf};
 
 use super::{Problem, Text};
 
-/// Checks one page; `exists` is asked about paths relative to the root.
+/// Checks one page. `exists` receives paths relative to the root.
 pub(super) fn check(page: &Text, exists: &dyn Fn(&Path) -> bool) -> Vec<Problem> {
     let folder = page.path.parent().unwrap_or(Path::new(""));
     let mut problems = Vec::new();
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn links_to_files_that_are_there_and_to_other_sites_are_fine() {
+    fn valid_and_external_links_pass() {
         assert_eq!(broken("see [b](../b.md#part), [the folder](..) and [the site](https://example.com/x)\n"), 0);
         assert_eq!(broken("[`code` in it](../b.md), and [here](#part)\n"), 0);
     }

@@ -24,7 +24,7 @@ mod tests {
     use super::{Text, check};
 
     #[test]
-    fn whatever_puts_a_value_into_the_message_is_found() {
+    fn interpolated_messages_are_reported() {
         let text = r#"warn!(error = %format_args!("{e:#}"), "fixed");
             warn!("failed: {e}");
             tracing::debug!(a, "failed: {}", e);

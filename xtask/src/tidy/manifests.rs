@@ -87,7 +87,7 @@ fn check_one(path: &Path, manifest: &Table, is_ours: &dyn Fn(&str) -> bool) -> V
     problems
 }
 
-/// The texts of an array.
+/// Returns the strings of a TOML array.
 fn texts(value: Option<&Value>) -> impl Iterator<Item = &str> {
     value.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str)
 }
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_that_takes_all_from_the_root_is_fine() {
+    fn a_manifest_that_inherits_from_the_workspace_passes() {
         let text = "lints.workspace = true\n[dependencies]\nserde.workspace = true\n";
         assert_eq!(count(text), 0);
         assert_eq!(count(&format!("{text}ours = {{ workspace = true, features = [\"x\"] }}\n")), 0);

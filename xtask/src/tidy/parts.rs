@@ -52,7 +52,8 @@ fn compare(rows: &BTreeMap<String, Row>, layers: &BTreeMap<String, Vec<String>>)
             list
         };
         if sorted(&row.uses) != sorted(allowed) {
-            let rule = format!("`{name}/` may use {allowed:?} says [workspace.metadata.layers], not {:?}", row.uses);
+            let rule =
+                format!("`{name}/` may use {allowed:?} according to [workspace.metadata.layers], not {:?}", row.uses);
             problems.push(Problem::new(PAGE, row.line, rule));
         }
     }
@@ -77,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_that_says_what_the_layer_map_says_is_fine() {
+    fn a_table_that_matches_the_layers_passes() {
         assert_eq!(problems(&[("a", &[]), ("b", &["a", "c"])]), 0);
     }
 

@@ -4,9 +4,9 @@ use super::{Problem, Text};
 
 /// Lines that a file may have before its tests.
 const MAX_LINES: usize = 500;
-/// Names that say nothing about what a module is.
+/// Module names that are too generic.
 const NAMELESS: [&str; 8] = ["util", "utils", "common", "helper", "helpers", "manager", "misc", "stuff"];
-/// A line with this comment, or below it, may sleep: the reason follows.
+/// Allows a sleep on the same or the next line. A reason must follow.
 const SLEEP_REASON: &str = "// sleep:";
 
 pub(super) fn check(file: &Text) -> Vec<Problem> {
@@ -75,12 +75,12 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_says_what_it_is_has_no_problem() {
+    fn a_file_with_a_header_passes() {
         assert_eq!(rules("crates/config/src/name.rs", "//! Names.\n\nfn f() {}\n"), []);
     }
 
     #[test]
-    fn a_file_must_say_what_it_is() {
+    fn a_module_header_is_required() {
         assert_eq!(rules("crates/config/src/name.rs", "//!\nfn f() {}\n").len(), 1);
         assert_eq!(rules("crates/config/src/name.rs", "fn f() {}\n").len(), 1);
     }
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_module_is_not_called_after_nothing() {
+    fn generic_module_names_are_rejected() {
         assert_eq!(rules("a/src/utils.rs", "//! Things.\n").len(), 1);
         assert_eq!(rules("a/src/common/mod.rs", "//! Things.\n").len(), 1);
     }

@@ -114,7 +114,7 @@ fn backoff_applies_only_between_rounds() {
         now = at + 1_000;
         candidates.ended(now, 50, false, &Outcome::Failed);
     }
-    // Two more of the first round, then rounds of three.
+    // Two attempts remain in the first round; later rounds have three.
     assert!(waits[..2].iter().all(|wait| *wait <= JITTER_MS), "{waits:?}");
     assert!(waits[2] <= 200, "the first wait is short: {waits:?}");
     let (pauses, within): (Vec<_>, Vec<_>) = waits[2..].iter().enumerate().partition(|(n, _)| n % 3 == 0);

@@ -262,7 +262,7 @@ fn a_slow_transfer_continues_while_it_makes_progress() {
     assert_eq!(overdue(&fixture), 0, "the ACK has its own timeout");
     fixture.later(100);
     assert_eq!(overdue(&fixture), 1, "the transfer stalled");
-    // What was sent may still be on its way, and counts when it arrives.
+    // Data already sent may still be in flight.
     fixture.names();
     fixture.later(limits::IN_FLIGHT * 1_000 / limits::PUSH_BYTES_PER_S - timeout_ms - 1);
     assert_eq!(fixture.closed(), None);
@@ -415,7 +415,7 @@ fn a_refused_root_is_sent_once_and_the_next_one_is_sent() {
     // Back to the bytes that were refused.
     fixture.fleet.publish(put("a", "1"));
     assert_eq!(fixture.names(), Vec::<&str>::new());
-    // Another stream of the same agent remembers.
+    // The rejection persists across streams of the same agent.
     let agent = Agent { uid: "uid".into(), name: "replica-0".to_owned() };
     fixture.session = ServerSession::new(agent, Role::Leading, fixture.now);
     fixture.receive(Up::Hello(hello()));
@@ -458,7 +458,7 @@ fn a_leaf_that_crashed_scalwsd_is_not_pushed_again() {
         fixture.events.iter().any(|event| matches!(event, Event::Refused { transient: false, .. })),
         "never transient"
     );
-    // Another root that holds the leaf as it was does not start either.
+    // A new root with the same rejected leaf is not sent either.
     fixture.fleet.publish(put("b", "1"));
     assert_eq!(fixture.names(), Vec::<&str>::new());
     fixture.fleet.publish(put("a", "claims only"));
@@ -1069,7 +1069,7 @@ fn a_former_leader_redirects_agents_in_every_phase() {
     assert_eq!(parked.names(), ["Standby"]);
     parked.input(to_not_leader("10.0.0.2:1"));
     assert_redirected(&mut parked, "parked");
-    // Parked by a leader that was not sure.
+    // Parked while leadership was uncertain.
     let mut unsure = Fixture::new(put("a", "1"));
     unsure.receive(Up::Hello(hello()));
     unsure.poll_all();

@@ -90,7 +90,7 @@ impl Backend {
     }
 }
 
-/// The handler that a guard is for: its elements, decoded once.
+/// Returns the segments of a protected path, percent-decoded once.
 fn handler(guard: &str) -> Vec<String> {
     guard.split('/').skip(1).map(decode).collect()
 }

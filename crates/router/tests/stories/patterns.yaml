@@ -18,7 +18,7 @@
     GET x.io/y/c: either
     GET x.io/z/y/c: "404"
 
-- story: Case does not matter where the expression says so
+- story: A regex can be case-insensitive
   routes:
     - {name: any, regex: "(?i)/foo"}
   requests:

@@ -1,5 +1,5 @@
 # Every encoding of a path is normalized or rejected, and none bypasses a route.
-- story: Spellings of one path reach one route
+- story: Equivalent encodings of a path reach the same route
   routes:
     - {name: admin, prefix: /admin}
     - {name: rest, prefix: /}
@@ -56,7 +56,7 @@
     GET x.io/x/a;v=1/b: x
     GET x.io/y//z: rest
 
-- story: A route that claims an odd spelling gets it
+- story: A route can claim an unusual encoding
   routes:
     - {name: project, regex: "/api/projects/.+/files"}
     - {name: params, exact: "/a;b"}
@@ -65,7 +65,7 @@
     GET x.io/api/projects/group%2Fproject/files: project
     GET x.io/a;b: params
 
-- story: A route that claims parameters is guarded against every other leniency
+- story: No lenient interpretation bypasses a route with path parameters
   routes:
     - {name: admin, prefix: "/g;v/admin"}
     - {name: rest, prefix: /}
@@ -77,7 +77,7 @@
     GET x.io/g;v%5Cadmin: "400"
     GET x.io/g;v//admin: "400"
     GET x.io//g;v/admin: "400"
-    # Who cuts parameters off sees /g/admin, and who does not sees a segment more: nobody sees /g;v/admin.
+    # A backend either strips parameters and sees /g/admin, or sees an extra segment. None sees /g;v/admin.
     GET x.io/g;v/;x/admin: rest
     GET x.io/g%3Bv;p/admin: "400"
     GET x.io/g;w/admin: rest

@@ -1,4 +1,4 @@
-story: Spellings of one path are one path, and no spelling makes it more specific than it is.
+story: Equivalent encodings of a path are the same path, with the same precedence.
 services: {demo/a: [10.0.0.1], demo/b: [10.0.0.2]}
 ingresses:
 - {name: demo/p, created: 1, rules: [h.x.io /a-b Prefix a:80, h.x.io /u@h Exact a:80, "h.x.io /%61%64%6d%69n Prefix a:80"]}

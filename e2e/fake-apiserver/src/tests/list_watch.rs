@@ -21,7 +21,7 @@ enum Operation {
     Aborted,
     End,
     Truncate,
-    /// Other kinds are written.
+    /// Writes to other kinds.
     Pass,
     /// Advances one client.
     Step(usize),

@@ -106,7 +106,7 @@ fn apply_keeps_uid_and_creation_time_and_creates_the_namespace() {
 }
 
 #[test]
-fn a_kind_is_there_only_while_it_is_defined() {
+fn a_kind_is_served_only_while_it_is_defined() {
     let mut server = Server::default();
     let path = "/apis/gateway.networking.k8s.io/v1/gateways";
     assert_eq!(get(&mut server, path).code, 404);

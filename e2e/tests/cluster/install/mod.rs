@@ -213,7 +213,7 @@ fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     let first = bundle.split_inclusive(end).next().context("no certificate is trusted")?;
     let began = Instant::now();
     let phase = |what: &str| {
-        eprintln!("{:>6.1} s, {:>5} answered: {what}", began.elapsed().as_secs_f64(), traffic.responses());
+        eprintln!("{:>6.1} s, {:>5} responses: {what}", began.elapsed().as_secs_f64(), traffic.responses());
         traffic.set_phase(what);
     };
     phase("tokens are signed with another key");

@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 pub(crate) const LIMIT: Duration = Duration::from_secs(120);
 /// The status ports of the leader and the follower. Only the follower serves the page.
 pub(crate) const STATUS: [u16; 2] = [9501, 9502];
-/// Those of their metrics.
+/// The metrics ports.
 pub(crate) const METRICS: [u16; 2] = [9601, 9602];
 /// The port of the proxy.
 pub(crate) const HTTP: u16 = 8088;

@@ -50,7 +50,7 @@ impl Prometheus {
         Ok(prometheus)
     }
 
-    /// The data of a resource below `/api/v1/`.
+    /// Returns the `data` field of an endpoint under `/api/v1/`.
     pub(crate) fn ask(&self, resource: &str) -> Result<Value> {
         let reply = self.runtime.block_on(get(PORT, "localhost", &format!("/api/v1/{resource}")))?;
         ensure!(reply.status == 200, "{reply:?}");

@@ -104,7 +104,7 @@ fn has_data(prometheus: &Prometheus, query: &str, legend: &str) -> Result<()> {
     Ok(())
 }
 
-/// Waits for the scrapes after which each of them has data.
+/// Waits until every query returns data.
 fn get_data(prometheus: &Prometheus, queries: &[&(String, String)]) -> Result<()> {
     for (query, legend) in queries {
         let look = || has_data(prometheus, query, legend);

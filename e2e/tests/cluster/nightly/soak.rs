@@ -32,7 +32,7 @@ const ROLLING: &str = "rolling endpoints";
 const CUT: &str = "a network partition";
 const DESCRIPTORS: &str = "no descriptors";
 
-/// Something that must stay flat: its samples are (seconds, value).
+/// Measurements that must not grow, as (seconds, value) samples.
 type Series = BTreeMap<(String, &'static str), Vec<(f64, f64)>>;
 
 /// What a process, or a volume, uses now.
@@ -42,7 +42,7 @@ fn sample(fixture: &ShopFixture, at: f64, series: &mut Series) -> Result<()> {
         series.entry((who.to_owned(), what)).or_default().push((at, value));
     };
     let mut processes = vec![("up", fixture.up.file().pid)];
-    // Those of the other replica are killed.
+    // The other proxy's processes are killed during the test.
     for (name, program, argument) in
         [("controller", "scalws-controller", ""), ("agent", "scalws-agent", "proxy-1"), ("scalwsd", "scalwsd", "/r1")]
     {
@@ -93,7 +93,7 @@ fn edit(fixture: &ShopFixture, slot: u32, rng: &mut StdRng) -> Result<()> {
 }
 
 #[test]
-fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
+fn combined_faults_cause_no_failures_or_leaks() -> Result<()> {
     let seconds: u64 = std::env::var(SECONDS).ok().and_then(|text| text.parse().ok()).unwrap_or(scaled(8, 3_600));
     let link = Link::new(Conditions::default(), SEED, "repeated network partitions")?;
     let mut options = Options::default();
@@ -133,7 +133,7 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
         let (name, victim) = match event {
             0 => ("edits", None),
             1 => ("rotations", None),
-            // In the second half the controller lives, so that its slopes mean something.
+            // Keep the controller alive in the second half, so that its growth can be measured.
             2 if !late => ("kill -9 of the controller", Some(("scalws-controller", ""))),
             2 | 3 => ("SIGSTOP of the controller", None),
             4 => ("kill -9 of an agent", Some(("scalws-agent", "proxy-0"))),

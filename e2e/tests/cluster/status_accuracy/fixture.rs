@@ -31,10 +31,10 @@ const CONTROLLERS: [&str; 2] = ["127.0.0.1", "127.0.0.2"];
 /// Long enough for the backoff with which rejected pushes are retried.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What a proxy may suffer.
+/// A fault to inject into a proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// Nothing passes between it and the controllers. It serves what it has.
+    /// It is partitioned from the controllers and keeps serving its configuration.
     Blackholed,
     /// Its agent is stopped (SIGSTOP). It serves what it has.
     AgentStopped,

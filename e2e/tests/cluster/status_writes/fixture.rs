@@ -21,7 +21,7 @@ pub(crate) const AGENTS: usize = 3;
 pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 pub(crate) const FLEET: &str = "/apis/scalws.io/v1alpha1/namespaces/scalws/proxyfleets/default";
 pub(crate) const BALANCER: &str = "/api/v1/namespaces/scalws/services/edge/status";
-/// What the load balancer has at first.
+/// The initial load balancer address.
 pub(crate) const ADDRESS: &str = "203.0.113.1";
 /// The write of an address, in the audit log.
 pub(crate) const STATUS: &str = "ingresses/status";

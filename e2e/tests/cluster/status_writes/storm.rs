@@ -114,7 +114,7 @@ fn count_writes(fixture: &mut AuditFixture, count: usize, kills: usize) -> Resul
         ensure!(writes <= transitions, "{writes} times {what} of {name} for {transitions} transitions");
     }
     let codes: Vec<_> = others.iter().map(|entry| entry.code).collect();
-    eprintln!("{} writes for {} transitions; other answers: {codes:?}", done.len(), 3 * count);
+    eprintln!("{} writes for {} transitions; other responses: {codes:?}", done.len(), 3 * count);
     ensure!(
         others.len() <= kills * UNDER_WAY,
         "more failed writes than the kills explain: {:#?}",

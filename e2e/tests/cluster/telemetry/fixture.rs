@@ -27,9 +27,9 @@ pub(crate) struct TelemetryFixture {
     pub(crate) proxy: Proxy,
     pub(crate) workload: Workload,
     pub(crate) collector: Collector,
-    /// The names of samples that were not 0 at some time.
+    /// The names of samples that were ever nonzero.
     pub(crate) moved: RefCell<BTreeSet<String>>,
-    /// Of each metric that was seen, the names of its labels.
+    /// Label names by metric.
     pub(crate) labels: RefCell<BTreeMap<String, Vec<String>>>,
     pub(crate) environment: Environment,
 }

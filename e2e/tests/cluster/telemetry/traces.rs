@@ -117,7 +117,7 @@ fn one_edit_is_one_trace_and_a_hung_collector_blocks_nothing() -> Result<()> {
     let answering = edits(2..32)?;
     fixture.is("scalws_controller_traces_total result=exported", 32)?;
     let hangs = fixture.collector.0.blocking_lock();
-    eprintln!("30 edits in turn: {answering:?} while the collector answers, {:?} while it hangs", edits(32..62)?);
+    eprintln!("30 edits in turn: {answering:?} while the collector responds, {:?} while it hangs", edits(32..62)?);
     fixture.rises("scalws_controller_traces_total result=failed")?;
     drop(hangs);
     edits(62..63)?;

@@ -21,7 +21,7 @@ use tokio::task::JoinHandle;
 
 /// The number of agents per behavior.
 const EACH: usize = 4;
-/// What one bad agent may cost the controller.
+/// The controller memory allowed per misbehaving agent, in bytes.
 const MEMORY: u64 = 2 * 1024 * 1024;
 /// The number of changes per measurement.
 const CHANGES: u32 = 15;
@@ -130,7 +130,7 @@ fn acknowledge(
             transient: false,
         }),
         Behavior::NeverAnswers => None,
-        // It has nothing of it.
+        // Acknowledge without applying anything.
         Behavior::Lies => Some(applied(root)),
         _ => {
             transfer.into_iter().for_each(|transfer| stored.apply(transfer));

@@ -190,7 +190,7 @@ fn a_shipped_leader_serves_or_reports_as_the_model_does() {
 
 /// A stale Hello makes the leader send a push that may be outdated.
 #[test]
-fn a_shipped_agent_takes_or_refuses_what_is_late_as_the_model_does() {
+fn a_real_agent_handles_late_pushes_as_the_model_does() {
     let (mut applied, mut refused, mut same) = (0, 0, 0);
     for agent in agents() {
         for push in pushes() {

@@ -93,7 +93,7 @@ fn without_the_version_two_lead_in_one_epoch() {
 }
 
 #[test]
-fn a_leader_that_does_not_look_at_its_clock_takes_an_object_back() {
+fn without_the_clock_check_an_object_rolls_back() {
     breaks(Mutation::NoClock, Bounds { edits: 1, agents: 1, ..BOUNDS }, NEVER[2]);
 }
 

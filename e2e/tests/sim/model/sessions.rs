@@ -28,7 +28,7 @@ impl Push {
 pub struct Agent {
     /// The highest epoch that it has seen.
     pub seen: u8,
-    /// What it runs.
+    /// The active configuration.
     pub applied: Option<Push>,
 }
 
@@ -36,9 +36,9 @@ pub struct Agent {
 pub enum Taken {
     /// It has an outdated epoch or generation.
     Refused,
-    /// It runs already.
+    /// The push was already active.
     Same,
-    /// It runs now.
+    /// The push was applied.
     Applied,
 }
 

@@ -84,7 +84,7 @@ pub struct Term {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Controller {
-    /// Which process it is.
+    /// Identifies the process across restarts.
     pub life: u8,
     pub elector: Arc<Elector>,
     /// The election round is delayed.
@@ -289,7 +289,7 @@ impl State {
 
     fn of_leader(&self, who: usize, bounds: &Bounds, mutation: Mutation, actions: &mut Vec<Action>) {
         let controller = &self.controllers[who];
-        // After any pause a controller looks at its clock before it does anything else.
+        // After a pause, a controller checks its deadline first.
         if controller.is_due(self.now) && mutation != Mutation::NoClock {
             return;
         }

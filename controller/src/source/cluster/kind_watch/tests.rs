@@ -523,7 +523,7 @@ fn a_server_that_lost_its_history_is_relisted_immediately_only_once() {
     let end = Event::Bookmark { version: Version::Number(95), initial_end: true };
     watch.events(Moment { now_ms, jitter: 0 }, vec![end, put(96)]);
     watch.failed(Moment { now_ms, jitter: 0 }, expired());
-    assert_eq!(watch.state(), State::Listing, "it was heard of since");
+    assert_eq!(watch.state(), State::Listing, "a later event mentioned the object");
 }
 
 #[test]

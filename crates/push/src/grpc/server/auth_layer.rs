@@ -32,7 +32,7 @@ impl Method {
     }
 }
 
-/// Denies everything but one method.
+/// Rejects all gRPC methods except one.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AllowOnly(pub(super) Method);
 

@@ -94,7 +94,7 @@ mod tests {
         assert!(first.push(b"12345") && first.push(b"678"));
         assert!(!first.push(b"9"), "a buffer grew beyond its own limit");
         let buffered = first.freeze().slice(6..);
-        assert!(!second.push(b"abc") && BUDGET.reserve(3).is_none(), "more is held than the budget has");
+        assert!(!second.push(b"abc") && BUDGET.reserve(3).is_none(), "the budget was exceeded");
         assert_eq!(buffered, "78");
         drop(buffered);
         assert!(BUDGET.reserve(10).is_some() && BUDGET.reserve(11).is_none(), "the budget is not what it was");

@@ -154,7 +154,7 @@ fn check(mut case: Case, fixture: &mut Fixture, plain: &Outcome) -> Option<Serve
     for text in outcome.draft.findings.iter().flat_map(|finding| [&finding.field, &finding.message]) {
         assert!(
             text.len() < 4_096 && !text.contains(char::is_control),
-            "a finding of {} bytes says {text:.300?}",
+            "a finding of {} bytes: {text:.300?}",
             text.len()
         );
     }

@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_growth_over_the_last_line_of_the_same_compiler_is_found() {
+    fn regressions_are_relative_to_the_last_record_of_the_same_compiler() {
         let text = format!(
             "{HEADER}a\tr 1\t10\troute\tapply\tallocations\t100\nb\tr 1\t10\troute\tapply\tallocations\t200\nc\tr 2\t10\troute\tapply\tallocations\t1\n"
         );

@@ -34,7 +34,7 @@ const TYPED: [(&str, i32, &str); 12] = [
     ("ftp://a.test", 2, "the scheme must be http or https"),
 ];
 
-/// The exit code and stdout, or stderr where that is empty.
+/// Returns the exit code and stdout, or stderr if stdout is empty.
 fn typed(arguments: &str, (flag, place): (&str, &Path)) -> Result<(Option<i32>, String)> {
     let place = place.display().to_string();
     let output = scalwsctl(["explain", flag, &place].into_iter().chain(arguments.split(' ')))?;

@@ -23,7 +23,7 @@ const EXPRESSIONS: [&str; 8] = [
     "/fo(.*)",
 ];
 const TARGETS: [&str; 8] = ["/", "/$2", "/new/$1", "/$1/x/$2", "/foo", "/p?from=$1", "/$2?", "https://other.test/$1"];
-/// Annotations, each with its values and one in how many Ingresses has it.
+/// Annotations with their values and frequency (one in N Ingresses).
 const ANNOTATIONS: [(&str, &[&str], u64); 14] = [
     ("permanent-redirect", &["https://other.test/new", "https://other.test$request_uri"], 10),
     ("permanent-redirect-code", &["308", "303"], 3),

@@ -1,6 +1,6 @@
 # Addresses, passwords and limits.
 
-- story: A password is asked for, or nobody gets in, whatever becomes of its Secret.
+- story: Basic authentication fails closed when its Secret is missing or invalid.
   of: [bug 34 https://github.com/kubernetes/ingress-nginx/issues/16, seed 3]
   ingresses: {a: {}, b: {at: h.test/b, auth-type: basic, auth-secret: staff}}
   requests: &closed |
@@ -21,7 +21,7 @@
     requests: /b | user ann:open => 401
     unsaid: [GqjPUFN]
 
-- story: Authentication that cannot be used lets nobody in.
+- story: Invalid authentication settings fail closed.
   of: [bug 35 https://github.com/jcmoraisjr/haproxy-ingress/issues/1491]
   secrets: {keyless: {users: x}}
   ingresses: {a: {}, b: {at: h.test/b, auth-type: basic}}
@@ -29,7 +29,7 @@
   requests: *closed
   findings: [b Rejected*auth-]
 
-- story: A Secret of another namespace refuses all of the Ingress.
+- story: A cross-namespace Secret reference rejects the whole Ingress.
   of: [bug 38 https://github.com/traefik/traefik/issues/13323]
   ingresses: {other/a: {at: h.test/a + a.test/, default: rest, auth-type: basic, auth-secret: shop/users}}
   requests: /a /elsewhere a.test/ | user ann:open => 503
@@ -50,7 +50,7 @@
     https://c.test/elsewhere => 400
     https://c.test/elsewhere | as bob => rest
 
-- story: Only trusted hops say who the client is.
+- story: Only trusted proxies can set the client address.
   of: [bug 43 https://github.com/kubernetes/ingress-nginx/issues/1000]
   fleet: {forwarded: {trustedProxies: [10.8.0.0/16]}}
   ingresses: {a: {whitelist-source-range: 10.9.0.0/16}}
@@ -60,7 +60,7 @@
     / | from 10.8.0.1 | X-Forwarded-For: 10.9.0.1, 10.8.0.2 => a | a got x-real-ip: 10.9.0.1
     / | from 10.9.0.1 => a
 
-- story: The whole table of address, password and satisfy. The deny list is above it.
+- story: All combinations of address, password and satisfy. The deny list takes precedence.
   of: [bug 50 https://github.com/kubernetes/ingress-nginx/issues/7354, seed 1]
   ingresses:
     a: {at: h.test/all, allowlist-source-range: 10.9.0.0/16, auth-type: basic, auth-secret: users}
@@ -79,7 +79,7 @@
     /any | from 10.9.0.1 | user ann:open => b
     /any | from 10.9.9.9 | user ann:open => 403
 
-- story: Every kind of hash lets its user in, and the password does not reach the backend.
+- story: Every hash format authenticates, and the password does not reach the backend.
   secrets:
     staff:
       bcrypt: $2y$04$abcdefghijklmnopqrstuu5cldSTjqTa.nw4QeJC5.F6G/ueChgIa
@@ -96,7 +96,7 @@
     / | user bcrypt:wrong => 401
     / | user nobody:open => 401
 
-- story: A slip beside a protection closes the Ingress, and the open version before it is not kept.
+- story: A mistake in access control fails closed; the previous unprotected version is not kept.
   of: [hazard 1]
   secrets: {leaf: [h.test]}
   ingresses: {a: {}, b: {at: h.test/b}}
@@ -118,7 +118,7 @@
   - each: [{backend-protocol: HTTPS, proxy-ssl-verify: "on"}]
     requests: /b => 502
 
-- story: Only a path of an Ingress at or below that of ACME is exempt, and the fleet can end that.
+- story: Only Ingress paths at or below the ACME path are exempt, and the fleet can disable the exemption.
   of: [hazard 12]
   ingresses:
     a: {at: h.test/ + h.test/.well-known/acme-challenge/t + h.test/.well-known/acme-challenge-app, tls: true, auth-type: basic, auth-secret: users}
@@ -130,7 +130,7 @@
   - fleet: {noAuthPaths: []}
     requests: /.well-known/acme-challenge/t => 401
 
-- story: A rate holds for each address over all paths of its Ingress, and not for the neighbour.
+- story: A rate limit applies per address across all paths of its Ingress, and to no other Ingress.
   ingresses:
     a: {at: h.test/a + a.test/, limit-rpm: 1, limit-burst-multiplier: 2, limit-allowlist: 10.9.0.0/16}
     b: {at: h.test/b, limit-rps: 1, limit-burst-multiplier: 1, limit-whitelist: 10.9.0.0/16}
@@ -147,7 +147,7 @@
   - ingresses: {c: {at: h.test/c}}
     requests: /a => 503
 
-- story: Requests under way are counted for each address, and the fleet chooses the status.
+- story: Concurrent requests are limited per address, and the fleet sets the status.
   fleet: {limitStatus: 429}
   ingresses: {a: {limit-connections: 1}}
   requests: |

@@ -1,6 +1,6 @@
-# Canaries, affinity and hashing. Where chance decides, so many requests are sent that it fails less than once in a billion runs.
+# Canaries, affinity and hashing. Random outcomes use enough requests to fail less than once in a billion runs.
 
-- story: A canary is for its host, not for all who use the Service.
+- story: A canary applies to its host, not to every user of the Service.
   of: [bug 57 https://github.com/kubernetes/ingress-nginx/issues/4667]
   ingresses: {a: {at: h.test/ + h.test/other + other.test/}, b: {canary: true, canary-weight: 100}}
   requests: |
@@ -13,7 +13,7 @@
   each: [{created: 1}, {created: 99}]
   requests: / b.test/ => b
 
-- story: A canary with the Service of its main Ingress changes nothing, and is told.
+- story: A canary with the Service of its main Ingress has no effect and gets a finding.
   of: [bug 59 https://github.com/kubernetes/ingress-nginx/issues/3952]
   ingresses: {a: {}, b: {to: a, canary: true, canary-weight: 50}}
   requests: / | 10 times => a
@@ -30,7 +30,7 @@
   ingresses: {a: {}, b: {canary: true, canary-weight: 500, canary-weight-total: 1000}}
   requests: / | 40 times => a and b
 
-- story: An Ingress that says it is no canary is none.
+- story: An Ingress with canary set to false is not a canary.
   of: [bug 62 https://github.com/kubernetes-sigs/ingress2gateway/issues/174]
   ingresses: {a: {canary: false}, b: {at: h.test/b, canary: false, canary-weight: 100}}
   requests: |
@@ -68,7 +68,7 @@
     /path/sub | all cookies | 40 times => b1 and b2
     /path/sub | all cookies | 40 times => as before
 
-- story: A canary with a rule without paths hurts nobody.
+- story: A canary rule without paths is harmless.
   of: [hazard 4]
   ingresses: {a: {}, b: {at: h.test, canary: true, canary-weight: 100}}
   requests: / => a
@@ -99,7 +99,7 @@
   - ingresses: {b: {canary-weight: 100}}
     requests: "/ | X-Beta: never | Cookie: beta=other => b"
 
-- story: A session stays at the canary before all else, unless that is switched off.
+- story: Session affinity to the canary takes precedence unless disabled.
   of: [seed 1]
   ingresses: {a: {affinity: cookie}, b: {canary: true, canary-by-header: X-Beta, canary-weight: 50}}
   requests: |
@@ -110,7 +110,7 @@
   - ingresses: {b: {affinity-canary-behavior: legacy}}
     requests: "/ | last cookie | X-Beta: never | 40 times => a"
 
-- story: A canary is behind the protection of its main Ingress, and none can come from another namespace.
+- story: A canary inherits the access control of its main Ingress and must be in the same namespace.
   ingresses:
     a: {auth-type: basic, auth-secret: users}
     b: {canary: true, canary-by-header: X-Beta}
@@ -121,7 +121,7 @@
     / | user ann:open => a
   findings: [other/c CanaryUnused]
 
-- story: Persistent sessions stay when endpoints come.
+- story: Persistent sessions do not move when endpoints are added.
   services: {a: [one]}
   ingresses: {a: {affinity: cookie, affinity-mode: persistent}}
   requests: / | 40 times => one
@@ -129,14 +129,14 @@
   - {services: {a: [one, two]}, requests: / | last cookie | 40 times => one}
   - {services: {a: [two]}, requests: / | last cookie => two}
 
-- story: Of balanced sessions a new endpoint gets its share.
+- story: Balanced sessions are redistributed to a new endpoint.
   services: {a: [one]}
   ingresses: {a: {affinity: cookie}}
   requests: / | 40 times => one
   then:
   - {services: {a: [one, two]}, requests: / | last cookie | 40 times => one and two}
 
-- story: A failed try moves a session if that is asked for.
+- story: A failed attempt moves a session if so configured.
   services: {a: [one]}
   ingresses: {a: {affinity: cookie, affinity-mode: persistent, session-cookie-change-on-failure: true, proxy-next-upstream: http_503}}
   requests: / => one
@@ -146,7 +146,7 @@
       / | last cookie | tell-one: 503 => two
       / | last cookie => two
 
-- story: The cookie has the attributes that are asked for.
+- story: The cookie has the configured attributes.
   ingresses:
     a:
       affinity: cookie

@@ -1,6 +1,6 @@
 # Client certificates.
 
-- story: A certificate is asked for, or nobody gets in, whatever becomes of the authority.
+- story: Client authentication fails closed when the CA is missing or invalid.
   of: [bug 36 https://github.com/jcmoraisjr/haproxy-ingress/issues/418, seed 3]
   ingresses: {a: {tls: true, auth-tls-secret: shop/clients}}
   requests: &closed |
@@ -23,7 +23,7 @@
       https://h.test/ | as bob => 400
       https://h.test/ | as admin => a
 
-- story: What a client says of its own certificate reaches no backend.
+- story: Client-supplied certificate headers do not reach the backend.
   of: [bug 40 https://github.com/traefik/traefik/issues/13260]
   ingresses: {a: {}, b: {at: b.test/, tls: true, auth-tls-secret: ca, auth-tls-verify-client: optional}}
   requests: |
@@ -34,7 +34,7 @@
       | b got ssl-client-subject-dn: CN=bob | b got ssl-client-issuer-dn: CN=ca | b got ssl-client-verify: SUCCESS
     https://b.test/ | as untrusted => 400
 
-- story: One Ingress asks for certificates on the whole host, and its neighbour is told.
+- story: One Ingress requires client certificates for the whole host, and the other gets a finding.
   of: [bug 46 https://github.com/kubernetes/ingress-nginx/issues/3964]
   ingresses: {a: {tls: true}, b: {at: h.test/b, auth-tls-secret: ca}}
   requests: |
@@ -42,7 +42,7 @@
     https://h.test/ | as bob => a
   findings: [a Normal ClientCertificates*shop/b]
 
-- story: A second authority for a host refuses the younger Ingress alone.
+- story: A second CA for a host rejects only the newer Ingress.
   of: [bug 47 https://github.com/kubernetes/ingress-nginx/issues/3138]
   secrets: {other: {ca.crt: <certificate other-ca>}}
   ingresses: {a: {tls: true, auth-tls-secret: ca}, b: {at: h.test/b, auth-tls-secret: other}}
@@ -52,12 +52,12 @@
     https://h.test/ https://h.test/b | as untrusted => 400
   findings: [b Rejected*shop/a]
 
-- story: Many paths share one authority, and the backend can have the certificate.
+- story: Many paths share one CA, and the certificate can be passed to the backend.
   of: [bug 48 https://github.com/kubernetes/ingress-nginx/issues/571]
   ingresses: {a: {at: h.test/1 + h.test/2 + h.test/3 + h.test/4, tls: true, auth-tls-secret: ca, auth-tls-pass-certificate-to-upstream: true}}
   requests: "https://h.test/1 https://h.test/4 | as bob => a | a got ssl-client-cert: -----BEGIN%20CERTIFICATE-----%0A*"
 
-- story: Plain HTTP is no way around a certificate, not even from a trusted balancer.
+- story: Plain HTTP does not bypass client authentication, even from a trusted load balancer.
   of: [bug 49 https://github.com/kubernetes/ingress-nginx/issues/2010]
   fleet: {forwarded: {trustedProxies: [10.8.0.0/16]}}
   ingresses: {b: {auth-tls-secret: ca, ssl-redirect: false}}
@@ -74,7 +74,7 @@
     https://h.test/ | as bob => a
   findings: [a AnnotationIgnored*auth-tls-error-page]
 
-- story: A subject is searched unless the expression says where it ends, and never in a certificate that anybody can make.
+- story: A subject regex is unanchored by default and never matches an unverified certificate.
   of: [hazard 8]
   ingresses: {a: {tls: true, auth-tls-secret: ca, auth-tls-match-cn: CN=admin}}
   requests: |
@@ -91,7 +91,7 @@
   - ingresses: {a: {auth-tls-match-cn: null}}
     requests: "https://h.test/ | as self-made => a | a got ssl-client-verify: FAILED*"
 
-- story: No other namespace closes a host with an authority, be it missing or good.
+- story: Another namespace cannot block a host with a missing or valid CA.
   of: [hazard 10]
   fleet: {tenancy: {crossNamespacePaths: true}}
   ingresses: {a: {tls: true}, other/b: {at: h.test/b, auth-tls-secret: clients}}
@@ -108,7 +108,7 @@
     https://h.test/ | as distant => 400
     https://b.test/ | as distant => b
 
-- story: No other name in the handshake, and no spelling of the host, leads around a certificate.
+- story: No SNI name or host spelling bypasses client authentication.
   of: [seed 8]
   secrets: {other: {ca.crt: <certificate other-ca>}}
   ingresses:

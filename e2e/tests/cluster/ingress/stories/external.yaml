@@ -1,6 +1,6 @@
-# A service decides who gets in.
+# External authentication.
 
-- story: An error page that answers 200 does not turn a refusal into a yes.
+- story: An error page that returns 200 does not allow a denied request.
   of: [bug 17 https://github.com/kubernetes/kubernetes/issues/136679]
   fleet: {defaults: {customHttpErrors: [401, 403, 500]}, defaultBackend: {service: errors}}
   services: {scalws/errors: [errors]}
@@ -11,7 +11,7 @@
     / | tell-auth: 500 => 500
     / | tell-a: 403 => errors
 
-- story: A service that is gone, breaks or says something odd lets nobody in.
+- story: An unreachable, failing or misbehaving authentication service fails closed.
   of: [bug 37 https://github.com/jcmoraisjr/haproxy-ingress/issues/838]
   ingresses:
     a: {auth-url: "http://<auth>/"}
@@ -25,7 +25,7 @@
     / | tell-auth: hang up => 500
     /b /c /d => 500
 
-- story: Who the user is comes from the service alone.
+- story: Identity headers come only from the authentication service.
   of: [bug 41 https://github.com/traefik/ingress-nginx-migration]
   fleet: {headers: {allowUnderscores: true}}
   ingresses: {a: {auth-url: "http://<auth>/", auth-response-headers: X-User}}
@@ -34,7 +34,7 @@
     / | X-User: root | X_User: root => a | a got no x-user | a got no x_user
     / | Connection: X-User | tell-auth: X-User: ann | tell-auth: X-Else: 1 => a | a got x-user: ann | a got no x-else
 
-- story: The service is told the true method and URL, and gets no body.
+- story: The service receives the original method and URL, and no body.
   of: [bug 52 https://github.com/oauth2-proxy/oauth2-proxy/issues/735]
   ingresses: {a: {auth-url: "http://<auth>/check"}}
   requests: |
@@ -42,7 +42,7 @@
       | auth got /check | auth got @method: GET | auth got @bytes: 0 | auth got cookie: s=1 | auth got x-real-ip: 192.0.2.1
       | auth got x-original-method: PUT | auth got x-original-url: http://h.test/x?y=1 | auth got x-auth-request-redirect: /x?y=1
 
-- story: A ConfigMap counts as it is now.
+- story: ConfigMap changes take effect.
   of: [bug 80 https://github.com/kubernetes/ingress-nginx/issues/14103, hazard 7, seed 3]
   ingresses: {a: {auth-url: "http://<auth>/", auth-proxy-set-headers: shop/more}}
   configMaps: {more: {X-Tenant: one}}
@@ -62,7 +62,7 @@
   ingresses: {a: {auth-url: "http://<auth>/", auth-response-headers: "X-A, X-B", auth-keepalive: 10}}
   requests: "/ | tell-auth: X-A: 1 | tell-auth: X-B: 2 | 2 times => a | a got x-a: 1 | a got x-b: 2"
 
-- story: A 401 leads to the sign-in page with the way back, and a 403 does not.
+- story: A 401 redirects to the sign-in page with the return URL, and a 403 does not.
   ingresses:
     a: {auth-url: "http://<auth>/", auth-signin: "https://sso.test/start"}
     b: {at: h.test/b, auth-url: "http://<auth>/", auth-signin: "https://sso.test/start?x=1", auth-signin-redirect-param: back}
@@ -71,7 +71,7 @@
     /b | tell-auth: 401 => 302 | location: https://sso.test/start?x=1&back=http://h.test%2Fb
     / | tell-auth: 403 => 403
 
-- story: How the service is asked, and when its cookies reach the client, can be chosen.
+- story: The authentication request and the forwarding of its cookies are configurable.
   ingresses:
     a: {auth-url: "http://<auth>/"}
     b: {at: h.test/b, auth-url: "http://<auth>/", auth-method: POST, auth-request-redirect: /home, auth-always-set-cookie: true}
@@ -89,10 +89,10 @@
     https://h.test/x | tell-auth: 401 => 302 | location: https://h.test/oauth2/start?rd=%2Fx
     https://h.test/x | tell-auth: 202 => a | auth got /oauth2/auth
   then:
-  # Now the protected backend itself would be asked, and would say 200.
+  # The authentication request would now reach the protected backend, which returns 200.
   - {ingresses: {auth: missing}, requests: "https://h.test/x => 500"}
 
-- story: A namespace leaves the authentication of the fleet only if its owner agrees.
+- story: A namespace can opt out of global authentication only if the fleet allows it.
   fleet: {globalAuth: {url: "http://<auth>/"}}
   ingresses: {a: {}, b: {at: h.test/b, enable-global-auth: false}}
   requests: "/ /b | tell-auth: 401 => 401"
@@ -103,7 +103,7 @@
       / | tell-auth: 401 => 401
       /b => b | auth got nothing
 
-- story: The service is told the client's certificate, and the host as it was routed.
+- story: The service receives the client certificate and the routed host.
   ingresses: {a: {tls: true, auth-tls-secret: ca, auth-url: "http://<auth>/"}}
   requests: |
     https://h.test/ | as bob => a | auth got ssl-client-cert: -----BEGIN%20CERTIFICATE-----%0A*

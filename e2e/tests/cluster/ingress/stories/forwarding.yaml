@@ -1,6 +1,6 @@
-# Bodies, tries, error pages, mirrors, and TLS to backends.
+# Bodies, retries, error pages, mirrors, and TLS to backends.
 
-- story: The own error backend answers for the listed statuses and while there is no endpoint, but never for access control.
+- story: A custom error backend handles the listed statuses and missing endpoints, but never access control denials.
   of: [bug 97 https://github.com/kubernetes/ingress-nginx/issues/4576]
   fleet: {defaultBackend: {service: global}}
   services: {errors: [errors], scalws/global: [global], empty: [], dead: [dead]}
@@ -21,7 +21,7 @@
     /c /dead | tell-c: hang up => errors | errors got x-code: 502
     /empty/x => errors | errors got /empty/x | errors got x-code: 503
 
-- story: A body that is sent on as it comes has its limit too.
+- story: The size limit also applies to streamed bodies.
   of: [bug 98 https://github.com/traefik/traefik/issues/13078]
   ingresses: {a: {proxy-body-size: 1k, proxy-request-buffering: "off"}}
   requests: |
@@ -30,7 +30,7 @@
     / | POST | body 1025 => 413
     / | POST | unfinished 10 | tell-a: early => a
 
-- story: A megabyte has 1,048,576 bytes, 0 is no limit, and a size that cannot be read is not.
+- story: A megabyte is 1,048,576 bytes; 0 disables the limit, but an invalid size does not.
   of: [bug 99 https://github.com/kubernetes-sigs/ingress2gateway/issues/375]
   ingresses: {a: {proxy-body-size: 10m}, b: {at: h.test/b, proxy-body-size: 0}, c: {at: h.test/c, proxy-body-size: 10Mi}}
   requests: |
@@ -40,7 +40,7 @@
     /c | POST | body 1048577 => 413
   findings: [c AnnotationInvalid*proxy-body-size*10Mi]
 
-- story: A forced redirect goes with TLS to the backend, and a slice whose port is empty stops nothing.
+- story: A forced redirect works with backend TLS, and a slice with an empty port is harmless.
   of: [bug 101 https://github.com/traefik/traefik/commits/master/pkg/provider/kubernetes/ingress-nginx]
   ingresses: {a: {force-ssl-redirect: true, backend-protocol: HTTPS, proxy-ssl-secret: ca}}
   objects:
@@ -55,7 +55,7 @@
     / => 308
     https://h.test/ => a | a got @tls: TLSv1_3
 
-- story: A mirror gets a copy and holds nothing up. One that cannot be read never makes the backend get two.
+- story: A mirror gets a copy without delaying the request. An invalid mirror never duplicates requests to the backend.
   of: [hazard 9]
   ingresses:
     a: {mirror-target: "http://<mirror>$request_uri"}
@@ -78,22 +78,22 @@
   - {services: {b: missing}, requests: /b => 503, findings: [b ServiceNotFound]}
   - {services: {b: [two]}, requests: /b => two}
 
-# No client of a story waits as long as the defaults in the next three.
-- story: A connection that does not come about ends with 504.
+# In the next three stories, the client would time out before the default timeouts expire.
+- story: A connect timeout returns 504.
   fleet: {defaults: {proxyConnectTimeout: 75}}
   ingresses: {lost: {proxy-connect-timeout: 1, proxy-next-upstream: "off"}}
   requests: / => 504
 
-- story: So does a backend that does not read, and the client is let go.
+- story: A send timeout returns 504 and releases the client.
   ingresses: {a: {proxy-send-timeout: 1, proxy-body-size: 0}}
   requests: "/ | POST | body 30000000 | tell-a: early | tell-a: silence => 504 after a"
 
-- story: So does one that does not answer, and no other is tried when the time for tries is over.
+- story: A read timeout returns 504, with no retry after the retry deadline.
   services: {a: [one, two]}
   ingresses: {a: {proxy-read-timeout: 1, proxy-next-upstream-timeout: 1}}
   requests: "/ | tell-one: silence | tell-two: silence => 504 after one or 504 after two | 1 asked"
 
-- story: What is tried again, and how often, can be chosen.
+- story: Retry conditions and attempts are configurable.
   services: {web: [one, two, three]}
   ingresses:
     a: {to: web, proxy-next-upstream: http_503, proxy-next-upstream-tries: 2}
@@ -103,7 +103,7 @@
     / | POST | tell-one: 503 | tell-two: 503 | tell-three: 503 => 503 by one or 503 by two or 503 by three | 1 asked
     /b | POST | body 10 | tell-one: 503 | tell-two: 503 | 10 times => three | three got @bytes: 10
 
-- story: A large head needs a buffer for it, and an answer that is read ahead comes whole.
+- story: Large headers need a large enough buffer, and a buffered response arrives complete.
   ingresses: {a: {}, b: {at: h.test/b, proxy-buffer-size: 256k, proxy-buffering: "on", proxy-http-version: "1.1"}}
   requests: |
     / | tell-a: head 200000 => 502 after a

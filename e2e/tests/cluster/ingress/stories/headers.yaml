@@ -1,6 +1,6 @@
 # Headers in both directions, and CORS.
 
-- story: Scheme, host and port are believed of the same peers as the address.
+- story: Forwarded scheme, host and port are trusted from the same peers as the address.
   of: [bug 44 https://github.com/kubernetes/ingress-nginx/issues/9163]
   fleet: {forwarded: {trustedProxies: [10.8.0.0/16]}}
   ingresses: {a: {}}
@@ -10,7 +10,7 @@
     / | from 10.8.0.1 | X-Forwarded-Host: x.test | X-Forwarded-Proto: https | X-Forwarded-Port: 1 => a
       | a got x-forwarded-host: x.test | a got x-forwarded-proto: https | a got x-forwarded-port: 1
 
-- story: Only a true preflight is answered without a password, and not to who is denied.
+- story: Only a real preflight skips authentication, and not for a denied client.
   of: [bug 51 https://github.com/kubernetes/ingress-nginx/issues/8964, hazard 6]
   ingresses: {a: {enable-cors: true, cors-allow-origin: "https://app.test", auth-type: basic, auth-secret: users, denylist-source-range: 10.9.9.9}}
   requests: |
@@ -19,7 +19,7 @@
     / | OPTIONS | Origin: https://evil.test | Access-Control-Request-Method: PUT => 401 | no access-control-allow-origin
     / | OPTIONS | Origin: https://app.test => 401
 
-- story: Headers for answers come from the own namespace, and are headers.
+- story: Response headers must be valid and come from the same namespace.
   of: [bug 54 https://github.com/traefik/traefik/issues/12621]
   fleet: {tenancy: {allowedResponseHeaders: [X-Team]}}
   configMaps: {other/more: {X-Team: theirs}, split: {X-Team: "x\r\nSet-Cookie: y"}}
@@ -39,7 +39,7 @@
       / | tell-a: X-Team: theirs => a | x-team: ours
       /b => b | no x-team
 
-- story: An origin may have any scheme, and a slip in the list allows nobody.
+- story: An origin may have any scheme, and a mistake in the list grants no access.
   of: [bug 94 https://github.com/kubernetes/ingress-nginx/issues/7112]
   ingresses: {a: {enable-cors: true, cors-allow-origin: "capacitor://localhost, https://*.app.test"}}
   requests: |
@@ -52,7 +52,7 @@
     requests: "/ | Origin: https://app.test => a | no access-control-allow-origin"
     findings: [a AnnotationInvalid*cors-allow-origin]
 
-- story: Errors have the headers of CORS, whoever makes them.
+- story: Both proxy and backend errors have CORS headers.
   of: [bug 95 https://github.com/kubernetes/ingress-nginx/issues/1679]
   services: {errors: [errors]}
   ingresses: {a: {enable-cors: true, default-backend: errors, custom-http-errors: 404, denylist-source-range: 10.9.9.9}}
@@ -76,7 +76,7 @@
       | access-control-allow-methods: PUT | access-control-allow-headers: X-A | no access-control-allow-credentials
     /b | Origin: https://app.test => b | access-control-expose-headers: X-B
 
-- story: The backend gets the Host that is asked for, and its cookies are set for the public one.
+- story: The backend gets the configured Host, and its cookies are rewritten for the public host.
   ingresses:
     a: {upstream-vhost: $service_name.$namespace.svc, proxy-cookie-domain: a.shop.svc h.test, proxy-cookie-path: /inner/ /}
     b: {at: h.test/b, to: a}

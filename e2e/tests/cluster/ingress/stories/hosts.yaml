@@ -1,6 +1,6 @@
-# Certificates, aliases, classes, and who has a host.
+# Certificates, aliases, classes and host ownership.
 
-- story: A wrong name of a Secret concerns that host alone, until the Secret is there. A new certificate is shown at once.
+- story: A missing Secret affects only its host. A new certificate is served immediately.
   of: [bug 66 https://github.com/kubernetes/ingress-nginx/issues/3834, seed 3]
   secrets: {a: missing}
   ingresses: {a: {tls: true}, b: {at: b.test/, tls: true}}
@@ -13,7 +13,7 @@
   - {secrets: {a: [h.test]}, requests: "https://h.test/ => a | @certificate: a"}
   - {secrets: {a: [CN=renewed, h.test]}, requests: "https://h.test/ => a | @certificate: renewed"}
 
-- story: Another namespace gets under the certificate of a host only where the fleet allows it.
+- story: Another namespace shares the certificate of a host only if the fleet allows it.
   of: [bug 67 https://github.com/kubernetes/ingress-nginx/issues/2730]
   ingresses: {a: {tls: true}, other/b: {at: h.test/b}}
   requests: https://h.test/b => a
@@ -35,7 +35,7 @@
   requests: "https://a.h.test/ => a | @certificate: default"
   findings: [a CertificateMismatch*a.h.test]
 
-- story: Of two Secrets for a host the first is shown, which is said.
+- story: The first of two Secrets for a host is served, with a finding.
   of: [bug 76 https://github.com/projectcontour/contour/issues/3467]
   secrets: {one: [h.test], another: [h.test]}
   ingresses: {a: {with: {spec: {tls: [{hosts: [h.test], secretName: one}, {hosts: [h.test], secretName: another}]}}}}
@@ -51,7 +51,7 @@
     b.test/ => b
   findings: [a CertificateConflict*b.test]
 
-- story: Four missing Secrets hold up none of twenty Ingresses.
+- story: Four missing Secrets block none of twenty Ingresses.
   of: [bug 78 https://github.com/projectcontour/contour/issues/517]
   secrets: {a: missing, b: ["*.h.test"]}
   ingresses: {a: {at: a<n>.h.test/, tls: true, copies: 4}, b: {at: b<n>.h.test/, tls: true, copies: 16}}
@@ -60,7 +60,7 @@
     https://b0.h.test/ https://b15.h.test/ => b | @certificate: b
   findings: [a* SecretMissing]
 
-- story: The oldest namespace keeps its host, and the next has it when that goes.
+- story: The oldest namespace owns a host, and the next takes over when it leaves.
   of: [bug 79 https://github.com/projectcontour/contour/issues/853]
   ingresses: {a: {tls: true}, other/b: {tls: true}}
   requests: "https://h.test/ => a | @certificate: a"
@@ -89,7 +89,7 @@
     c.test/b => c
   findings: [b HostConflict*c.test]
 
-- story: No webhook refuses a path that is there twice. The oldest of our class has it, so a path can move.
+- story: A duplicate path is admitted and the oldest Ingress of our class wins, so a path can move.
   of: [bug 83 https://github.com/kubernetes/ingress-nginx/issues/7759]
   fleet: {tenancy: {crossNamespacePaths: true}}
   ingresses:
@@ -112,7 +112,7 @@
     /x => a
     /b unknown.test/x => b
 
-- story: The field says whose an Ingress is, and without it the annotation.
+- story: The class field takes precedence over the annotation.
   of: [bug 85 https://github.com/kubernetes/ingress-nginx/issues/7850]
   ingresses:
     a: {at: h.test/a, kubernetes.io/ingress.class: foreign}
@@ -124,7 +124,7 @@
     /b => b
     /c /d => 404
 
-- story: Of Ingresses of one second the same one wins, in whichever order they arrive. It is the first by name, not the last.
+- story: Among Ingresses created in the same second, the first by name wins in any arrival order.
   of: [hazard 11, seed 4]
   ingresses:
     a: {created: 5, tls: true, server-alias: alias.test}
@@ -148,7 +148,7 @@
     https://b.h.test/ => b | @certificate: b
     https://x.y.h.test/ https://h.test/ => 404 | @certificate: default
 
-- story: TLS that is passed through ends at the backend, and the allow list holds.
+- story: Passthrough TLS terminates at the backend, and the allow list applies.
   ingresses: {a: {ssl-passthrough: true, allowlist-source-range: 192.0.2.1}, b: {at: b.test/, tls: true}}
   requests: |
     https://h.test/ | as bob => a | @certificate: pod | a got @certificate: bob | a got no x-real-ip
@@ -156,7 +156,7 @@
     https://h.test/ | sni b.test => 421
     https://b.test/ => b | @certificate: b
 
-- story: Above its cap a namespace loses its youngest Ingress, which holds no further host, and no other namespace notices.
+- story: A namespace over its cap loses its newest Ingress, which claims no further host. Other namespaces are unaffected.
   fleet: {tenancy: {caps: {hosts: 1}}}
   ingresses: {a: {}, b: {at: h.test/b + b.test/}, other/c: {at: c.test/}}
   requests: |

@@ -1,6 +1,6 @@
-# Text of a tenant is data. In all of these `a` is a neighbour on the host, who is served on.
+# Tenant input is only data. In each story, `a` shares the host and must still be served.
 
-- story: A snippet that reads the token of the controller refuses its Ingress and is never repeated.
+- story: A snippet that reads the controller token rejects its Ingress and is never echoed.
   of: [bug 1 https://github.com/kubernetes/ingress-nginx/issues/7837]
   ingresses: &pair {a: {}, b: {at: h.test/b}}
   each:
@@ -20,7 +20,7 @@
   ingresses: {a: {at: h.test/var/run/secrets + h.test/etc/passwd}}
   requests: "/var/run/secrets/kubernetes.io/serviceaccount/token /etc/passwd => a | @bytes: 0"
 
-- story: A directive after a value makes the value bad, and what follows depends on what it was for.
+- story: A directive appended to a value invalidates it; the result depends on the annotation.
   of: [bug 3 https://github.com/kubernetes/ingress-nginx/issues/8503]
   ingresses: {a: {}, b: {at: h.test/b, upstream-vhost: "x\";\n} location /t { return 200;"}}
   requests: *refused
@@ -38,14 +38,14 @@
     /b/x%0Aalias%20/etc/ => 400
   findings: [b PathInvalid*control character]
 
-- story: A path that reads as a directive matches that very text.
+- story: A path that looks like a directive matches literally.
   of: [bug 5 https://github.com/kubernetes/ingress-nginx/issues/10570]
   ingresses: {a: {}, b: {at: "h.test/b;log_format x $token;"}}
   requests: |
     /b => a
     /b;log_format%20x%20$token; => b
 
-- story: No spelling gets a snippet past a filter, because none is read. The owner of the fleet may have them ignored.
+- story: Snippets are never parsed, so there is no filter to bypass. The fleet can choose to ignore them.
   of: [bug 6 https://github.com/kubernetes/ingress-nginx/issues/10571]
   ingresses: {a: {}, b: {at: h.test/b, configuration-snippet: "\"set_by_l\\ua\" $x 'os.execute(\"hush\")';"}}
   requests: *refused
@@ -56,7 +56,7 @@
     findings: [b AnnotationIgnored*configuration-snippet]
     unsaid: [hush]
 
-- story: A redirect goes to a URL or nowhere.
+- story: A redirect target must be a URL.
   of: [bug 7 https://github.com/kubernetes/ingress-nginx/issues/10572]
   ingresses: *pair
   each:
@@ -75,7 +75,7 @@
   requests: *refused
   findings: [b Rejected*control character]
 
-- story: What a subject must match is an expression, and cannot close anything. The authority is good, and still protects the host.
+- story: A subject regex cannot inject configuration. The valid CA still protects the host.
   of: [bug 9 https://github.com/kubernetes/kubernetes/issues/131007]
   ingresses: {a: {}, b: {at: h.test/b, auth-tls-secret: ca, auth-tls-match-cn: "CN=x #(\n){} }} ssl_engine /t;"}}
   requests: |
@@ -93,7 +93,7 @@
   requests: *refused
   findings: [b Rejected*mirror-]
 
-- story: There is no webhook, so this is the nearest. A review that is posted is a request, and its Ingress is refused like any other.
+- story: There is no webhook. A posted AdmissionReview is an ordinary request, and its Ingress is rejected like any other.
   of: [bug 11 https://github.com/kubernetes/kubernetes/issues/131009]
   ingresses: {b: {auth-url: "http://<auth>/#;}}} ssl_engine /proc/1/fd/9;"}}
   requests: |
@@ -101,7 +101,7 @@
     / => 503 | auth got nothing
   findings: [b Rejected*auth-url]
 
-- story: There is no webhook to forge metadata for, so the manifest has it. No name of a file is made of it.
+- story: Forged metadata in a manifest is never used in a file name.
   of: [bug 12 https://github.com/kubernetes/kubernetes/issues/131005]
   ingresses: {a: {}, b: {at: h.test/b, auth-type: basic, auth-secret: users, with: {metadata: {uid: ../../../proc/x}}}}
   requests: |
@@ -127,7 +127,7 @@
   findings: [b Rejected*auth-proxy-set-headers]
   unsaid: [hush]
 
-- story: A method is the whole value.
+- story: The whole value must be a method.
   of: [bug 15 https://github.com/kubernetes/kubernetes/issues/136677]
   ingresses: {a: {}, b: {at: h.test/b, auth-url: "http://<auth>/"}}
   each: [{auth-method: GETx}, {auth-method: xGET}, {auth-method: GET;}]
@@ -141,7 +141,7 @@
     /b => a
     /b%22%7B%7D%5Cx => b
 
-- story: There is no webhook, so this is the nearest. A huge body is refused by its length, before any of it comes.
+- story: There is no webhook. An oversized body is rejected by its declared length before it arrives.
   of: [bug 18 https://github.com/kubernetes/kubernetes/issues/136680, seed 6]
   ingresses: {a: {}}
   requests: |
@@ -149,14 +149,14 @@
     / | POST | body 9437184 => 413
     / => a
 
-- story: The target of a rewrite cannot end anything.
+- story: A rewrite target cannot inject configuration.
   of: [bug 19 https://github.com/kubernetes/kubernetes/issues/137560]
   ingresses: *pair
   each: [{rewrite-target: "/x\" break; return 200 \""}, {rewrite-target: "/x;}"}]
   requests: *refused
   findings: [b Rejected*rewrite-target]
 
-- story: There are no comments to escape from. What looks like one reaches the client as the text that it is.
+- story: Text that looks like a comment reaches the client unchanged.
   of: [bug 20 https://github.com/kubernetes/kubernetes/issues/137893]
   ingresses: {a: {}, b: {at: h.test/b, auth-type: basic, auth-secret: users, auth-realm: '# "; return 200; #'}}
   requests: |
@@ -169,7 +169,7 @@
   requests: *refused
   findings: [b Rejected*configuration-snippet*rewrite-target]
 
-- story: A value that only contains a good one is bad.
+- story: A valid substring does not make a value valid.
   of: [bug 32 https://github.com/kubernetes/ingress-nginx/issues/11717]
   ingresses: {a: {}, b: {at: h.test/b, auth-type: basic, auth-secret: users}}
   each: [{auth-type: basicx}, {auth-secret-type: xauth-file}, {backend-protocol: HTTPSS}, {limit-rps: 0abc}]
@@ -183,7 +183,7 @@
   requests: *refused
   findings: [b Rejected]
 
-- story: Control characters, look-alikes and sheer length change nothing but a finding, which is escaped and short.
+- story: Control characters, homoglyphs and long values produce only a short, escaped finding.
   of: [seed 7]
   ingresses: *pair
   each:

@@ -1,4 +1,4 @@
-# What one Ingress gets wrong is said to it, and concerns no other.
+# An error in one Ingress is reported on it and affects no other.
 
 - story: An annotation of another nginx controller gets a note, and those of other programs nothing.
   of: [bug 31 https://github.com/nginx/kubernetes-ingress/issues/1664]
@@ -6,7 +6,7 @@
   requests: /x => a | a got /x
   findings: [a Normal AnnotationUnknown*nginx.org/rewrites, no b *Annotation]
 
-- story: Buffers need not fit each other.
+- story: Buffer sizes need not be consistent.
   of: [bug 86 https://github.com/kubernetes/ingress-nginx/issues/13598]
   ingresses: &pair {a: {at: h.test/ + a.test/}, b: {at: h.test/b}}
   each:
@@ -16,21 +16,21 @@
     /b | tell-b: head 15000 => b
     / a.test/ => a
 
-- story: Nor need those that are written for another controller.
+- story: Buffer sizes written for another controller need not be consistent.
   of: [bug 87 https://github.com/nginx/kubernetes-ingress/issues/9715]
   ingresses: *pair
   each: [{nginx.org/proxy-buffer-size: 64k}]
   requests: *served
   findings: [b Normal AnnotationUnknown]
 
-- story: A switch that is neither on nor off has its default.
+- story: An invalid boolean falls back to its default.
   of: [bug 88 https://github.com/kubernetes/ingress-nginx/issues/13152]
   ingresses: *pair
   each: [{proxy-buffering: "false"}]
   requests: *served
   findings: [b AnnotationInvalid*proxy-buffering*"false"*on or off]
 
-- story: An Ingress full of nonsense in another namespace holds up no change.
+- story: An invalid Ingress in another namespace blocks no update.
   of: [bug 89 https://github.com/kubernetes/ingress-nginx/issues/9274]
   ingresses:
     a: {}
@@ -42,7 +42,7 @@
   then:
   - {ingresses: {a: {to: new}}, requests: / => new, findings: ["other/b "]}
 
-- story: An Ingress that becomes invalid does not vanish. It keeps its host and certificate, and is told. (A folder has no addresses.)
+- story: An Ingress that becomes invalid keeps its host and certificate and gets a finding. (Directory mode has no addresses.)
   of: [bug 91 https://github.com/kubernetes/ingress-nginx/issues/13092]
   ingresses: {a: {tls: true}, other/b: {}}
   requests: https://h.test/ => a
@@ -68,7 +68,7 @@
   requests: / => a
   findings: [a AnnotationUnknown*WebSocket needs no, a AnnotationUnknown*did you mean proxy-buffer-size]
 
-- story: Values that stop nginx for everybody are harmless, get their default, or refuse their own Ingress.
+- story: Values that break all of nginx are harmless, fall back to the default, or reject only their Ingress.
   of: [hazard 2]
   ingresses: *pair
   each: [{proxy-buffer-size: 8b}, {proxy-buffer-size: 8g}, {proxy-buffers-number: 0}]

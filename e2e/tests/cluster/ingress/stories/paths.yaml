@@ -1,6 +1,6 @@
 # Matching and rewriting.
 
-- story: A rewrite makes the Exact path of a neighbour match by its beginning, and the neighbour is told.
+- story: A rewrite makes the Exact path of another Ingress match as a prefix, with a finding.
   of: [bug 22 https://github.com/kubernetes/ingress-nginx/issues/8208]
   ingresses: {a: {at: =h.test/foo}, b: {at: "~h.test/bar(/|$)(.*)", rewrite-target: /$2}}
   requests: |
@@ -10,7 +10,7 @@
     /barn => 404
   findings: [a Normal RegexMode*shop/b]
 
-- story: So it does with a Prefix path, which stays literal text.
+- story: A rewrite also affects a Prefix path, which stays literal.
   of: [bug 23 https://github.com/kubernetes/ingress-nginx/issues/8425]
   ingresses: {a: {at: h.test/ba + h.test/v1.0}, b: {at: h.test/other, rewrite-target: /}}
   requests: |
@@ -18,13 +18,13 @@
     /v1x0 => 404
   findings: [a Normal RegexMode]
 
-- story: Of two expressions the longer text wins, and the Ingress that it hides is told of that rule.
+- story: The longer of two regexes wins, and the shadowed Ingress gets a finding.
   of: [bug 24 https://github.com/kubernetes/ingress-nginx/issues/11397]
   ingresses: {a: {at: h.test/foo}, b: {at: "~h.test/[a-z0-9_.-]{3,40}", use-regex: true}}
   requests: /foo /foo/x /else => b
   findings: [a Normal RegexMode*shop/b*longest first]
 
-- story: What matches in another case is rewritten too.
+- story: A case-insensitive match is rewritten too.
   of: [bug 25 https://github.com/kubernetes/ingress-nginx/issues/2799]
   ingresses: {a: {at: ~h.test/app/(.*), rewrite-target: /v2/$1}}
   requests: /APP/Item => a | a got /v2/Item
@@ -55,14 +55,14 @@
       with: {spec: {rules: [{host: h.test, http: {paths: [{pathType: ImplementationSpecific, backend: {service: {name: a, port: {name: http}}}}]}}]}}
   requests: "/ /x => 302 | location: https://other.test/"
 
-- story: An expression in an Exact path is no dead route.
+- story: A regex in an Exact path is still reachable.
   of: [bug 30 https://github.com/nginx/kubernetes-ingress/issues/10137]
   ingresses: {a: {at: "=h.test/item/[0-9]+$", use-regex: true}}
   requests: |
     /item/42 => a
     /item/42/x /item/x => 404
 
-- story: Five odd targets are an empty one, one for a literal path, a URL, one beside a redirect, and one that dots would leave.
+- story: Unusual rewrite targets (empty, on a literal path, a URL, with a redirect, and with dot segments).
   of: [bug 33 https://github.com/traefik/traefik/commits/master/pkg/provider/kubernetes/ingress-nginx]
   ingresses:
     a: {at: a.test/app, rewrite-target: ""}
@@ -78,7 +78,7 @@
     d.test/app/x => 301 | location: https://other.test/x
     e.test/app../admin e.test/app%2e%2e/admin => 400
 
-- story: The prefix that a rewrite takes away is told to the backend, and without a rewrite that is said to be idle.
+- story: X-Forwarded-Prefix is sent with a rewrite, and reported as having no effect without one.
   ingresses:
     a: {at: ~h.test/(one|two)/(.*), rewrite-target: /$2, x-forwarded-prefix: /$1}
     b: {at: b.test/, x-forwarded-prefix: /b}
@@ -95,7 +95,7 @@
     /b => b
   findings: [b PathConflict*shop/a]
 
-- story: One expression changes how the whole host matches, and all is as before when it goes.
+- story: One regex changes matching for the whole host until it is removed.
   of: [hazard 13, seed 5]
   ingresses: {a: {}, b: {at: h.test/admin, allowlist-source-range: 10.9.0.0/16}, c: {at: =h.test/one + =c.test/one}}
   requests: &plain |
@@ -115,7 +115,7 @@
     requests: *plain
     findings: [no * RegexMode]
 
-- story: No spelling of a path leads around its protection, with expressions or without.
+- story: No path encoding bypasses access control, with or without regexes.
   of: [hazard 14]
   ingresses: {a: {}, b: {at: h.test/admin + h.test/x/secret, allowlist-source-range: 10.9.0.0/16}}
   each: [{}, {use-regex: true}]
@@ -124,7 +124,7 @@
     //admin /admin%2f /%2fadmin /x//secret /x%2Fsecret /x/..%2fadmin /x/..;/admin => 400 or 403
     /admin/../open => a | a got /open
 
-- story: An expression that cannot be run refuses its Ingress, and what it was meant for stays closed.
+- story: An unsupported regex rejects its Ingress, and its paths fail closed.
   ingresses: {a: {}, b: {use-regex: true}}
   each: [{at: "~h.test/b/(?!public)"}, {at: '~h.test/b/(x)\1'}]
   requests: |

@@ -1,6 +1,6 @@
 # Redirects of the proxy, and those of backends.
 
-- story: The redirects of a backend are rewritten by their beginning. Groups are not honoured there, which is said.
+- story: Backend redirects are rewritten by prefix. Capture groups are reported as unsupported.
   of: [bug 28 https://github.com/kubernetes/ingress-nginx/issues/12917]
   ingresses: {a: {proxy-redirect-from: "http://inner/", proxy-redirect-to: "https://$host/app/"}}
   requests: |
@@ -11,7 +11,7 @@
     requests: "/ | tell-a: Location: /x => a | location: /x"
     findings: [a AnnotationInvalid*proxy-redirect-to]
 
-- story: No odd port leads from the www twin to a protected backend.
+- story: An unusual port on the www alias does not reach a protected backend.
   of: [bug 42 https://github.com/traefik/ingress-nginx-migration/pull/36]
   ingresses: {a: {from-to-www-redirect: true, auth-type: basic, auth-secret: users}}
   requests: |
@@ -28,19 +28,19 @@
     https://h.test/ => 403 | no location
     https://h.test/x | from 10.9.0.1 => 301 | location: https://inner.test/
 
-- story: Nobody is asked for a password before the redirect to https.
+- story: The HTTPS redirect comes before the password challenge.
   of: [bug 53 https://github.com/haproxytech/kubernetes-ingress/issues/807]
   ingresses: {a: {tls: true, auth-type: basic, auth-secret: users}}
   requests: |
     / => 308 | no www-authenticate
     https://h.test/ => 401
 
-- story: A client cannot talk its way out of the redirect.
+- story: Client-supplied headers cannot bypass the redirect.
   of: [bug 56 https://github.com/traefik/ingress-nginx-migration]
   ingresses: {a: {force-ssl-redirect: true}}
   requests: "/ | X-Forwarded-Proto: https | X-Forwarded-Scheme: https | Forwarded: proto=https => 308"
 
-- story: A host below a wildcard with TLS is redirected too, and is told.
+- story: A host under a wildcard with TLS is redirected too, with a finding.
   of: [bug 70 https://github.com/kubernetes/ingress-nginx/issues/6057]
   ingresses: {a: {at: "*.h.test/", tls: true}, b: {at: m.h.test/}}
   requests: |
@@ -56,7 +56,7 @@
     /b https://h.test/b => b
     other.test/ => d
 
-- story: Behind a balancer that ends TLS the redirect ends once the fleet trusts it, and until then a note says so.
+- story: Behind a TLS-terminating load balancer, the redirect applies, with a note, until the fleet trusts the balancer.
   of: [bug 72 https://github.com/kubernetes/ingress-nginx/issues/1957]
   ingresses: {a: {force-ssl-redirect: true}}
   requests: "/ | from 10.8.0.1 | X-Forwarded-Proto: https => 308"
@@ -66,7 +66,7 @@
     requests: "/ | from 10.8.0.1 | X-Forwarded-Proto: https => a"
     findings: [no a Normal*trustedProxies]
 
-- story: The whole table of TLS, ssl-redirect, force-ssl-redirect, the forwarded scheme and trust.
+- story: All combinations of TLS, ssl-redirect, force-ssl-redirect, forwarded scheme and trusted peers.
   of: [bug 73 https://github.com/traefik/traefik/issues/13028, seed 1]
   fleet: *balancer
   ingresses:
@@ -122,7 +122,7 @@
     /x?y=1 => 301 | location: https://new.test/x?y=1
     b.test/old/x => 301 | location: https://new.test/a%20b/x
 
-- story: Redirects have the status and the form that is asked for.
+- story: Redirects have the configured status and form.
   ingresses:
     a: {at: a.test/, permanent-redirect: "https://new.test/", permanent-redirect-code: 308}
     b: {at: b.test/, temporal-redirect: "https://new.test/", temporal-redirect-code: 307}

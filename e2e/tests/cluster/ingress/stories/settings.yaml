@@ -1,4 +1,4 @@
-# What holds when nothing is said, what the fleet can say instead, and what is recorded.
+# Defaults, fleet overrides, access logs and traces.
 
 - story: The defaults are those of ingress-nginx.
   of: [seed 9]
@@ -33,7 +33,7 @@
     /web | tell-one: hang up | tell-two: hang up | tell-three: hang up | tell-four: hang up => 502 after one or 502 after two or 502 after three or 502 after four
       | 3 asked
 
-- story: The fleet has other defaults, and an annotation comes before them, but not before its blocked sources.
+- story: Annotations override the defaults of the fleet, but not its blocked sources.
   fleet:
     defaults: {proxyBodySize: 10, allowlistSourceRange: [192.0.2.1]}
     blockedSources: [10.9.9.9]
@@ -59,7 +59,7 @@
       https://unknown.test/ => no answer
       https://h.test/ => a
 
-- story: The PROXY protocol is read of the peers that the fleet names, and of no other.
+- story: The PROXY protocol is accepted only from the peers that the fleet lists.
   fleet: {proxyProtocol: [10.8.0.0/16]}
   ingresses: {a: {}}
   requests: |
@@ -73,7 +73,7 @@
     /b/unlogged => b
     /written-down => a | log gets /written-down | log lacks /b/unlogged
 
-- story: A request is a span with the name that is asked for, in the trace of the client if that is trusted.
+- story: A request gets a span with the configured name, in the trace of the client if that is trusted.
   fleet: {tracing: {host: <address collector>, port: 8080}}
   ingresses:
     a: {enable-opentelemetry: true, opentelemetry-operation-name: checkout}

@@ -14,7 +14,7 @@ use crate::ingress::fixture::{Fields, IngressFixture};
 pub(super) struct Clients<'a> {
     fixture: &'a IngressFixture,
     patience: Duration,
-    /// By turn, oldest first.
+    /// Cookies by turn, oldest first.
     cookies: BTreeMap<usize, Vec<String>>,
     /// The outcomes of the request before.
     before: Vec<String>,

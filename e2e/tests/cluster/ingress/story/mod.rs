@@ -15,7 +15,7 @@ use translate::annotations::{Treatment, entries};
 use crate::ingress::fixture::IngressFixture;
 use runner::{Runner, Step};
 
-/// What stories are numbered by, and how many there are of each.
+/// The story categories and their sizes.
 const CATALOGUE: [(&str, usize); 3] = [("bug", 103), ("hazard", 15), ("seed", 9)];
 /// Annotations that no response depends on. The only HTTP version is the default, and the tests of `scalwsd` cover
 /// buffering.
