@@ -16,6 +16,7 @@ mod networks;
 pub mod redirect;
 mod rewrite;
 mod routing;
+mod shared_map;
 mod template;
 
 pub use authority::{AuthorityError, authority};

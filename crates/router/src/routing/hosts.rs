@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use config::Domain;
 
-use super::SharedMap;
 use super::table::HostTable;
+use crate::shared_map::SharedMap;
 
 /// The route tables of one listener. Wildcards are keyed by the suffix after their first dot.
 #[derive(Debug)]
@@ -62,9 +62,9 @@ impl<F, H> Hosts<F, H> {
         };
         match table {
             // An exact name can share the domain's allocation.
-            Some(table) if text.len() == domain.as_str().len() => map.insert_mut(domain.shared(), table),
-            Some(table) => map.insert_mut(text.into(), table),
-            None => _ = map.remove_mut(text),
+            Some(table) if text.len() == domain.as_str().len() => map.insert(domain.shared(), table),
+            Some(table) => map.insert(text, table),
+            None => map.remove(text),
         }
     }
 
@@ -89,12 +89,12 @@ impl<F, H> Hosts<F, H> {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.exact.size() + self.one_label.size() + self.any_labels.size() + usize::from(self.catch_all.is_some())
+        self.exact.len() + self.one_label.len() + self.any_labels.len() + usize::from(self.catch_all.is_some())
     }
 
     pub(crate) fn for_each(&self, visit: &mut impl FnMut(&Arc<HostTable<F, H>>)) {
         for map in [&self.exact, &self.one_label, &self.any_labels] {
-            map.values().for_each(&mut *visit);
+            map.for_each(&mut |_, table| visit(table));
         }
         self.catch_all.iter().for_each(visit);
     }

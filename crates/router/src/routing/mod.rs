@@ -15,9 +15,7 @@ use config::{Domain, FragmentName, HostName, ListenerName, Name};
 use self::fragment::Fragment;
 use self::hosts::Hosts;
 use self::table::{HostTable, Index};
-
-/// A persistent map. Tenants choose the keys, and a tree resists hash flooding without needing a random seed.
-type SharedMap<V> = rpds::RedBlackTreeMapSync<Arc<str>, V>;
+use crate::shared_map::SharedMap;
 
 /// The route tables of all listeners. `F` and `H` are the caller's payloads for fragments and hosts.
 ///
@@ -135,8 +133,8 @@ impl<F, H> Router<F, H> {
                 edits.entry(host).or_default().added.extend(new.clone());
             }
             match new {
-                Some(new) => next.fragments.insert_mut(name.shared(), new),
-                None => _ = next.fragments.remove_mut(name.as_str()),
+                Some(new) => next.fragments.insert(name.shared(), new),
+                None => next.fragments.remove(name.as_str()),
             }
         }
         let mut indexed = BTreeMap::new();
@@ -200,7 +198,7 @@ impl<F, H> Router<F, H> {
 
     /// Returns the number of fragments.
     pub fn fragments(&self) -> usize {
-        self.fragments.size()
+        self.fragments.len()
     }
 
     /// Returns all tables, sorted by name. Too slow for the request path.

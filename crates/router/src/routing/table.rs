@@ -7,10 +7,10 @@ use std::sync::Arc;
 use config::{Captures, HostName, compared, decoded};
 use http::HeaderMap;
 
-use super::SharedMap;
 use super::ambiguity::interpretations;
 use super::fragment::{Fragment, PathRule, Rule};
 use super::request::Request;
+use crate::shared_map::{Hasher, SharedMap};
 
 /// The ordered matches of all fragments that claim one domain on one listener.
 #[derive(Debug)]
@@ -217,13 +217,21 @@ impl<F, H> HostTable<F, H> {
 impl<F> Index<F> {
     fn first(&self, request: &Request<'_>) -> Option<&Entry<F>> {
         let mut best: Option<&Entry<F>> = None;
+        let mut hasher = Hasher::new();
         let path = request.compared;
-        for (at, _) in path.match_indices('/') {
-            // Each slash ends a prefix. The first one is the prefix `/` itself.
-            best = first_of(self.prefix.get(&path[..at.max(1)]), request, best);
+        let bytes = path.as_bytes();
+        for (at, byte) in bytes.iter().enumerate() {
+            // Every `/` but the first ends an element, and with it a prefix.
+            if *byte == b'/' && at > 0 {
+                best = first_of(self.prefix.get_hashed(hasher.hash(), &path[..at]), request, best);
+            }
+            hasher.push(*byte);
+            if at == 0 && bytes.len() > 1 {
+                best = first_of(self.prefix.get_hashed(hasher.hash(), &path[..1]), request, best);
+            }
         }
-        best = first_of(self.prefix.get(path), request, best);
-        best = first_of(self.exact.get(path), request, best);
+        best = first_of(self.prefix.get_hashed(hasher.hash(), path), request, best);
+        best = first_of(self.exact.get_hashed(hasher.hash(), path), request, best);
         self.unindexed_before(best, request.path.as_bytes(), request).or(best)
     }
 
@@ -308,8 +316,8 @@ fn elements_end(path: &str, prefix: &str) -> usize {
 
 fn put<F>(map: &mut SharedMap<List<F>>, path: &Arc<str>, merge: impl FnOnce(Option<&List<F>>) -> Option<List<F>>) {
     match merge(map.get(path)) {
-        Some(list) => map.insert_mut(Arc::clone(path), list),
-        None => _ = map.remove_mut(path),
+        Some(list) => map.insert(Arc::clone(path), list),
+        None => map.remove(path),
     }
 }
 
