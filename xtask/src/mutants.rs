@@ -67,7 +67,7 @@ pub(crate) fn run(names: &[String]) -> Result<()> {
     ensure!(!patches.is_empty(), "no patch in e2e/mutants matches {names:?}");
     let filters = patches.iter().map(|patch| filters(patch)).collect::<Result<Vec<_>>>()?;
     let tree = copy_tree()?;
-    let runner = Runner { jobs: 2, timeout: Duration::from_mins(15), env: &[] };
+    let runner = Runner { jobs: 2, timeout: Duration::from_mins(15), env: &[("SIM_SEEDS", "100")] };
     let mut tests = build(&tree)?;
     tests.retain(|test| test.matches(&filters.concat()));
     runner.run(&tests)?;

@@ -48,7 +48,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 fn tests(filter: &[String]) -> Result<()> {
-    let mut tests = discovery::workspace_tests()?;
+    // At full size, run time outweighs build time.
+    let mut tests =
+        discovery::list(cargo(["build", "--workspace", "--bins", "--tests", "--config=profile.dev.opt-level=1"]))?;
     tests.retain(|test| test.matches(filter));
     if tests.iter().any(|test| test.binary == "e2e/cluster") {
         cluster::build_for_tests()?;

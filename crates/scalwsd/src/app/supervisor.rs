@@ -47,7 +47,7 @@ pub(super) async fn run(options: &Run, arguments: &[String]) -> anyhow::Result<(
                 },
                 why = signals.next() => {
                     tracing::info!(why, "shutting down");
-                    break terminate(&mut worker, options.common.drain_timeout + EXIT_GRACE).await;
+                    break terminate(&mut worker, options.common.drain_timeout.saturating_add(EXIT_GRACE)).await;
                 }
             },
             // The sockets stay open, so queued connections survive.
