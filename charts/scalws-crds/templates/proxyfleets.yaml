@@ -41,7 +41,9 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "ProxyFleet declares a set of proxy pods with one configuration. It receives nothing by itself: an IngressClass or GatewayClass has to name it in its parameters."
+        description: >-
+          ProxyFleet declares a set of proxy pods that share one configuration. It serves
+          no routes until an IngressClass or GatewayClass references it in its parameters.
         properties:
           apiVersion:
             type: string
@@ -50,10 +52,12 @@ spec:
           metadata:
             type: object
           spec:
-            description: "What the fleet is: the pods that may be its proxies, and the ports that they listen on. Which classes it serves is not said here but by the IngressClass or GatewayClass, whose parameters name the fleet."
+            description: >-
+              The pods and ports of the fleet. An IngressClass or GatewayClass selects the
+              fleet through its parameters.
             properties:
               addresses:
-                description: IP addresses or DNS names to write there instead of those of the Service.
+                description: IP addresses or DNS names to publish instead of the Service's addresses.
                 items:
                   maxLength: 253
                   minLength: 1
@@ -67,39 +71,39 @@ spec:
                     self.all(a, isIP(a) ||
                     a.matches('^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?([.][a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*$'))
               ingress:
-                description: What holds for all Ingresses of the fleet.
+                description: Settings for all Ingresses of the fleet.
                 properties:
                   accessLog:
-                    description: The form of access log lines (`log-format-upstream`, `disable-access-log`).
+                    description: The access log format (`log-format-upstream`, `disable-access-log`).
                     enum:
                     - Json
                     - IngressNginx
                     - None
                     type: string
                   annotationsPrefix:
-                    description: >-
-                      What the names of annotations begin with, before the `/`
-                      (`--annotations-prefix`).
+                    description: The annotation prefix, without the `/` (`--annotations-prefix`).
                     maxLength: 253
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   blockedSources:
-                    description: Clients that get 403 from every Ingress, whatever it says (`block-cidrs`).
+                    description: >-
+                      Clients that get 403 from every Ingress, regardless of its annotations
+                      (`block-cidrs`).
                     items:
                       maxLength: 49
                       type: string
                       x-kubernetes-validations:
-                      - message: must be a network such as 10.0.0.0/8, or an IP address
+                      - message: must be a CIDR such as 10.0.0.0/8, or an IP address
                         rule: isCIDR(self) || isIP(self)
                     maxItems: 4096
                     type: array
                   defaultBackend:
                     description: >-
-                      Answers requests that match no rule, and has the error pages of Ingresses
-                      without a default backend of their own.
+                      Serves unmatched requests, and the error pages of Ingresses without their own
+                      default backend.
                     properties:
                       port:
-                        description: Its port; the first when left out.
+                        description: The Service port. Defaults to the first TCP port.
                         format: int32
                         maximum: 65535
                         minimum: 1
@@ -113,20 +117,22 @@ spec:
                     - service
                     type: object
                   defaults:
-                    description: What an Ingress gets that does not have the annotation of the same name.
+                    description: Defaults for the annotations of the same name.
                     properties:
                       allowlistSourceRange:
-                        description: "Clients that are let in; empty: all (`whitelist-source-range`)."
+                        description: Allowed clients; an empty list allows all (`whitelist-source-range`).
                         items:
                           maxLength: 49
                           type: string
                           x-kubernetes-validations:
-                          - message: must be a network such as 10.0.0.0/8, or an IP address
+                          - message: must be a CIDR such as 10.0.0.0/8, or an IP address
                             rule: isCIDR(self) || isIP(self)
                         maxItems: 4096
                         type: array
                       customHttpErrors:
-                        description: Statuses whose answers come from the default backend (`custom-http-errors`).
+                        description: >-
+                          Statuses for which the default backend serves an error page
+                          (`custom-http-errors`).
                         items:
                           format: int32
                           maximum: 599
@@ -140,41 +146,39 @@ spec:
                           maxLength: 49
                           type: string
                           x-kubernetes-validations:
-                          - message: must be a network such as 10.0.0.0/8, or an IP address
+                          - message: must be a CIDR such as 10.0.0.0/8, or an IP address
                             rule: isCIDR(self) || isIP(self)
                         maxItems: 4096
                         type: array
                       enableOpentelemetry:
-                        description: Each request is a span (`enable-opentelemetry`).
+                        description: Record a span per request (`enable-opentelemetry`).
                         type: boolean
                       forceSslRedirect:
-                        description: Redirect to https in any case (`force-ssl-redirect`).
+                        description: Redirect to HTTPS even if the host has no TLS (`force-ssl-redirect`).
                         type: boolean
                       opentelemetryTrustIncomingSpan:
-                        description: >-
-                          A span joins the trace that the client names
-                          (`opentelemetry-trust-incoming-span`).
+                        description: Continue the client's trace (`opentelemetry-trust-incoming-span`).
                         type: boolean
                       preserveTrailingSlash:
-                        description: The redirect to https keeps a slash at the end (`preserve-trailing-slash`).
+                        description: Keep a trailing slash when redirecting to HTTPS (`preserve-trailing-slash`).
                         type: boolean
                       proxyBodySize:
-                        description: The most bytes of a request's body; 0 is without limit (`proxy-body-size`).
+                        description: The maximum request body size in bytes; 0 means unlimited (`proxy-body-size`).
                         format: int64
                         maximum: 1125899906842624
                         minimum: 0
                         type: integer
                       proxyBuffering:
-                        description: Read an answer ahead of a slow client (`proxy-buffering`).
+                        description: Buffer the response for a slow client (`proxy-buffering`).
                         type: boolean
                       proxyConnectTimeout:
-                        description: Seconds to a connection with the backend (`proxy-connect-timeout`).
+                        description: The timeout for connecting to the backend, in seconds (`proxy-connect-timeout`).
                         format: int32
                         maximum: 75
                         minimum: 1
                         type: integer
                       proxyNextUpstream:
-                        description: What makes another try, in the words of the annotation (`proxy-next-upstream`).
+                        description: The conditions for a retry (`proxy-next-upstream`).
                         items:
                           enum:
                           - error
@@ -195,52 +199,60 @@ spec:
                         type: array
                       proxyNextUpstreamTimeout:
                         description: >-
-                          Seconds after which no try begins; 0 is without limit
+                          The deadline for starting a retry, in seconds; 0 means unlimited
                           (`proxy-next-upstream-timeout`).
                         format: int32
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                       proxyNextUpstreamTries:
-                        description: The most tries (`proxy-next-upstream-tries`).
+                        description: The maximum number of attempts (`proxy-next-upstream-tries`).
                         format: int32
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                       proxyReadTimeout:
-                        description: Seconds between two reads from the backend (`proxy-read-timeout`).
+                        description: >-
+                          The timeout between two reads from the backend, in seconds
+                          (`proxy-read-timeout`).
                         format: int32
                         maximum: 2147483647
                         minimum: 1
                         type: integer
                       proxyRequestBuffering:
-                        description: Read a request's body before a backend is chosen (`proxy-request-buffering`).
+                        description: >-
+                          Buffer the request body before selecting an endpoint
+                          (`proxy-request-buffering`).
                         type: boolean
                       proxySendTimeout:
-                        description: Seconds between two writes to the backend (`proxy-send-timeout`).
+                        description: >-
+                          The timeout between two writes to the backend, in seconds
+                          (`proxy-send-timeout`).
                         format: int32
                         maximum: 2147483647
                         minimum: 1
                         type: integer
                       roundRobin:
-                        description: Take endpoints one after the other, not the less loaded of two (`load-balance`).
+                        description: >-
+                          Use round robin instead of the less loaded of two random endpoints
+                          (`load-balance`).
                         type: boolean
                       serviceUpstream:
                         description: Send to the cluster IP of a Service, not to its endpoints (`service-upstream`).
                         type: boolean
                       sslRedirect:
-                        description: Redirect to https where the host has TLS (`ssl-redirect`).
+                        description: Redirect to HTTPS if the host has TLS (`ssl-redirect`).
                         type: boolean
                     type: object
                   forwarded:
-                    description: Proxies in front of the fleet that name the client in a header.
+                    description: Trusted proxies in front of the fleet.
                     properties:
                       addressOnly:
-                        description: Believe only the address, not scheme, host and port (`enable-real-ip`).
+                        description: Trust only the address, not the scheme, host or port (`enable-real-ip`).
                         type: boolean
                       append:
                         description: >-
-                          Backends get the whole list of a trusted peer, not the client alone
+                          Forward a trusted peer's full address list instead of only the client
                           (`compute-full-forwarded-for`).
                         type: boolean
                       header:
@@ -250,13 +262,13 @@ spec:
                         type: string
                       trustedProxies:
                         description: >-
-                          Peers whose X-Forwarded headers count; those of all others never do
-                          (`use-forwarded-headers`, `proxy-real-ip-cidr`).
+                          The only peers whose X-Forwarded headers are trusted (`use-forwarded-headers`,
+                          `proxy-real-ip-cidr`).
                         items:
                           maxLength: 49
                           type: string
                           x-kubernetes-validations:
-                          - message: must be a network such as 10.0.0.0/8, or an IP address
+                          - message: must be a CIDR such as 10.0.0.0/8, or an IP address
                             rule: isCIDR(self) || isIP(self)
                         maxItems: 4096
                         type: array
@@ -273,34 +285,32 @@ spec:
                         type: string
                       responseHeaders:
                         description: >-
-                          Headers of the service's answer that go to the backend
+                          Headers to copy from the authentication response to the backend
                           (`global-auth-response-headers`).
                         items:
                           maxLength: 256
                           type: string
                           x-kubernetes-validations:
-                          - message: >-
-                              must be the name of a header, and none that the proxy alone writes, such as
-                              Host or Connection
+                          - message: must be a header name, excluding reserved headers such as Host and Connection
                             rule: >-
                               self.matches('^[-A-Za-z0-9_.]{1,256}$') &&
                               !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
                         maxItems: 64
                         type: array
                       signin:
-                        description: Where a 401 leads (`global-auth-signin`).
+                        description: The URL to redirect to on 401 (`global-auth-signin`).
                         maxLength: 4096
                         pattern: ^[!-~]*$
                         type: string
                       signinRedirectParam:
                         description: >-
-                          The parameter of that URL that says where the client came from
+                          The query parameter that carries the original URL
                           (`global-auth-signin-redirect-param`).
                         maxLength: 256
                         pattern: ^[-A-Za-z0-9_.]+$
                         type: string
                       url:
-                        description: The service that decides (`global-auth-url`).
+                        description: The URL of the authentication service (`global-auth-url`).
                         maxLength: 4096
                         pattern: ^(https?|[$]scheme)://[!-~]+$
                         type: string
@@ -308,22 +318,20 @@ spec:
                     - url
                     type: object
                   headers:
-                    description: Headers of all requests and answers.
+                    description: Header settings for all requests and responses.
                     properties:
                       allowUnderscores:
                         description: >-
-                          Pass on headers with an underscore in their names
+                          Forward headers with underscores in their names
                           (`enable-underscores-in-headers`).
                         type: boolean
                       hide:
-                        description: Taken out of every answer (`hide-headers`).
+                        description: Headers to remove from every response (`hide-headers`).
                         items:
                           maxLength: 256
                           type: string
                           x-kubernetes-validations:
-                          - message: >-
-                              must be the name of a header, and none that the proxy alone writes, such as
-                              Host or Connection
+                          - message: must be a header name, excluding reserved headers such as Host and Connection
                             rule: >-
                               self.matches('^[-A-Za-z0-9_.]{1,256}$') &&
                               !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
@@ -335,14 +343,14 @@ spec:
                           pattern: ^[!-~]([ -~]*[!-~])?$
                           type: string
                         description: >-
-                          Set on every request to a backend; the values are plain text
+                          Headers to set on every backend request; variables are not expanded
                           (`proxy-set-headers`).
                         maxProperties: 32
                         type: object
                         x-kubernetes-validations:
                         - message: >-
-                            each key must be the name of a header, and none that the proxy alone writes,
-                            such as Host or Connection
+                            each key must be a header name, excluding reserved headers such as Host and
+                            Connection
                           rule: >-
                             self.all(k, k.matches('^[-A-Za-z0-9_.]{1,256}$') &&
                             !k.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$'))
@@ -351,13 +359,13 @@ spec:
                           maxLength: 4096
                           pattern: ^[!-~]([ -~]*[!-~])?$
                           type: string
-                        description: Set on every answer; the values are plain text (`add-headers`).
+                        description: Headers to set on every response; variables are not expanded (`add-headers`).
                         maxProperties: 32
                         type: object
                         x-kubernetes-validations:
                         - message: >-
-                            each key must be the name of a header, and none that the proxy alone writes,
-                            such as Host or Connection
+                            each key must be a header name, excluding reserved headers such as Host and
+                            Connection
                           rule: >-
                             self.all(k, k.matches('^[-A-Za-z0-9_.]{1,256}$') &&
                             !k.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$'))
@@ -366,24 +374,24 @@ spec:
                     description: Strict-Transport-Security (RFC 6797 section 6.1).
                     properties:
                       enabled:
-                        description: Answers to https tell browsers to use nothing else for the host (`hsts`).
+                        description: Add Strict-Transport-Security to HTTPS responses (`hsts`).
                         type: boolean
                       includeSubdomains:
-                        description: For all names below the host too (`hsts-include-subdomains`).
+                        description: Add the includeSubDomains directive (`hsts-include-subdomains`).
                         type: boolean
                       maxAge:
-                        description: For how many seconds (`hsts-max-age`).
+                        description: The max-age directive, in seconds (`hsts-max-age`).
                         format: int32
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                       preload:
-                        description: Browsers may ship with that knowledge (`hsts-preload`).
+                        description: Add the preload directive (`hsts-preload`).
                         type: boolean
                     type: object
                   limitStatus:
                     description: >-
-                      The status for a request above a limit (`limit-req-status-code`,
+                      The status for requests that exceed a limit (`limit-req-status-code`,
                       `limit-conn-status-code`).
                     format: int32
                     maximum: 599
@@ -391,8 +399,8 @@ spec:
                     type: integer
                   noAuthPaths:
                     description: >-
-                      Paths of Ingresses at or below these ask for no password and no external
-                      authentication (`no-auth-locations`).
+                      Ingress paths at or below these skip basic and external authentication
+                      (`no-auth-locations`).
                     items:
                       maxLength: 1024
                       pattern: ^/[!-~]*$
@@ -401,7 +409,7 @@ spec:
                     type: array
                   noRedirectPaths:
                     description: >-
-                      Paths of Ingresses at or below these are never redirected to https
+                      Ingress paths at or below these are never redirected to HTTPS
                       (`no-tls-redirect-locations`).
                     items:
                       maxLength: 1024
@@ -411,40 +419,38 @@ spec:
                     type: array
                   proxyProtocol:
                     description: >-
-                      Peers that must begin with a header of the PROXY protocol; of no other is one
-                      read (`use-proxy-protocol`, `proxy-real-ip-cidr`).
+                      Peers that must send a PROXY protocol header; it is not accepted from others
+                      (`use-proxy-protocol`, `proxy-real-ip-cidr`).
                     items:
                       maxLength: 49
                       type: string
                       x-kubernetes-validations:
-                      - message: must be a network such as 10.0.0.0/8, or an IP address
+                      - message: must be a CIDR such as 10.0.0.0/8, or an IP address
                         rule: isCIDR(self) || isIP(self)
                     maxItems: 4096
                     type: array
                   publicPorts:
-                    description: "The ports by which clients reach the fleet: those of its Service, not of its pods."
+                    description: "The external ports of the fleet: those of its Service, not of its pods."
                     properties:
                       http:
                         description: >-
-                          For X-Forwarded-Port. When left out 80, or the listener's own where a command
-                          line gives that.
+                          Used for X-Forwarded-Port. Defaults to 80, or to the port set on the command
+                          line.
                         format: int32
                         maximum: 65535
                         minimum: 1
                         type: integer
                       https:
                         description: >-
-                          For X-Forwarded-Port and redirects to https. When left out 443, or the
-                          listener's own where a command line gives that.
+                          Used for X-Forwarded-Port and HTTPS redirects. Defaults to 443, or to the port
+                          set on the command line.
                         format: int32
                         maximum: 65535
                         minimum: 1
                         type: integer
                     type: object
                   redirectCode:
-                    description: >-
-                      The status of redirects to https and between a host and its www twin
-                      (`http-redirect-code`).
+                    description: The status of HTTPS and www redirects (`http-redirect-code`).
                     enum:
                     - 301
                     - 302
@@ -456,7 +462,7 @@ spec:
                     minimum: 0
                     type: integer
                   tenancy:
-                    description: What namespaces may do.
+                    description: Permissions and limits of namespaces.
                     properties:
                       allowedResponseHeaders:
                         description: The headers that `custom-headers` may set (`global-allowed-response-headers`).
@@ -464,37 +470,35 @@ spec:
                           maxLength: 256
                           type: string
                           x-kubernetes-validations:
-                          - message: >-
-                              must be the name of a header, and none that the proxy alone writes, such as
-                              Host or Connection
+                          - message: must be a header name, excluding reserved headers such as Host and Connection
                             rule: >-
                               self.matches('^[-A-Za-z0-9_.]{1,256}$') &&
                               !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
                         maxItems: 64
                         type: array
                       caps:
-                        description: How much each namespace may have.
+                        description: The default limits per namespace.
                         properties:
                           configMapBytes:
-                            description: Bytes of the ConfigMaps that its Ingresses name.
+                            description: The maximum total size of referenced ConfigMaps, in bytes.
                             format: int32
                             maximum: 2147483647
                             minimum: 0
                             type: integer
                           hosts:
-                            description: Hosts.
+                            description: The maximum number of hosts.
                             format: int32
                             maximum: 2147483647
                             minimum: 0
                             type: integer
                           pools:
-                            description: Pools.
+                            description: The maximum number of upstream pools.
                             format: int32
                             maximum: 2147483647
                             minimum: 0
                             type: integer
                           routes:
-                            description: Paths, over all hosts.
+                            description: The maximum number of paths across all hosts.
                             format: int32
                             maximum: 2147483647
                             minimum: 0
@@ -502,11 +506,11 @@ spec:
                         type: object
                       crossNamespacePaths:
                         description: >-
-                          Other namespaces may add paths to a host. Its certificates, TLS mode and regex
-                          mode stay its owner's.
+                          Allow other namespaces to add paths to a host. The owner still controls
+                          certificates, TLS mode and regex mode.
                         type: boolean
                       globalAuthOptOut:
-                        description: "Where `enable-global-auth: \"false\"` is honoured, and `auth-url` replaces the global one instead of adding to it."
+                        description: "Namespaces that may set `enable-global-auth: \"false\"`, and where `auth-url` replaces global authentication."
                         items:
                           maxLength: 63
                           pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
@@ -515,8 +519,8 @@ spec:
                         type: array
                       ignoreSnippets:
                         description: >-
-                          Where snippets and ModSecurity are ignored with a warning, and the Ingress is
-                          served without them.
+                          Namespaces where snippets and ModSecurity are ignored with a warning instead of
+                          rejecting the Ingress.
                         items:
                           maxLength: 63
                           pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
@@ -526,38 +530,38 @@ spec:
                       namespaceCaps:
                         additionalProperties:
                           description: >-
-                            How much one namespace may have in the fleet; 0 is without limit. Its youngest
-                            Ingresses above a cap are refused.
+                            The limits of one namespace; 0 means unlimited. The newest Ingresses that
+                            exceed a limit are rejected.
                           properties:
                             configMapBytes:
-                              description: Bytes of the ConfigMaps that its Ingresses name.
+                              description: The maximum total size of referenced ConfigMaps, in bytes.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
                               type: integer
                             hosts:
-                              description: Hosts.
+                              description: The maximum number of hosts.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
                               type: integer
                             pools:
-                              description: Pools.
+                              description: The maximum number of upstream pools.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
                               type: integer
                             routes:
-                              description: Paths, over all hosts.
+                              description: The maximum number of paths across all hosts.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
                               type: integer
                           type: object
-                        description: Caps of single namespaces, in place of those.
+                        description: Limits for individual namespaces, which replace `caps`.
                         type: object
                       unverifiedBackends:
-                        description: "Where `proxy-ssl-verify: \"off\"` is honoured."
+                        description: "Namespaces that may set `proxy-ssl-verify: \"off\"`."
                         items:
                           maxLength: 63
                           pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
@@ -566,13 +570,12 @@ spec:
                         type: array
                     type: object
                   tls:
-                    description: TLS towards clients.
+                    description: TLS settings for client connections.
                     properties:
                       defaultCertificate:
                         description: >-
-                          The Secret, in the namespace of the ProxyFleet, for names without a
-                          certificate. While there is none, each proxy makes one for itself
-                          (`--default-ssl-certificate`).
+                          The Secret, in the namespace of the ProxyFleet, for hosts without a
+                          certificate. Without it, proxies use a self-signed certificate (`--default-ssl-certificate`).
                         maxLength: 253
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                         type: string
@@ -580,10 +583,10 @@ spec:
                         description: Offer HTTP/2 (`use-http2`).
                         type: boolean
                       rejectHandshake:
-                        description: Refuse the handshake for a name that no Ingress has (`ssl-reject-handshake`).
+                        description: Reject TLS handshakes for unknown server names (`ssl-reject-handshake`).
                         type: boolean
                       versions:
-                        description: The versions that are spoken (`ssl-protocols`).
+                        description: The allowed TLS versions (`ssl-protocols`).
                         items:
                           description: A version of TLS.
                           enum:
@@ -595,24 +598,24 @@ spec:
                         type: array
                     type: object
                   tracing:
-                    description: Where the spans of requests go.
+                    description: The OpenTelemetry collector for request spans.
                     properties:
                       host:
                         description: >-
-                          The DNS name or IPv4 address of the collector; without one no span is made
+                          The DNS name or IPv4 address of the collector; tracing is disabled if unset
                           (`otlp-collector-host`).
                         maxLength: 253
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                         type: string
                       port:
-                        description: Its port for OTLP over plain HTTP, not that for gRPC.
+                        description: The collector's port for OTLP over plain HTTP, not gRPC.
                         format: int32
                         maximum: 65535
                         minimum: 1
                         type: integer
                       sampledPerMillion:
                         description: >-
-                          Of a million traces that begin here, how many are recorded (`otel-sampler`,
+                          The sampling rate of new traces, in parts per million (`otel-sampler`,
                           `otel-sampler-ratio`).
                         format: int32
                         maximum: 1000000
@@ -626,24 +629,24 @@ spec:
                     type: object
                 type: object
               listeners:
-                description: "The ports that the proxies listen on: one with protocol HTTP and one with protocol HTTPS. When left out, 80 and 443."
+                description: "The ports that the proxies listen on: one HTTP and one HTTPS. Defaults to 80 and 443."
                 items:
                   description: A port that the proxies listen on.
                   properties:
                     name:
-                      description: Its name, unique in the fleet.
+                      description: The listener name, unique within the fleet.
                       maxLength: 63
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     port:
-                      description: The port, in the pod.
+                      description: The container port.
                       format: int32
                       maximum: 65535
                       minimum: 1
                       type: integer
                     protocol:
-                      description: What is spoken on it.
+                      description: The protocol.
                       enum:
                       - HTTP
                       - HTTPS
@@ -659,42 +662,39 @@ spec:
                 - name
                 x-kubernetes-list-type: map
                 x-kubernetes-validations:
-                - message: >-
-                    there must be one listener with protocol HTTP and one with protocol HTTPS, and
-                    no other
+                - message: exactly one HTTP and one HTTPS listener are required
                   rule: >-
                     self.size() == 2 && self.exists_one(l, l.protocol == 'HTTP') &&
                     self.exists_one(l, l.protocol == 'HTTPS')
-                - message: every listener must have a port of its own
+                - message: listener ports must be unique
                   rule: self.all(l, self.exists_one(m, m.port == l.port))
               serviceName:
                 description: >-
-                  The Service, in the namespace of the ProxyFleet, by which the proxies are
-                  reached. Its addresses are written into the status of the Ingresses that the fleet
-                  serves.
+                  The Service that exposes the proxies, in the namespace of the ProxyFleet. Its
+                  addresses are published in the status of the fleet's Ingresses.
                 maxLength: 63
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
               workload:
                 description: >-
-                  The workload, in the namespace of the ProxyFleet, that a pod must belong to in
-                  order to get the configuration of this fleet.
+                  The workload, in the namespace of the ProxyFleet, whose pods may receive this
+                  fleet's configuration.
                 properties:
                   kind:
-                    description: Its kind.
+                    description: The kind of the workload.
                     enum:
                     - Deployment
                     - DaemonSet
                     - StatefulSet
                     type: string
                   name:
-                    description: Its name.
+                    description: The name of the workload.
                     maxLength: 253
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
-                    - message: "must be a DNS label: at most 63 of a-z, 0-9 and '-', which neither begins nor ends it"
+                    - message: "must be a DNS label: at most 63 characters of a-z, 0-9 and '-', not starting or ending with '-'"
                       rule: self.size() <= 63 && self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                 required:
                 - kind
@@ -704,39 +704,41 @@ spec:
             - workload
             type: object
           status:
-            description: "How the fleet is: written by the controller that leads."
+            description: The observed state of the fleet, written by the leader.
             properties:
               agents:
-                description: "How many agents there are: those that are connected, and running pods of the workload that are not."
+                description: >-
+                  The number of connected agents plus running pods of the workload that are not
+                  connected.
                 format: int64
                 minimum: 0
                 type: integer
               conditions:
                 description: >-
-                  Whether the ProxyFleet is accepted, whether a class names it, and whether all
-                  its proxies serve what is published.
+                  Whether the ProxyFleet is accepted, referenced by a class, and live on all
+                  proxies.
                 items:
                   description: A condition (metav1.Condition).
                   properties:
                     lastTransitionTime:
-                      description: When the status became this one.
+                      description: The time when the status last changed.
                       format: date-time
                       type: string
                     message:
-                      description: A sentence for people.
+                      description: A human-readable explanation.
                       type: string
                     observedGeneration:
-                      description: The generation of the ProxyFleet that it speaks of.
+                      description: The ProxyFleet generation that this condition is based on.
                       format: int64
                       type: integer
                     reason:
-                      description: A stable word for programs.
+                      description: A machine-readable reason.
                       type: string
                     status:
                       description: True, False or Unknown.
                       type: string
                     type:
-                      description: Its type, such as Accepted.
+                      description: The condition type, such as Accepted.
                       type: string
                   required:
                   - type
@@ -749,7 +751,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               current:
-                description: How many of them answer and have applied the generation.
+                description: The number of responsive agents that have applied the current generation.
                 format: int64
                 minimum: 0
                 type: integer
@@ -759,29 +761,34 @@ spec:
                 minimum: 0
                 type: integer
               lagSeconds:
-                description: "How long the slowest of them took from the publication of its last generation to its verdict, in seconds. While one is waited for: for how long, rounded down to a power of two."
+                description: >-
+                  The longest time an agent took to acknowledge its last generation, in seconds.
+                  While an acknowledgment is pending, the time so far, rounded down to a power of
+                  two.
                 format: double
                 minimum: 0
                 type: number
               notLive:
-                description: How many resources are not live on some agent.
+                description: The number of resources that are not live on at least one agent.
                 format: int64
                 minimum: 0
                 type: integer
               observedGeneration:
-                description: The generation of the ProxyFleet that this status speaks of.
+                description: The ProxyFleet generation that this status is based on.
                 format: int64
                 type: integer
               stuck:
-                description: The first of stuckAgents and how many more there are, for the column.
+                description: A summary of stuckAgents for the STUCK column.
                 type: string
               stuckAgents:
-                description: The first 20 agents that do not serve all that is published, the worst first.
+                description: >-
+                  Up to 20 agents that are not serving the full current configuration, most
+                  severe first.
                 items:
-                  description: An agent that does not serve all that is published.
+                  description: An agent that is not serving the full current configuration.
                   properties:
                     message:
-                      description: Why, for people.
+                      description: A human-readable explanation.
                       type: string
                     name:
                       description: The name of its pod.
