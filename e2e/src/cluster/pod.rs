@@ -22,7 +22,7 @@ use crate::process::{ChildGuard, program};
 const MOUNT: &str = "mount -t tmpfs tmpfs /run && mkdir -p /run/secrets/kubernetes.io/serviceaccount && \
     mount --bind \"$1\" /run/secrets/kubernetes.io/serviceaccount && shift && exec \"$@\"";
 
-const CA_DIR: &str = "authority";
+const CA_DIR: &str = "ca";
 
 /// A controller process, killed on drop.
 #[derive(Debug)]

@@ -60,7 +60,7 @@ impl Environment {
         plane.apply(lease)?;
 
         let dir = tempfile::tempdir()?;
-        let ca_dir = dir.path().join("authority");
+        let ca_dir = dir.path().join("ca");
         ca_dir::create(&ca_dir, "test", SystemTime::now(), DAY)?;
         let tokens = tokens(&ca_dir, agents, dir.path())?;
         let ca_file = ca_dir.join(ca_dir::CERTIFICATE);

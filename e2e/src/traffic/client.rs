@@ -24,7 +24,14 @@ use super::{FailureKind, Protocol, Target, websocket};
 
 /// The server certificates that a handshake may currently present.
 #[derive(Clone, Debug, Default)]
-pub struct AllowedCertificates(Arc<Mutex<Vec<CertificateDer<'static>>>>);
+pub struct AllowedCertificates(Arc<Mutex<History>>);
+
+#[derive(Debug, Default)]
+struct History {
+    certificates: Vec<CertificateDer<'static>>,
+    /// The index of the oldest certificate that a new handshake may present.
+    oldest_allowed: usize,
+}
 
 impl AllowedCertificates {
     /// Allows only the first certificate in `pem`.
@@ -37,20 +44,14 @@ impl AllowedCertificates {
     /// Also allows the first certificate in `pem`.
     pub fn also(&self, pem: &str) -> Result<()> {
         let certificate = CertificateDer::pem_slice_iter(pem.as_bytes()).next().context("no certificate")??;
-        self.0.lock().push(certificate);
+        self.0.lock().certificates.push(certificate);
         Ok(())
     }
 
     /// Allows only the newest certificate in handshakes that start from now on.
     pub fn newest_only(&self) {
-        let mut all = self.0.lock();
-        let newest = all.pop();
-        all.clear();
-        all.extend(newest);
-    }
-
-    fn now(&self) -> Vec<CertificateDer<'static>> {
-        self.0.lock().clone()
+        let mut history = self.0.lock();
+        history.oldest_allowed = history.certificates.len().saturating_sub(1);
     }
 }
 
@@ -121,7 +122,7 @@ pub(super) async fn open(target: &Target, tls: &Arc<ClientConfig>) -> Result<(Se
     })?;
     let _ = stream.set_nodelay(true);
     let Some(trusted) = &target.tls else { return over(TokioIo::new(stream), target.protocol).await };
-    let before = trusted.now();
+    let oldest_allowed = trusted.0.lock().oldest_allowed;
     let name = ServerName::try_from(target.host.clone()).map_err(|error| FailureKind::Tls(error.to_string()))?;
     let mut tls = Arc::clone(tls);
     if target.protocol == Protocol::Http2 {
@@ -134,8 +135,8 @@ pub(super) async fn open(target: &Target, tls: &Arc<ClientConfig>) -> Result<(Se
         _ => FailureKind::Tls(error.to_string()),
     })?;
     let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    // The allowed set can change during the handshake.
-    if !shown.is_some_and(|shown| before.contains(shown) || trusted.now().contains(shown)) {
+    // A slow handshake can span several rotations.
+    if !shown.is_some_and(|shown| trusted.0.lock().certificates[oldest_allowed..].contains(shown)) {
         return Err(FailureKind::WrongCertificate);
     }
     over(TokioIo::new(stream), target.protocol).await

@@ -77,9 +77,9 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Returns a plan whose rate suits a shared two-core machine.
+    /// Returns a plan whose rate suits two cores. Only the nightly tier has optimized binaries.
     pub fn of(targets: Vec<Target>) -> Plan {
-        Plan { targets, per_second: 200, kept: 4, limit: Duration::from_secs(5) }
+        Plan { targets, per_second: testkit::scaled(100, 200), kept: 4, limit: Duration::from_secs(5) }
     }
 
     /// An upgraded connection cannot be reused.

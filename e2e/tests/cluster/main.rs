@@ -2,21 +2,18 @@
 
 mod api_script;
 mod charts;
-mod clock_skew;
 mod control_plane;
 mod enrollment;
 mod failover;
 mod fleets;
 mod in_cluster;
 mod ingress;
-mod install;
 mod missed_events;
 mod monitoring;
 mod nightly;
 mod partition;
 mod private_files;
-mod resource_limits;
-mod slow_link;
+mod serial;
 mod status_accuracy;
 mod status_writes;
 mod telemetry;

@@ -51,7 +51,7 @@ async fn controller_crashes_and_hangs_do_not_affect_traffic() -> Result<()> {
     let stopped = fixture.up.find("scalws-controller", "")?;
     send(stopped.pid, Signal::STOP)?;
     fixture.shop.write("shop/new.yaml", &ingress("shop", "new", "new.example.com", "web", 80))?;
-    // The traffic runs at 200 requests per second.
+    // This takes 4 s, or a minute in the nightly tier.
     fixture.wait_responses(scaled(400, 12_000))?;
     send(stopped.pid, Signal::CONT)?;
     fixture.traffic.set_phase("after SIGSTOP");

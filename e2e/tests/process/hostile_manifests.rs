@@ -244,17 +244,23 @@ mod serial {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn the_largest_allowed_file_does_not_delay_other_updates() -> Result<()> {
+    async fn a_large_file_does_not_delay_other_updates() -> Result<()> {
         let shop = Shop::copy()?;
         let up = start(&shop)?;
         let object = |n: usize| format!("---\napiVersion: v1\nkind: Nothing\nmetadata: {{name: m{n}}}\nspec: [\n");
-        shop.write("flood.yaml", &(0..50_000).map(object).collect::<String>())?;
-        shop.write("many.yaml", &(0..20_000).map(object).map(|o| o.replace("spec: [\n", "")).collect::<String>())?;
+        // The deadline for the full size assumes the optimized build of the nightly tier.
+        let (broken, unknown) = testkit::scaled((2_500, 1_000), (50_000, 20_000));
+        shop.write("flood.yaml", &(0..broken).map(object).collect::<String>())?;
+        shop.write("many.yaml", &(0..unknown).map(object).map(|o| o.replace("spec: [\n", "")).collect::<String>())?;
         let begin = Instant::now();
         ensure_still_serving(&shop, &up, "after.example.com").await?;
         ensure!(begin.elapsed() < Duration::from_secs(10), "an unrelated change took {:?}", begin.elapsed());
         let events = up.events("File//flood.yaml")?;
-        ensure!(events.len() == 1_001 && events[1_000].contains("49000 more findings"), "{:?}", events.last());
+        ensure!(
+            events.len() == 1_001 && events[1_000].contains(&format!("{} more findings", broken - 1_000)),
+            "{:?}",
+            events.last()
+        );
         let length = up.status()?.to_string().len();
         ensure!(length < 2 << 20, "the status has {length} bytes");
         up.stop()

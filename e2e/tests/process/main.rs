@@ -1,13 +1,11 @@
 //! These tests run the real binaries on loopback, and need only Rust and a C compiler.
 
 mod benches;
-mod certificate_rotation;
 mod cli;
 mod compatibility;
 mod controller_crash;
 mod hostile_manifests;
 mod poison;
-mod proxy_crash;
 mod random_edits;
 mod secret_leaks;
 mod serial;

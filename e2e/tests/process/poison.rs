@@ -249,7 +249,7 @@ mod serial {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_rejected_resource_affects_only_its_owner() -> Result<()> {
-        poison_is_isolated("scalws-test-refuse", "refused", 0).await
+        poison_is_isolated("scalws-test-refuse", "rejected", 0).await
     }
 
     #[tokio::test(flavor = "multi_thread")]

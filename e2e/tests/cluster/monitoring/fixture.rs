@@ -101,7 +101,7 @@ impl MonitoringFixture {
 
         let dir = tempfile::tempdir()?;
         let ca_file = dir.path().join("ca.crt");
-        std::fs::write(&ca_file, kubectl(r"get configmap trust --output=jsonpath={.data.ca\.crt}")?)?;
+        std::fs::write(&ca_file, kubectl(r"get configmap ca-bundle --output=jsonpath={.data.ca\.crt}")?)?;
         let token = plane.pod_token("scalws", "edge", "edge-1")?;
         let proxy = Proxy::start(dir.path(), &CONTROLLERS.map(str::to_owned), [9443, 9444], &ca_file, &token)?;
         let serves = || Ok(runtime.block_on(get(HTTP, STILL, "/")).is_ok_and(|reply| reply.status == 200));

@@ -36,7 +36,7 @@ async fn connections_wait_for_a_killed_proxy_and_it_comes_back_without_the_contr
         assert_eq!(service, "shop/assets");
         fixture.up.wait_restarted(&victim, "/r0")?;
         fixture.up.wait()?;
-        // Drain the backlog before the next crash. Restart backoff reaches 2 s, at 200 requests per second.
+        // Drain the backlog before the next crash. Restart backoff reaches 2 s, at up to 200 requests per second.
         fixture.wait_responses(scaled(60, 460))?;
     }
 

@@ -142,8 +142,8 @@ async fn a_proxy_recovers_from_file_descriptor_exhaustion() -> Result<()> {
     drop(connections);
     // Closing the connections frees descriptors under the same limit.
     fixture.wait_responses(100)?;
-    fixture.traffic.set_phase("the limit is lifted");
     allow_more(&proxy, None)?;
+    fixture.traffic.set_phase("the limit is lifted");
     fixture.up.wait()?;
     let pauses = fixture.proxy_metric(0, "scalwsd_accept_pauses_total", "").await?;
     ensure!(pauses > 0.0, "the pauses are not counted");
@@ -154,7 +154,7 @@ async fn a_proxy_recovers_from_file_descriptor_exhaustion() -> Result<()> {
     for failed in &report.failed {
         eprintln!("{failed:?}");
     }
-    assert!(rest.len() == report.failed.len(), "it did not recover: {:#?}", report.failed);
+    assert!(rest.is_empty(), "requests failed after the limit was lifted: {rest:#?}");
     Ok(())
 }
 

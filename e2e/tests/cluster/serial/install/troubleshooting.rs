@@ -15,7 +15,7 @@ use testkit::until;
 
 use super::{Release, TIMEOUT, programs_of};
 
-const GUIDE: &str = include_str!("../../../../docs/guides/troubleshooting.md");
+const GUIDE: &str = include_str!("../../../../../docs/guides/troubleshooting.md");
 const HOST: &str = "shop.example.com";
 /// Blocks the push stream, but not requests or probes.
 const FIREWALL: &str = "table inet cut {
