@@ -75,9 +75,10 @@ struct Arguments {
 const EXAMPLES: &str = "\
 Examples:
   With two controller replicas and a status socket:
-    scalwsctl join-token --ca-dir ca --pod replica-0 > replica-0.token
-    scalws-agent --controller 10.0.0.1 --controller 10.0.0.2 --enroll-port 7400 --push-port 7401
-      --ca-file ca/ca.crt --token replica-0.token --volume DIR --admin DIR/admin.sock --status-socket DIR/agent.sock
+    scalwsctl join-token --ca-dir ca --pod proxy-0 > proxy-0.token
+    scalws-agent --controller 10.0.0.1 --controller 10.0.0.2 --enroll-port 7400 --push-port 7401 \\
+      --ca-file ca/ca.crt --token proxy-0.token --volume DIR --admin DIR/admin.sock \\
+      --status-socket DIR/agent.sock
     curl --unix-socket DIR/agent.sock http://agent/metrics";
 
 /// Runs `scalws-agent`.

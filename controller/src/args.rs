@@ -83,11 +83,13 @@ const EXAMPLES: &str = "\
 Examples:
   In a pod, with agents that authenticate by ServiceAccount token:
     scalws-controller --source cluster --ca-secret scalws/ca --ca-configmap scalws/ca-bundle \\
-      --agent-auth pod-token --advertise $POD_IP --state /var/lib/scalws --socket /run/scalws/controller.sock
+      --agent-auth pod-token --advertise $POD_IP \\
+      --state /var/lib/scalws --socket /run/scalws/controller.sock
 
   Outside the cluster, with join tokens and faster failover:
-    scalws-controller --source cluster --kubeconfig ~/.kube/config --ca-dir ./ca --listen 192.0.2.1 \\
-      --lease-duration 6s --renew-deadline 4s --retry-period 1s --state ./state --socket ./controller.sock";
+    scalws-controller --source cluster --kubeconfig ~/.kube/config --ca-dir ./ca \\
+      --listen 192.0.2.1 --lease-duration 6s --renew-deadline 4s --retry-period 1s \\
+      --state ./state --socket ./controller.sock";
 
 /// The flags for agent authentication, listeners and leader election.
 #[derive(Clone, Debug, clap::Args)]

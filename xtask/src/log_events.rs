@@ -62,6 +62,7 @@ pub(crate) fn program_of(path: &Path) -> Option<&'static str> {
 
 /// Returns the log events of a source file. An unparsable call has no message, which tidy rejects.
 pub(crate) fn read(source: &str) -> Vec<Event> {
+    let source = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or(source);
     let event = |(at, mark): (usize, &str)| {
         let before = &source[..at];
         let name = before.rsplit(|c: char| !c.is_alphanumeric() && c != '_').next()?;

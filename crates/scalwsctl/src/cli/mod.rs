@@ -76,7 +76,7 @@ Exit codes: 0 fully live on every proxy, 1 not live or not found,
     Why(WhyArguments),
     /// Show the listener, certificate, host, route, policies and endpoints that handle a request.
     #[command(
-        after_help = "No request is sent. Checks made at request time (passwords, client certificates, limits) appear as conditions,
+        after_help = "No request is sent. Checks made at request time (passwords, client certificates, limits) appear as conditions, \
 and weights as percentages. The scheme selects the listener; with --dir the default fleet uses ports 80 and 443.
 
 Examples:
@@ -84,8 +84,8 @@ Examples:
   scalwsctl explain shop.example.com/admin --client-ip 10.0.0.7 -H 'Cookie: canary=always'
   scalwsctl explain https://shop.example.com/api -X POST --dir manifests/ -o json
 
-Exit codes: 0 forwarded, redirected or a CORS preflight, 1 the proxy rejects some or all such requests,
-2 invalid arguments or ambiguous fleet,
+Exit codes: 0 forwarded, redirected or a CORS preflight, 1 the proxy rejects some or all such requests, \
+2 invalid arguments or ambiguous fleet, \
 4 the controller is unreachable, the configuration is not live on every proxy, or it may be stale."
     )]
     Explain(Box<ExplainArguments>),

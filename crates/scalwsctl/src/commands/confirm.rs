@@ -15,6 +15,6 @@ pub(super) async fn run(target: &Target) -> Result<u8> {
     }
     // Never retry: a new leader may have paused a different deletion.
     with_timeout("the controller", controller.send(Method::POST, "/v1/confirm", Vec::new())).await?.success()?;
-    print_out("confirmed: the current cluster state is published");
+    print_out("deletion confirmed; updates resumed");
     Ok(SUCCESS)
 }

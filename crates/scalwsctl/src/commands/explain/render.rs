@@ -72,7 +72,7 @@ fn condition(Condition { any_of, otherwise }: &Condition) -> String {
         Outcome::Response { status, .. } => format!("gets {status}"),
         other => sentence(other, false),
     };
-    format!("if {}; else it {otherwise}", needs.collect::<Vec<_>>().join(" or "))
+    format!("if {}; otherwise the request {otherwise}", needs.collect::<Vec<_>>().join(" or "))
 }
 
 fn steps(steps: &[Step], wide: bool, paint: Paint) -> String {

@@ -13,7 +13,10 @@ impl Builder<'_> {
     /// Resolves the backend of a route and reports a failure.
     pub(super) fn backend(&mut self, route: &Route) -> Option<Target> {
         let found = self.find(route).map_err(|finding| {
-            self.report(Finding { message: format!("{}; {}", finding.message, self.consequence()), ..finding });
+            self.report(Finding {
+                message: format!("{}; {}", finding.message, self.consequence("this path")),
+                ..finding
+            });
         });
         self.partial |= found.is_err();
         found.ok()

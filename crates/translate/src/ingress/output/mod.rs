@@ -93,7 +93,7 @@ pub(crate) fn output(view: &dyn OutputView, key: &NamespacedName) -> Option<Outp
         for Rejection { annotation, why } in builder.rejections() {
             let field =
                 if annotation.is_empty() { "spec".to_owned() } else { format!("metadata.annotations[{annotation}]") };
-            let message = format!("{why}; {}", builder.consequence());
+            let message = format!("{why}; {}", builder.consequence("the Ingress"));
             builder.findings.push(Finding::warning(reasons::REJECTED, field, message));
         }
         for (domain, claim) in parsed.domains.iter() {
@@ -141,12 +141,12 @@ impl<'a> Builder<'a> {
         self.parsed.annotations.rejections.iter().chain(&self.resolved.rejections)
     }
 
-    /// Describes what happens to requests when the Ingress or a route is not served.
-    fn consequence(&self) -> &'static str {
+    /// Describes what happens to requests when `subject`, the Ingress or one of its paths, is not served.
+    fn consequence(&self, subject: &str) -> String {
         if self.parsed.annotations.routing.canary.is_some() {
-            "the canary receives no requests until this is fixed"
+            "the canary receives no requests until this is fixed".to_owned()
         } else {
-            "the Ingress returns 503 until this is fixed"
+            format!("{subject} returns 503 until this is fixed")
         }
     }
 
