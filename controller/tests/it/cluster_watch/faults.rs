@@ -134,7 +134,7 @@ async fn an_expired_version_causes_a_relist() {
         server.faults.remove(fault);
     });
     controller.until("the removal was found", async |c| !c.has("ConfigMap/shop/m0").await).await;
-    assert_eq!(controller.watch("ConfigMap").state, State::Watching);
+    controller.until("the watch resumes", async |c| c.watch("ConfigMap").state == State::Watching).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
