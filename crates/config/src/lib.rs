@@ -58,7 +58,9 @@ pub use standalone::{
 };
 pub use syntax::domain::{Domain, DomainError};
 pub use syntax::network::Network;
-pub use syntax::path::{PathError, UnmatchablePath, check_matchable, compared, decoded, matchable_prefix, normalize};
+pub use syntax::path::{
+    PathError, UnmatchablePath, check_matchable, compared, decoded, matchable_prefix, normalize, without_controls,
+};
 pub use syntax::pattern::{Captures, LiteralPrefix, Pattern, Rest};
 pub use syntax::text;
 pub use validate::{CODE_INVALID, CODE_UNSUPPORTED, Loaded, State, load};

@@ -25,6 +25,7 @@ pub use config::{Captures, PathError, normalize};
 pub use forwarded::{Hop, TrustedProxies};
 pub use networks::Networks;
 pub use rewrite::upstream_target;
+pub use routing::access::{Access, AccessRules};
 pub use routing::fragment::{Fragment, Unbuilt};
 pub use routing::table::{Ambiguous, Found, HostTable};
 pub use routing::{Change, Router};

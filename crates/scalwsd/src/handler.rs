@@ -133,7 +133,7 @@ fn find_route<'a>(
     let path = router::normalize(head.uri.path()).map_err(|error| ambiguous(record, &error))?.into_owned();
     let table = find_host(snapshot, host, record)?;
     let found = table
-        .route(head.method.as_str(), &path, &head.headers, head.uri.query())
+        .route_by_access(head.method.as_str(), &path, &head.headers, head.uri.query(), route::access)
         .map_err(|error| ambiguous(record, &error))?
         .ok_or_else(|| reject(record, "no such route", StatusCode::NOT_FOUND))?;
     if record.telemetry().access_log.is_on() {

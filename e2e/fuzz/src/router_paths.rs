@@ -1,7 +1,7 @@
 //! Checks that normalization is idempotent and that routes match only the paths they cover.
 
 use config::{Claims, Domain, FragmentName, ListenerName, Match, ObjectRef, OrderKey, PathMatch, TypedName};
-use router::{Change, Fragment, Router, authority, normalize};
+use router::{Access, Change, Fragment, Router, authority, normalize};
 
 const LISTENER: ListenerName = ListenerName { transport: config::Transport::Tcp, port: 80 };
 
@@ -46,7 +46,9 @@ pub(crate) fn run(data: &[u8]) {
     let lines: Vec<&str> = lines.take(16).collect();
     let Some((router, matches)) = router(&lines) else { return };
     let Some(table) = router.find_host(LISTENER, "shop.example.com") else { return };
-    let Ok(Some(found)) = table.route("GET", &normal, &http::HeaderMap::new(), None) else { return };
+    let found = table.route_by_access("GET", &normal, &http::HeaderMap::new(), None, |_, _| Some(Access::default()));
+    let Ok(Some(found)) = found else { return };
+    assert!(normal.get(found.covered..).is_some(), "{} bytes of {normal} are covered", found.covered);
     if !found.built {
         return;
     }
@@ -55,7 +57,11 @@ pub(crate) fn run(data: &[u8]) {
     let (claimed, normal) = (config::compared(claimed), config::compared(&normal));
     assert!(config::check_matchable(&claimed).is_ok(), "{path:?} won {normal} and cannot be spelled");
     let trimmed = claimed.strip_suffix('/').unwrap_or(&claimed);
-    let below = normal.strip_prefix(trimmed).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-    let covers = if matches!(path, PathMatch::Exact(_)) { claimed == normal } else { below };
-    assert!(covers, "{path:?} won {normal}");
+    let covers = |normal: &str| {
+        let below = normal.strip_prefix(trimmed).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        if matches!(path, PathMatch::Exact(_)) { claimed == normal } else { below }
+    };
+    let mut merged: Vec<char> = normal.replace("%2F", "/").chars().collect();
+    merged.dedup_by(|one, other| (*one, *other) == ('/', '/'));
+    assert!(covers(&normal) || covers(&String::from_iter(merged)), "{path:?} won {normal}");
 }

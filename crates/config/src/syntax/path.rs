@@ -13,7 +13,7 @@ pub enum PathError {
     /// A `%` without two hexadecimal digits (RFC 3986 section 2.1).
     #[error("the path contains invalid percent-encoding")]
     BrokenEscape,
-    /// A literal or percent-encoded control character, or a literal space.
+    /// `%00`, or a control character or space that is not percent-encoded.
     #[error("the path contains a control character")]
     Control,
     /// A backslash, which some servers read as `/`; or `?` or `#`, which end a path.
@@ -22,7 +22,7 @@ pub enum PathError {
     /// `..` above the root.
     #[error("the path traverses above the root")]
     AboveRoot,
-    /// `.` or `..` beside `;`, an escaped separator, or an empty segment.
+    /// `.` or `..` beside `;`, an escaped separator or control character, or an empty segment.
     #[error("the path contains ambiguous dot segments")]
     AmbiguousDots,
 }
@@ -30,7 +30,8 @@ pub enum PathError {
 /// Normalizes a request path without its query (RFC 3986 section 6.2.2). This is idempotent.
 ///
 /// Decodes unreserved characters, uppercases other escapes, encodes characters that are invalid in a URI, and resolves
-/// dot segments. `%2F`, `%5C` and `//` are preserved; the router rejects them if they could bypass another route.
+/// dot segments. `%2F`, `%5C`, `//` and escaped control characters are preserved; the router rejects them if they could
+/// bypass access control.
 ///
 /// # Errors
 /// See [`PathError`].
@@ -86,6 +87,20 @@ pub fn decoded(path: &str) -> Vec<u8> {
     out
 }
 
+/// Removes the percent-encoded control characters from a normalized path.
+///
+/// Backends may ignore them: URL parsers drop tabs and newlines, and `$` in PCRE and Python matches before a final
+/// newline.
+pub fn without_controls(path: &str) -> Cow<'_, str> {
+    let is_control = |at: &usize| escape_at(path.as_bytes(), *at).is_some_and(|value| value.is_ascii_control());
+    let (mut out, mut from) = (String::new(), 0);
+    for at in path.match_indices('%').map(|(at, _)| at).filter(is_control) {
+        out.push_str(&path[from..at]);
+        from = at + 3;
+    }
+    if from == 0 { Cow::Borrowed(path) } else { Cow::Owned(out + &path[from..]) }
+}
+
 /// The reason no request can match a route path.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnmatchablePath {
@@ -95,6 +110,9 @@ pub enum UnmatchablePath {
     /// The path contains `#`, which clients do not send.
     #[error("'#' starts the URL fragment; remove the fragment, or write %23 for the literal character")]
     Fragment,
+    /// The path contains a control character that is not percent-encoded.
+    #[error("the path contains a control character; remove it or percent-encode it")]
+    Control,
     /// The path contains dot segments. Holds the resolved path.
     #[error("dot segments are resolved before matching; write {0:?}")]
     Dots(String),
@@ -108,9 +126,10 @@ pub enum UnmatchablePath {
 /// # Errors
 /// The error suggests a path to use instead.
 pub fn check_matchable(claimed: &str) -> Result<(), UnmatchablePath> {
-    match claimed.bytes().find(|byte| matches!(byte, b'?' | b'#')) {
+    match claimed.bytes().find(|byte| matches!(byte, b'?' | b'#') || byte.is_ascii_control()) {
         Some(b'?') => return Err(UnmatchablePath::Query),
-        Some(_) => return Err(UnmatchablePath::Fragment),
+        Some(b'#') => return Err(UnmatchablePath::Fragment),
+        Some(_) => return Err(UnmatchablePath::Control),
         None => {}
     }
     let wanted = compared(claimed);
@@ -181,7 +200,7 @@ fn normalize_escapes(path: &str) -> Result<String, PathError> {
     while let Some(&byte) = bytes.get(at) {
         if byte == b'%' {
             let value = escape_at(bytes, at).ok_or(PathError::BrokenEscape)?;
-            if value < 0x20 || value == 0x7f {
+            if value == 0 {
                 return Err(PathError::Control);
             }
             push_decoded(&mut out, value);
@@ -230,15 +249,15 @@ fn resolve_dots(path: &str) -> Result<String, PathError> {
     Ok(out)
 }
 
-/// Returns whether stripping parameters or decoding separators would reveal a dot segment.
+/// Returns whether stripping parameters or control characters, or decoding separators, would reveal a dot segment.
 fn has_hidden_dots(segment: &str) -> bool {
     let is_dots = |piece: &str| matches!(before_parameters(piece), "." | "..");
-    segment.split("%2F").flat_map(|piece| piece.split("%5C")).any(is_dots)
+    without_controls(segment).split("%2F").flat_map(|piece| piece.split("%5C")).any(is_dots)
 }
 
 /// Returns whether a server may treat this as zero or several segments, which changes what a following `..` removes.
 fn is_not_one_segment(segment: &str) -> bool {
-    before_parameters(segment).is_empty() || segment.contains("%2F") || segment.contains("%5C")
+    before_parameters(&without_controls(segment)).is_empty() || segment.contains("%2F") || segment.contains("%5C")
 }
 
 fn before_parameters(segment: &str) -> &str {
@@ -280,6 +299,7 @@ mod tests {
             ("/?", "/"),
             ("/a#b", "/a"),
             ("/a/b%00/c", "/a"),
+            ("/a/b\n/c", "/a"),
             ("/a/..;x/b", "/a"),
             ("/a/x%2f..%2Fb", "/a"),
             ("/a//../b", "/a"),
@@ -294,6 +314,20 @@ mod tests {
             assert_eq!(matchable_prefix(path), path, "{path}");
         }
         assert_eq!(check_matchable("/a/../b"), Err(UnmatchablePath::Dots("/b".to_owned())));
+    }
+
+    #[test]
+    fn escaped_control_characters_are_kept_unless_they_hide_dots() {
+        for byte in (1..0x20).chain([0x7f]) {
+            assert_eq!(normalize(&format!("/a%{byte:02x}b")).unwrap(), format!("/a%{byte:02X}b"));
+            assert_eq!(without_controls(&format!("/%{byte:02X}a%20%250A%{byte:02X}")), "/a%20%250A");
+            assert_eq!(normalize(&format!("/a{}b", char::from(byte))), Err(PathError::Control));
+            for path in ["/x/..@/a", "/x/.@./a", "/x/@../a", "/x/.@", "/x/@/../a", "/x/@;v/..", "/x%2F.@.;v"] {
+                let path = path.replace('@', &format!("%{byte:02x}"));
+                assert_eq!(normalize(&path), Err(PathError::AmbiguousDots), "{path}");
+            }
+        }
+        assert_eq!(normalize("/a%00b"), Err(PathError::Control));
     }
 
     #[test]

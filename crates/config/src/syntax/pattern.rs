@@ -8,6 +8,7 @@ use regex_automata::{Anchored, Input};
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Hir, Look};
 
+use super::lookahead::{self, Split};
 use crate::limits::MATCH_TEXT_BYTES_MAX;
 
 /// The memory limit of one compiled regex.
@@ -17,7 +18,11 @@ const NESTING_MAX: u32 = 64;
 
 /// A compiled expression.
 #[derive(Clone, Debug)]
-pub struct Pattern(Regex);
+pub struct Pattern {
+    regex: Regex,
+    /// Matches what the negative lookaheads exclude.
+    excluded: Option<Regex>,
+}
 
 /// The capture groups of a path match. Group 0 is the whole match.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,66 +33,90 @@ impl Captures {
     pub fn text<'p>(&self, path: &'p str, group: usize) -> &'p str {
         self.0.get(group).cloned().flatten().and_then(|range| path.get(range)).unwrap_or("")
     }
+
+    /// Translates the byte offsets of the groups, so that they refer to another encoding of the path.
+    pub fn map_offsets(self, map: impl Fn(usize) -> usize) -> Captures {
+        Captures(self.0.into_iter().map(|group| group.map(|range| map(range.start)..map(range.end))).collect())
+    }
 }
 
 impl Pattern {
-    /// Compiles a path regex, anchored at the start. Classes are ASCII-only, like normalized paths: a Unicode
-    /// `\w{3,40}` would take a megabyte.
+    /// Compiles a path regex, anchored at the start. Negative lookaheads are supported after a literal prefix.
+    ///
+    /// Classes are ASCII-only, like normalized paths: a Unicode `\w{3,40}` would take a megabyte. `.` matches a
+    /// newline, so that `%0A` cannot hide the rest of a decoded path.
     pub fn of_path(text: &str) -> Result<Pattern, String> {
-        Pattern::build(text, false, |hir| vec![Hir::look(Look::Start), hir])
+        let build = |parts: &[String]| compile(text, parts, false, |hir| vec![Hir::look(Look::Start), hir]);
+        let may_look_ahead = text.len() <= MATCH_TEXT_BYTES_MAX && text.contains("(?!");
+        // If the split fails, the parser reports why.
+        let Split { required, excluded } = may_look_ahead
+            .then(|| lookahead::split(text, NESTING_MAX))
+            .flatten()
+            .unwrap_or_else(|| Split { required: text.to_owned(), excluded: Vec::new() });
+        let regex = build(&[required])?;
+        Ok(Pattern { regex, excluded: (!excluded.is_empty()).then(|| build(&excluded)).transpose()? })
     }
 
     /// Compiles a regex that must match a whole value.
     pub fn of_value(text: &str) -> Result<Pattern, String> {
-        Pattern::build(text, true, |hir| vec![Hir::look(Look::Start), hir, Hir::look(Look::End)])
+        let regex = compile(text, &[text], true, |hir| vec![Hir::look(Look::Start), hir, Hir::look(Look::End)])?;
+        Ok(Pattern { regex, excluded: None })
     }
 
     /// Compiles an unanchored regex.
     pub fn anywhere(text: &str) -> Result<Pattern, String> {
-        Pattern::build(text, true, |hir| vec![hir])
-    }
-
-    // Anchors are added after parsing so that the pattern cannot escape them.
-    fn build(text: &str, unicode: bool, anchor: impl FnOnce(Hir) -> Vec<Hir>) -> Result<Pattern, String> {
-        if text.len() > MATCH_TEXT_BYTES_MAX {
-            return Err(format!("the regex is longer than {MATCH_TEXT_BYTES_MAX} bytes"));
-        }
-        let hir = ParserBuilder::new()
-            .nest_limit(NESTING_MAX)
-            .unicode(unicode)
-            .utf8(unicode)
-            .build()
-            .parse(text)
-            .map_err(|e| format!("regex {text:?} does not parse: {}", reason(&e)))?;
-        let config = Config::new()
-            .utf8_empty(unicode)
-            .nfa_size_limit(Some(PATTERN_BYTES_MAX))
-            .onepass_size_limit(Some(PATTERN_BYTES_MAX / 4))
-            .hybrid_cache_capacity(PATTERN_BYTES_MAX / 4)
-            .dfa(false);
-        let regex = Regex::builder()
-            .configure(config)
-            .build_from_hir(&Hir::concat(anchor(hir)))
-            .map_err(|_| format!("regex {text:?} is too large to compile"))?;
-        Ok(Pattern(regex))
+        Ok(Pattern { regex: compile(text, &[text], true, |hir| vec![hir])?, excluded: None })
     }
 
     /// Returns the memory usage in bytes.
     pub fn bytes(&self) -> usize {
-        self.0.memory_usage()
+        self.regex.memory_usage() + self.excluded.as_ref().map_or(0, Regex::memory_usage)
     }
 
     /// Returns whether the regex matches `text`.
     pub fn is_match(&self, text: &[u8]) -> bool {
-        self.0.is_match(text)
+        self.regex.is_match(text) && !self.excludes(text)
     }
 
-    /// Returns the capture groups for `path`.
-    pub fn captures(&self, path: &str) -> Captures {
-        let mut slots: Slots = self.0.create_captures();
-        self.0.search_captures(&Input::new(path).anchored(Anchored::Yes), &mut slots);
+    /// Returns whether a negative lookahead rules out `text`.
+    pub fn excludes(&self, text: &[u8]) -> bool {
+        self.excluded.as_ref().is_some_and(|excluded| excluded.is_match(text))
+    }
+
+    /// Returns the capture groups for a `path` that matches.
+    pub fn captures(&self, path: impl AsRef<[u8]>) -> Captures {
+        let mut slots: Slots = self.regex.create_captures();
+        self.regex.search_captures(&Input::new(&path).anchored(Anchored::Yes), &mut slots);
         Captures(slots.iter().map(|span| span.map(|span| span.range())).collect())
     }
+}
+
+/// Compiles a regex that matches if any of `parts` does. Errors name `text`, which the parts are derived from.
+fn compile(
+    text: &str,
+    parts: &[impl AsRef<str>],
+    unicode: bool,
+    anchor: impl Fn(Hir) -> Vec<Hir>,
+) -> Result<Regex, String> {
+    if text.len() > MATCH_TEXT_BYTES_MAX {
+        return Err(format!("the regex is longer than {MATCH_TEXT_BYTES_MAX} bytes"));
+    }
+    let mut parser = ParserBuilder::new();
+    parser.nest_limit(NESTING_MAX).unicode(unicode).utf8(unicode).dot_matches_new_line(!unicode);
+    let mut hirs = Vec::new();
+    for part in parts {
+        let hir = parser.build().parse(part.as_ref());
+        // Anchors are added after parsing so that the pattern cannot escape them.
+        hirs.push(Hir::concat(anchor(hir.map_err(|e| format!("regex {text:?} does not parse: {}", reason(&e)))?)));
+    }
+    let config = Config::new()
+        .utf8_empty(unicode)
+        .nfa_size_limit(Some(PATTERN_BYTES_MAX))
+        .onepass_size_limit(Some(PATTERN_BYTES_MAX / 4))
+        .hybrid_cache_capacity(PATTERN_BYTES_MAX / 4)
+        .dfa(false);
+    let regex = Regex::builder().configure(config).build_many_from_hir(&hirs);
+    regex.map_err(|_| format!("regex {text:?} is too large to compile"))
 }
 
 /// Returns the parser's error without its multi-line source excerpt.

@@ -263,15 +263,20 @@ impl Rule {
     }
 
     /// Evaluates a regex path. Exact and prefix paths are looked up in the index instead.
-    pub(crate) fn matches_regex_path(&self, path: &[u8]) -> bool {
-        match &self.path {
+    pub(crate) fn matches_regex_path(&self, request: &Request<'_>) -> bool {
+        request.encodings().any(|path| match &self.path {
             PathRule::Regex(expression) => {
                 let (pattern, start) = &**expression;
                 start.admits(path) && pattern.is_match(path)
             }
             PathRule::Literal(literal) => literal.admits(path),
             PathRule::Exact(_) | PathRule::Prefix(_) => false,
-        }
+        })
+    }
+
+    /// Returns the path's regex, unless the path is literal text.
+    pub(crate) fn pattern(&self) -> Option<&Pattern> {
+        if let PathRule::Regex(expression) = &self.path { Some(&expression.0) } else { None }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Holds the route tables of a proxy and updates them incrementally.
 
+pub(crate) mod access;
 mod ambiguity;
 pub(crate) mod fragment;
 mod hosts;

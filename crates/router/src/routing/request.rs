@@ -10,24 +10,21 @@ use http::{HeaderMap, HeaderName};
 /// A request being matched.
 pub(crate) struct Request<'r> {
     pub(crate) method: &'r str,
-    /// The normalized path, used for regexes.
-    pub(crate) path: &'r str,
+    /// The normalized path.
+    path: &'r str,
     /// The [`config::compared`] form, used for exact and prefix matches.
-    pub(crate) compared: &'r str,
+    pub(crate) compared: Cow<'r, str>,
+    /// The [`config::decoded`] form, unless it equals `compared`.
+    decoded: OnceCell<Option<Vec<u8>>>,
     headers: &'r HeaderMap,
     query: Option<&'r str>,
     parameters: OnceCell<BTreeMap<Vec<u8>, Vec<u8>>>,
 }
 
 impl<'r> Request<'r> {
-    pub(crate) fn new(
-        method: &'r str,
-        path: &'r str,
-        compared: &'r str,
-        headers: &'r HeaderMap,
-        query: Option<&'r str>,
-    ) -> Request<'r> {
-        Request { method, path, compared, headers, query, parameters: OnceCell::new() }
+    pub(crate) fn new(method: &'r str, path: &'r str, headers: &'r HeaderMap, query: Option<&'r str>) -> Request<'r> {
+        let compared = config::compared(path);
+        Request { method, path, compared, decoded: OnceCell::new(), headers, query, parameters: OnceCell::new() }
     }
 
     /// Returns the same request with another interpretation of its path.
@@ -35,7 +32,19 @@ impl<'r> Request<'r> {
     where
         'r: 's,
     {
-        Request::new(self.method, interpretation, interpretation, self.headers, self.query)
+        Request::new(self.method, interpretation, self.headers, self.query)
+    }
+
+    /// Returns the normalized path.
+    pub(crate) fn path(&self) -> &'r str {
+        self.path
+    }
+
+    /// Returns the forms of the path that a regex is tried on, least decoded first: `/a.b` matches `/a%20b` too.
+    pub(crate) fn encodings(&self) -> impl Iterator<Item = &[u8]> {
+        let compared = Some(self.compared.as_bytes()).filter(|compared| compared.len() != self.path.len());
+        let decoded = self.decoded.get_or_init(|| self.compared.contains('%').then(|| config::decoded(self.path)));
+        [Some(self.path.as_bytes()), compared, decoded.as_deref()].into_iter().flatten()
     }
 
     /// The value of a header; several lines of one name are joined (RFC 9110 section 5.3, RFC 6265 section 5.4).

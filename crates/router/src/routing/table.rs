@@ -4,10 +4,11 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::{Captures, HostName, compared, decoded};
+use config::{Captures, HostName, Pattern};
 use http::HeaderMap;
 
-use super::ambiguity::interpretations;
+use super::access::Access;
+use super::ambiguity::{self, offsets};
 use super::fragment::{Fragment, PathRule, Rule};
 use super::request::Request;
 use crate::shared_map::{Hasher, SharedMap};
@@ -25,7 +26,7 @@ pub struct HostTable<F, H> {
 #[derive(Debug)]
 pub(crate) struct Index<F> {
     fragments: usize,
-    /// Keyed by the [`compared`] form of the path.
+    /// Keyed by the [`config::compared`] form of the path.
     exact: SharedMap<List<F>>,
     prefix: SharedMap<List<F>>,
     /// The regex matches.
@@ -57,16 +58,17 @@ pub struct Found<'t, F> {
     pub built: bool,
     /// The length of the matched prefix in the normalized path, in bytes. 0 for `/` and for other match types.
     pub covered: usize,
-    /// The capture groups, if the match is a non-literal regex.
+    /// The capture groups in the normalized path, if the match is a non-literal regex.
     pub captures: Option<Captures>,
 }
 
-/// The error for a path that a lenient backend could interpret as another route's. The request gets 400.
+/// The error for a path that a lenient backend could interpret as one that is protected differently. The request gets
+/// 400.
 ///
-/// This concerns `%2F`, `%5C`, `//`, `;` and `%3B`. Otherwise `/x%2Fadmin` could reach the handler for `/x/admin` under
-/// the policies of `/x`.
+/// This concerns `%2F`, `%5C`, `//`, `;`, `%3B` and escaped control characters. Otherwise `/x%5Cadmin` could reach the
+/// handler for `/x/admin` under the policies of `/x`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the path is ambiguous and could match another route")]
+#[error("the path is ambiguous and could bypass the access control of a route")]
 pub struct Ambiguous;
 
 impl<F> Clone for Entry<F> {
@@ -108,6 +110,25 @@ impl<F> Entry<F> {
 
     fn claim(&self) -> usize {
         self.claim as usize
+    }
+
+    /// Returns the namespace of the source object. It is empty for the fleet's default backend.
+    fn namespace(&self) -> &str {
+        self.fragment.key(self.claim()).tie.0
+    }
+
+    /// Locates the match in the path of `written`. `merged` is given if it selected the route.
+    fn found(&self, written: &Request<'_>, merged: Option<&Request<'_>>) -> Found<'_, F> {
+        let (rule, path) = (self.rule(), written.path());
+        let captures = rule.pattern().map(|pattern| captures(pattern, written, merged));
+        let covered = match &rule.path {
+            PathRule::Prefix(prefix) if **prefix != *"/" => match merged.map(Request::path) {
+                Some(merged) => offsets(path, merged.as_bytes(), true)[elements_end(merged, prefix)],
+                None => elements_end(path, prefix),
+            },
+            _ => 0,
+        };
+        Found { fragment: &self.fragment, claim: self.claim(), built: rule.built, covered, captures }
     }
 
     /// Keys should be unique within a host. If not, names break the tie so that all proxies agree.
@@ -158,8 +179,10 @@ impl<F, H> HostTable<F, H> {
 
     /// Returns the first matching route in key order. `path` must come from [`crate::normalize`].
     ///
+    /// As in nginx, `%2F` is a slash and adjacent slashes are one, unless a literal route contains them.
+    ///
     /// # Errors
-    /// Fails if a backend could interpret the path as that of an earlier route or, if a regex matched, of any other.
+    /// Fails if a backend could interpret the path as that of any other route, or as one that a lookahead excludes.
     pub fn route(
         &self,
         method: &str,
@@ -167,34 +190,30 @@ impl<F, H> HostTable<F, H> {
         headers: &HeaderMap,
         query: Option<&str>,
     ) -> Result<Option<Found<'_, F>>, Ambiguous> {
-        let compared = compared(path);
-        let request = Request::new(method, path, &compared, headers, query);
-        let Some(winner) = self.index.first(&request) else { return Ok(None) };
-        if self.index.is_claimed_decoded(winner, path, &request) {
-            return Err(Ambiguous);
-        }
-        for interpretation in interpretations(path, &compared) {
-            let other = self.index.first(&request.with_path(&interpretation));
-            // A regex may match only because of the encoding and bypass a later route: `/[^/]+\.png` and `/admin;.png`.
-            let by_encoding = interpretation != compared && matches!(winner.rule().path, PathRule::Regex(_));
-            if other
-                .map(|other| other.order(winner))
-                .is_some_and(|order| order.is_lt() || (by_encoding && order.is_gt()))
-                || self.index.is_claimed_decoded(winner, &interpretation, &request)
-            {
-                return Err(Ambiguous);
-            }
-        }
-        let rule = winner.rule();
-        let captures = match &rule.path {
-            PathRule::Regex(expression) => Some(expression.0.captures(path)),
-            _ => None,
-        };
-        let covered = match &rule.path {
-            PathRule::Prefix(prefix) if **prefix != *"/" => elements_end(path, prefix),
-            _ => 0,
-        };
-        Ok(Some(Found { fragment: &winner.fragment, claim: winner.claim(), built: rule.built, covered, captures }))
+        self.index.select(&Request::new(method, path, headers, query), |_, _| false)
+    }
+
+    /// Like [`HostTable::route`], but serves an ambiguous path if doing so bypasses nothing.
+    ///
+    /// `access` takes a fragment and the index of a match. It returns `None` if that route serves no request, for
+    /// example because it is not live. It is called only for ambiguous paths.
+    ///
+    /// # Errors
+    /// Fails if a backend could interpret the path as one that a lookahead excludes, or as that of a route that belongs
+    /// to another namespace, serves no request, or has a check that the selected route lacks.
+    pub fn route_by_access(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &HeaderMap,
+        query: Option<&str>,
+        access: impl Fn(&Fragment<F>, usize) -> Option<Access>,
+    ) -> Result<Option<Found<'_, F>>, Ambiguous> {
+        let access = |entry: &Entry<F>| access(&entry.fragment, entry.claim()).filter(|_| entry.rule().built);
+        self.index.select(&Request::new(method, path, headers, query), |selected, other| {
+            ["", selected.namespace()].contains(&other.namespace())
+                && access(selected).is_none_or(|ours| access(other).is_some_and(|theirs| ours.includes(&theirs)))
+        })
     }
 
     pub(crate) fn set_host(&mut self, host: Option<Arc<H>>) {
@@ -215,10 +234,51 @@ impl<F, H> HostTable<F, H> {
 }
 
 impl<F> Index<F> {
+    /// Selects the route. `may_replace` says whether it may serve a request that could be meant for another.
+    fn select(
+        &self,
+        written: &Request<'_>,
+        may_replace: impl Fn(&Entry<F>, &Entry<F>) -> bool,
+    ) -> Result<Option<Found<'_, F>>, Ambiguous> {
+        let as_written = self.first(written);
+        if ambiguity::is_plain(written.path()) {
+            return Ok(as_written.map(|entry| entry.found(written, None)));
+        }
+        let merged = ambiguity::merged(written.path());
+        let merged = written.with_path(&merged);
+        let as_merged = if merged.path() == written.path() { as_written } else { self.first(&merged) };
+        let (selected, by_merged) = match (as_written, as_merged) {
+            (Some(one), Some(other)) if one.rule().pattern().is_none() && one.order(other).is_le() => (one, None),
+            (_, Some(other)) => (other, Some(&merged)),
+            (Some(one), None) => (one, None),
+            (None, None) => return Ok(None),
+        };
+        let pattern = selected.rule().pattern();
+        for interpretation in ambiguity::interpretations(written.path()).ok_or(Ambiguous)? {
+            let request = written.with_path(&interpretation);
+            if pattern.is_some_and(|pattern| request.encodings().any(|path| pattern.excludes(path))) {
+                return Err(Ambiguous);
+            }
+            let other = if interpretation == written.path() { as_written } else { self.first(&request) };
+            let Some(other) = other else { continue };
+            let conflicts = match other.order(selected) {
+                Ordering::Less => true,
+                Ordering::Equal => false,
+                // The literal route `/a;b` is an intended exception to `/`. The regex `/[^/]+\.png` matches
+                // `/admin;.png` by accident.
+                Ordering::Greater => pattern.is_some() || by_merged.is_some(),
+            };
+            if conflicts && !may_replace(selected, other) {
+                return Err(Ambiguous);
+            }
+        }
+        Ok(Some(selected.found(written, by_merged)))
+    }
+
     fn first(&self, request: &Request<'_>) -> Option<&Entry<F>> {
         let mut best: Option<&Entry<F>> = None;
         let mut hasher = Hasher::new();
-        let path = request.compared;
+        let path = &*request.compared;
         let bytes = path.as_bytes();
         for (at, byte) in bytes.iter().enumerate() {
             // Every `/` but the first ends an element, and with it a prefix.
@@ -232,23 +292,16 @@ impl<F> Index<F> {
         }
         best = first_of(self.prefix.get_hashed(hasher.hash(), path), request, best);
         best = first_of(self.exact.get_hashed(hasher.hash(), path), request, best);
-        self.unindexed_before(best, request.path.as_bytes(), request).or(best)
+        self.unindexed_before(best, request).or(best)
     }
 
     /// Returns the first matching regex route that precedes `best`.
-    fn unindexed_before(&self, best: Option<&Entry<F>>, path: &[u8], request: &Request<'_>) -> Option<&Entry<F>> {
+    fn unindexed_before(&self, best: Option<&Entry<F>>, request: &Request<'_>) -> Option<&Entry<F>> {
         let all = self.unindexed.as_ref()?.iter().as_slice();
         let end = best.map_or(all.len(), |best| all.partition_point(|entry| entry.order(best) == Ordering::Less));
         all[..end]
             .iter()
-            .find(|entry| entry.rule().matches_regex_path(path) && entry.rule().matches_conditions(request))
-    }
-
-    /// Returns whether an earlier regex matches the decoded path: `/a.b` is meant to match `/a%20b` too.
-    fn is_claimed_decoded(&self, winner: &Entry<F>, path: &str, request: &Request<'_>) -> bool {
-        self.unindexed.is_some()
-            && path.contains('%')
-            && self.unindexed_before(Some(winner), &decoded(path), request).is_some()
+            .find(|entry| entry.rule().matches_regex_path(request) && entry.rule().matches_conditions(request))
     }
 
     /// Returns the index with fragments removed and added. Each affected list is rebuilt once.
@@ -306,6 +359,20 @@ impl<'a> ListKey<'a> {
             PathRule::Regex(..) | PathRule::Literal(_) => ListKey::Unindexed,
         }
     }
+}
+
+/// Returns the groups of the first form of the path that matches. They refer to the path of `written`, so a rewrite
+/// preserves its escapes.
+fn captures(pattern: &Pattern, written: &Request<'_>, merged: Option<&Request<'_>>) -> Captures {
+    let path = written.path();
+    if ambiguity::is_plain(path) {
+        return pattern.captures(path);
+    }
+    let merged = merged.into_iter().flat_map(Request::encodings).map(|form| (form, true));
+    let mut forms = written.encodings().map(|form| (form, false)).chain(merged);
+    let Some((form, is_merged)) = forms.find(|(form, _)| pattern.is_match(form)) else { return Captures::default() };
+    let offsets = offsets(path, form, is_merged);
+    pattern.captures(form).map_offsets(|at| offsets[at])
 }
 
 /// Returns where `prefix` ends in `path`. Counts segments, because the two may be encoded differently.

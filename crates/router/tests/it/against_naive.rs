@@ -9,7 +9,7 @@ use config::{
 use http::{HeaderMap, HeaderName, HeaderValue};
 use proptest::prelude::*;
 use regex::Regex;
-use router::{Change, Fragment, Router, normalize};
+use router::{Access, Change, Fragment, Router, normalize};
 
 /// A pre-parsed request.
 #[derive(Clone, Debug)]
@@ -26,7 +26,10 @@ fn path_fits(rule: &PathMatch, path: &str) -> bool {
         PathMatch::Exact(wanted) => wanted == path,
         PathMatch::Prefix(wanted) if wanted == "/" => true,
         PathMatch::Prefix(wanted) => path == wanted || path.starts_with(&format!("{wanted}/")),
-        PathMatch::Regex(text) => Regex::new(&format!("^(?:{text})")).expect("legal in a test").is_match(path),
+        PathMatch::Regex(text) => {
+            let regex = Regex::new(&format!("^(?:{text})")).expect("legal in a test");
+            regex.is_match(path) || regex.is_match(&path.replace("%2A", "*"))
+        }
     }
 }
 
@@ -309,8 +312,11 @@ fn a_prefix_covers_its_normal_form_whatever_its_spelling() {
         ("/a%20b/u%40h/%40x", "/%40x"),
         ("/a%20b/u@h/", "/"),
         ("/b", "/b"),
+        ("//~me//b%2F", "//b%2F"),
+        ("/a%20b%2F/u%40h/%40x", "/%40x"),
     ] {
-        let found = table.route("GET", path, &HeaderMap::new(), None).expect("plain").expect("a route");
+        let found = table.route_by_access("GET", path, &HeaderMap::new(), None, |_, _| Some(Access::default()));
+        let found = found.expect("no access control").expect("a route");
         assert_eq!(&path[found.covered..], rest, "{path}");
     }
 }

@@ -1,15 +1,18 @@
 //! Tests path normalization, and that no encoding of a protected path bypasses its route.
 
+use std::sync::LazyLock;
+
 use config::{Claims, FragmentName, ListenerName, Match, ObjectRef, OrderKey, PathMatch};
 use http::HeaderMap;
 use proptest::prelude::*;
-use router::{Change, Fragment, Router, authority, normalize};
+use router::{Access, Change, Fragment, Router, authority, normalize};
 
 /// Pieces that servers are known to read differently.
 fn piece() -> impl Strategy<Value = &'static str> {
     prop::sample::select(vec![
         "/", "/", "x", "admin", "ad", "min", ".", "..", "%2e", "%2E", "%2f", "%2F", "%5c", "%5C", "\\", ";", ";v=1",
-        "%61", "%61dmin", "%78", "%25", "%252f", "%3b", "%", "%0a", "%00", "~", "%7e", "ü", "%c3%bc", "?", "#", "A",
+        "%61", "%61dmin", "%78", "%25", "%252f", "%3b", "%", "%0a", "%09", "%00", "~", "%7e", "ü", "%c3%bc", "?", "#",
+        "A",
     ])
 }
 
@@ -22,7 +25,7 @@ fn disguised_path() -> impl Strategy<Value = String> {
     let gap = || prop_oneof![3 => Just(""), 2 => piece()];
     let separator = || prop::sample::select(vec!["/", "/", "//", "%2F", "%5c", "\\", "/./", "/y/../", "/;/"]);
     let admin = prop::sample::select(vec!["admin", "%61dmin"]);
-    let start = prop::sample::select(vec!["/", "//", "/./", "/y/../", "/;/", "/y;/../"]);
+    let start = prop::sample::select(vec!["/", "//", "/./", "/y/../", "/;/", "/y;/../", "//y/"]);
     (start, gap(), gap(), separator(), gap(), admin, gap(), gap())
         .prop_map(|(start, a, b, separator, c, admin, d, e)| format!("{start}{a}x{b}{separator}{c}{admin}{d}{e}"))
 }
@@ -34,14 +37,18 @@ struct Backend {
     backslash_separates: bool,
     cuts_parameters: bool,
     merges_slashes: bool,
+    drops_controls: bool,
+    parses_authority: bool,
 }
 
 fn backends() -> impl Iterator<Item = Backend> {
-    (0..16u8).map(|bits| Backend {
+    (0..64u8).map(|bits| Backend {
         decodes_before_splitting: bits & 1 != 0,
         backslash_separates: bits & 2 != 0,
         cuts_parameters: bits & 4 != 0,
         merges_slashes: bits & 8 != 0,
+        drops_controls: bits & 16 != 0,
+        parses_authority: bits & 32 != 0,
     })
 }
 
@@ -67,12 +74,15 @@ fn decode(text: &str) -> String {
 
 impl Backend {
     fn elements(self, path: &str) -> Vec<String> {
+        let authority = path.strip_prefix("//").filter(|_| self.parses_authority);
+        let path = authority.map_or(path, |rest| rest.find('/').map_or("/", |at| &rest[at..]));
         let path = if self.decodes_before_splitting { decode(path) } else { path.to_owned() };
         let separates = |c: char| c == '/' || (c == '\\' && self.backslash_separates);
         let mut out: Vec<String> = Vec::new();
         for element in path.split(separates).skip(1) {
             let element = if self.cuts_parameters { element.split(';').next().unwrap_or("") } else { element };
             let element = if self.decodes_before_splitting { element.to_owned() } else { decode(element) };
+            let element = element.replace(|c: char| self.drops_controls && c.is_ascii_control(), "");
             match element.as_str() {
                 "." => {}
                 ".." => {
@@ -121,6 +131,7 @@ fn spelled(character: char, choice: u8) -> String {
         ('/', 6) => "/./".to_owned(),
         ('/', 7) => "/y/../".to_owned(),
         ('/', 8) => "/y%2Fy/../".to_owned(),
+        ('/', 9) => "%0a/".to_owned(),
         // Preserve the protected path's own escapes.
         ('%', _) | ('/', _) => character.to_string(),
         (_, 0..4) => escaped,
@@ -147,47 +158,88 @@ fn attack() -> impl Strategy<Value = (String, String)> {
     })
 }
 
-fn guarded(guard: &str) -> Router<&'static str, ()> {
-    let fragment = |name: &'static str, prefix: &str, place: u32| {
+/// Builds a router whose routes are tried in the given order.
+fn router_of(routes: Vec<(&'static str, PathMatch)>) -> Router<&'static str, ()> {
+    Router::default().update(routes.into_iter().zip(0..).map(|((name, path), place)| {
         let host = config::Domain::any();
-        let path = PathMatch::Prefix(prefix.to_owned());
         let source = ObjectRef { kind: "Ingress".into(), namespace: "demo".into(), name: name.into() };
-        let key = OrderKey { rank: vec![], created: 0, tie: (String::new(), String::new(), place) };
+        let key = OrderKey { rank: vec![], created: 0, tie: ("demo".to_owned(), String::new(), place) };
         let one = Match { path, method: None, headers: vec![], query: vec![], key };
         let claims = Claims { listeners: vec![ListenerName::tcp(80)], host: host.clone(), matches: vec![one] };
         Change::Fragment(Fragment::new(FragmentName { source, domain: host }, claims, name))
-    };
-    let below = guard.rfind('/').filter(|at| *at > 0).map_or("/", |at| &guard[..at]);
-    Router::default().update([fragment("guarded", guard, 0), fragment("open", below, 1), fragment("open2", "/", 2)])
+    }))
 }
 
-/// Asserts that `path` does not reach the protected handler through an open route.
-fn check(guard: &str, path: &str) -> Result<(), TestCaseError> {
-    let router = guarded(guard);
+fn prefix(path: &str) -> PathMatch {
+    PathMatch::Prefix(path.to_owned())
+}
+
+fn guarded(guard: &str) -> Router<&'static str, ()> {
+    let below = guard.rfind('/').filter(|at| *at > 0).map_or("/", |at| &guard[..at]);
+    router_of(vec![("guarded", prefix(guard)), ("open", prefix(below)), ("open2", prefix("/"))])
+}
+
+/// Returns the name of the route for a normalized path. Only the route `guarded` has access control.
+fn route(router: &Router<&'static str, ()>, normal: &str) -> Option<&'static str> {
     let table = router.find_host(ListenerName::tcp(80), "a.io").expect("the catch-all");
+    let found = table.route_by_access("GET", normal, &HeaderMap::new(), None, |fragment, _| {
+        Some(Access { tls_only: *fragment.payload() == "guarded", ..Access::default() })
+    });
+    Some(*found.ok()??.fragment.payload())
+}
+
+/// Asserts that `path` does not reach the handler for `guard` through an open route.
+fn check(router: &Router<&'static str, ()>, guard: &str, path: &str) -> Result<(), TestCaseError> {
     let Ok(normal) = normalize(path) else { return Ok(()) };
-    let Ok(Some(found)) = table.route("GET", &normal, &HeaderMap::new(), None) else { return Ok(()) };
-    if found.fragment.payload().starts_with("open") {
+    if route(router, &normal).is_some_and(|name| name.starts_with("open")) {
         let handler = handler(guard);
+        // The written path is forwarded unless it has dot segments.
+        let has_dots = path.split('/').any(|segment| matches!(decode(segment).as_str(), "." | ".."));
         for backend in backends() {
-            prop_assert!(!backend.serves(&handler, path), "{} around {} by {:?}", path, guard, backend);
+            let is_sent = !(has_dots && backend.parses_authority);
+            prop_assert!(!(is_sent && backend.serves(&handler, path)), "{} around {} by {:?}", path, guard, backend);
             prop_assert!(!backend.serves(&handler, &normal), "{} around {} by {:?}", normal, guard, backend);
         }
     }
     Ok(())
 }
 
+static LOOKAHEAD: LazyLock<Router<&'static str, ()>> =
+    LazyLock::new(|| router_of(vec![("open", PathMatch::Regex("/(?!x/admin)(.*)".to_owned()))]));
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 4_000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn no_spelling_reaches_a_guarded_handler_through_an_open_route(path in prop_oneof![odd_path(), disguised_path(), disguised_path()]) {
-        check("/x/admin", &path)?;
+        check(&guarded("/x/admin"), "/x/admin", &path)?;
+    }
+
+    #[test]
+    fn no_spelling_reaches_a_handler_that_a_lookahead_excludes(path in disguised_path()) {
+        check(&LOOKAHEAD, "/x/admin", &path)?;
+    }
+
+    #[test]
+    fn without_access_control_every_spelling_is_routed_as_in_nginx(path in disguised_path()) {
+        let Ok(normal) = normalize(&path) else { return Ok(()) };
+        // Paths that combine many ambiguities exceed the limit on interpretations.
+        let ambiguities = ["//", "%2F", "%5C", ";", "%3B", "%0"].iter().filter(|odd| normal.contains(**odd)).count();
+        if ambiguities <= 3 {
+            let router = router_of(vec![("admin", prefix("/x/admin")), ("x", prefix("/x")), ("rest", prefix("/"))]);
+            let decoded = decode(&normal);
+            let wanted = match decoded.split('/').filter(|segment| !segment.is_empty()).collect::<Vec<_>>()[..] {
+                ["x", "admin", ..] => "admin",
+                ["x", ..] => "x",
+                _ => "rest",
+            };
+            prop_assert_eq!(route(&router, &normal), Some(wanted), "{}", normal);
+        }
     }
 
     #[test]
     fn no_spelling_reaches_a_handler_with_reserved_characters_through_an_open_route((guard, path) in attack()) {
-        check(&guard, &path)?;
+        check(&guarded(&guard), &guard, &path)?;
     }
 
     #[test]

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use config::{
-    Claims, FragmentName, HeaderMatch, ListenerName, Match, Method, ObjectRef, OrderKey, PathMatch, ValueMatch,
+    Claims, FragmentName, HeaderMatch, ListenerName, Match, Method, ObjectRef, OrderKey, PathMatch, PolicyBody,
+    PolicyName, ValueMatch,
 };
 use http::{HeaderMap, HeaderName, HeaderValue};
-use router::{Change, Fragment, Router, authority, normalize};
+use router::{Access, AccessRules, Change, Fragment, Router, authority, normalize};
 use serde::Deserialize;
 
 /// One story.
@@ -37,6 +38,42 @@ struct Route {
     headers: BTreeMap<String, String>,
     #[serde(default)]
     query: BTreeMap<String, String>,
+    #[serde(default = "default_namespace")]
+    namespace: String,
+    /// `https`, `tls`, `refused` or policy bodies. By default, every route has its own rate limit.
+    access: Option<Vec<Check>>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Check {
+    Word(String),
+    Policy(Box<PolicyBody>),
+}
+
+impl Route {
+    fn access(&self) -> Option<Access> {
+        let limits = Some(config::Limits { rates: vec![], concurrent: Some(1), exempt: vec![], status: 429 });
+        let limited = [Check::Policy(Box::new(PolicyBody { limits, ..PolicyBody::default() }))];
+        let name = PolicyName { namespace: self.namespace.clone(), name: self.name.clone(), variant: String::new() };
+        let mut access = Access::default();
+        for check in self.access.as_deref().unwrap_or(&limited) {
+            match check {
+                Check::Policy(body) => access.rules.extend(AccessRules::of(&name, body)),
+                Check::Word(word) => match word.as_str() {
+                    "https" => access.to_https = true,
+                    "tls" => access.tls_only = true,
+                    "refused" => return None,
+                    _ => panic!("route {}: unknown check {word}", self.name),
+                },
+            }
+        }
+        Some(access)
+    }
+}
+
+fn default_namespace() -> String {
+    "demo".to_owned()
 }
 
 fn default_host() -> String {
@@ -51,7 +88,7 @@ fn value(text: &str) -> ValueMatch {
     }
 }
 
-fn fragment(place: usize, route: &Route) -> Fragment<String> {
+fn fragment(place: usize, route: &Route) -> Fragment<&Route> {
     let path = match (&route.exact, &route.prefix, &route.regex) {
         (Some(path), None, None) => PathMatch::Exact(path.clone()),
         (None, Some(path), None) => PathMatch::Prefix(path.clone()),
@@ -67,8 +104,8 @@ fn fragment(place: usize, route: &Route) -> Fragment<String> {
         query: route.query.iter().map(parameter).collect(),
         key: OrderKey {
             rank: Vec::new(),
-            created: 0,
-            tie: (String::new(), String::new(), u32::try_from(place).expect("legal in a test")),
+            created: i64::try_from(place).expect("legal in a test"),
+            tie: (route.namespace.clone(), String::new(), 0),
         },
     };
     config::check_match(&one).unwrap_or_else(|why| panic!("route {}: {why}", route.name));
@@ -76,25 +113,25 @@ fn fragment(place: usize, route: &Route) -> Fragment<String> {
     let source =
         ObjectRef { kind: "Ingress".into(), namespace: "demo".into(), name: format!("{}-{place}", route.name) };
     let claims = Claims { listeners: vec![ListenerName::tcp(80)], host: host.clone(), matches: vec![one] };
-    Fragment::new(FragmentName { source, domain: host }, claims, route.name.clone())
+    Fragment::new(FragmentName { source, domain: host }, claims, route)
 }
 
 /// What a proxy would do with the request.
-fn route_request(router: &Router<String, ()>, request: &str, headers: &HeaderMap) -> String {
+fn route_request(router: &Router<&Route, ()>, request: &str, headers: &HeaderMap) -> String {
     let (method, target) = request.split_once(' ').expect("METHOD target");
     let (host, rest) = target.split_at(target.find('/').expect("a path"));
     let (path, query) = rest.split_once('?').map_or((rest, None), |(path, query)| (path, Some(query)));
     let (Ok((name, _)), Ok(path)) = (authority(host), normalize(path)) else { return "400".to_owned() };
     let Some(table) = router.find_host(ListenerName::tcp(80), &name) else { return "404".to_owned() };
-    match table.route(method, &path, headers, query) {
+    match table.route_by_access(method, &path, headers, query, |fragment, _| fragment.payload().access()) {
         Err(_) => "400".to_owned(),
         Ok(None) => "404".to_owned(),
-        Ok(Some(found)) if !found.built => format!("{} unbuilt", found.fragment.payload()),
+        Ok(Some(found)) if !found.built => format!("{} unbuilt", found.fragment.payload().name),
         Ok(Some(found)) => match &found.captures {
             Some(captures) if !captures.text(&path, 1).is_empty() => {
-                format!("{} $1={}", found.fragment.payload(), captures.text(&path, 1))
+                format!("{} $1={}", found.fragment.payload().name, captures.text(&path, 1))
             }
-            _ => found.fragment.payload().clone(),
+            _ => found.fragment.payload().name.clone(),
         },
     }
 }
@@ -106,7 +143,7 @@ fn run(file: &str) {
     let mut wrong = Vec::new();
     for story in &stories {
         let changes = story.routes.iter().enumerate().map(|(i, route)| Change::Fragment(fragment(i, route)));
-        let router: Router<String, ()> = Router::default().update(changes);
+        let router: Router<&Route, ()> = Router::default().update(changes);
         let mut headers = HeaderMap::new();
         for (name, value) in &story.headers {
             headers.append(

@@ -94,7 +94,7 @@
     GET x.io//Admin/x: "400"
     GET x.io/admin%2fx: "400"
     GET x.io/admin;v/x: "400"
-    GET x.io/jobs/a%3astop: "400"
-    GET x.io/a%20b: "400"
+    GET x.io/jobs/a%3astop: verb
+    GET x.io/a%20b: space
     GET x.io//a%20b: "400"
     GET x.io/a%20c: rest

@@ -31,8 +31,8 @@
     GET x.io/a//../b: "400"
     GET x.io/a\b: "400"
     GET x.io/a%00: "400"
-    GET x.io/a%0d%0ab: "400"
-    GET x.io/a%7f: "400"
+    GET x.io/a/..%0a/b: "400"
+    GET x.io/a/.%09./b: "400"
     GET x.io/a%: "400"
     GET x.io/a%2: "400"
     GET x.io/a%zz: "400"
@@ -119,3 +119,108 @@
     GET x.io/admin%5Ca.png: "400"
     GET x.io/admin;.png: "400"
     GET x.io/api/a%2Fb;c: api $1=a%2Fb;c
+
+- story: An ambiguous path is routed as in nginx if no interpretation is protected
+  routes:
+    - {name: mq, regex: '/mq(?:/|$)(.*)', access: []}
+    - {name: images, regex: '/[^/]+\.png$', access: []}
+    - {name: api, prefix: /api, access: []}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io//api/x: api
+    GET x.io/api%2Fx: api
+    GET x.io/%2F/api: api
+    GET x.io/api;jsessionid=1: rest
+    GET x.io/api/;jsessionid=1: api
+    GET x.io/api%5Cx: rest
+    GET x.io/api%0A: rest
+    GET x.io/admin%2Fa.png: rest
+    GET x.io/mq/%2F//a%24: mq $1=%2F//a%24
+    GET x.io//mq/a/%2F//b%24%20%25: mq $1=a/%2F//b%24%20%25
+    GET x.io/mq%2Fa%2Fb: mq $1=a%2Fb
+
+- story: An ambiguous path is served only by a route that has every check of the other interpretations
+  routes:
+    - {name: same, prefix: /office/same, access: [{allow: [10.0.0.0/8]}]}
+    - {name: more, prefix: /office/more, access: [{allow: [10.0.0.0/8]}, {deny: [10.1.0.0/16]}, tls]}
+    - {name: other, prefix: /office/other, access: [{allow: [10.1.0.0/16]}]}
+    - {name: open, prefix: /office/open, access: []}
+    - {name: office, prefix: /office, access: [{allow: [10.0.0.0/8]}]}
+    - {name: limited-too, prefix: /limited/too}
+    - {name: limited, prefix: /limited}
+    - {name: https, prefix: /https, access: [https]}
+    - {name: tls, prefix: /tls, access: [tls]}
+    - {name: refused, prefix: /refused, access: [refused]}
+    - {name: broken, regex: "/broken/(", access: []}
+    - {name: cors, prefix: /cors, access: [{cors: {origins: ["*"], methods: GET, headers: a, maxAge: 1}}]}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io/office//same: same
+    GET x.io/office/same;v: office
+    GET x.io/office//more: more
+    GET x.io/office/more;v: "400"
+    GET x.io/office//other: "400"
+    GET x.io/office//open: "400"
+    GET x.io/office/open;v: office
+    GET x.io//office: office
+    GET x.io/office;v: "400"
+    GET x.io/office%0A: "400"
+    GET x.io/off%09ice: "400"
+    GET x.io//host/office: "400"
+    GET x.io/limited//too: "400"
+    GET x.io/https;v: "400"
+    GET x.io/tls;v: "400"
+    GET x.io/refused;v: "400"
+    GET x.io//refused: refused
+    GET x.io/broken;v/: "400"
+    GET x.io/cors;v: rest
+
+- story: An ambiguous path never crosses namespaces, but may leave the default backend of the fleet
+  routes:
+    - {name: theirs, prefix: /a/b, namespace: other, access: []}
+    - {name: ours, prefix: /a, access: []}
+    - {name: fleet, prefix: /, namespace: "", access: []}
+  requests:
+    GET x.io/a//b: "400"
+    GET x.io/a/b;v: "400"
+    GET x.io/a/b//c: theirs
+    GET x.io//a/c: ours
+    GET x.io/a;v: "400"
+
+- story: A newline hides no part of a path from a regex
+  routes:
+    - {name: end, regex: "/end$"}
+    - {name: secret, regex: "/a.b/(.*)/secret"}
+    - {name: rest, prefix: /}
+  requests:
+    GET x.io/end%0A: "400"
+    GET x.io/a%20b/%0D%0Ax/secret: secret $1=%0D%0Ax
+    GET x.io/a%0d%0a%1f%7fc: rest
+
+- story: No encoding reaches a route on a path that its lookahead excludes
+  routes:
+    - {name: api, regex: "(?i)/api/((?!internal|a:b|end$).*)", access: []}
+  requests:
+    GET x.io/api/orders: api $1=orders
+    GET x.io//api/x%2Finternal: api $1=x%2Finternal
+    GET x.io/api/INTERNAL/keys: "404"
+    GET x.io/api/%69nternal: "404"
+    GET x.io/api/x/../internal: "404"
+    GET x.io/api//internal: "400"
+    GET x.io/api/%2Finternal: "400"
+    GET x.io/api/%5Cinternal: "400"
+    GET x.io/api/;/internal: "400"
+    GET x.io/api/%09internal: "400"
+    GET x.io/api/a%3Ab: "400"
+    GET x.io/api/end%0A: "400"
+    GET x.io/api/end;v: "400"
+
+- story: No encoding makes a lookahead exclude a protected path
+  routes:
+    - {name: guard, regex: '/(?!.*\d)'}
+    - {name: rest, prefix: /}
+  requests:
+    GET x.io/a1: rest
+    GET x.io/a: guard
+    GET x.io/a%20: "400"
+    GET x.io/a;1: "400"

@@ -1,7 +1,7 @@
 //! Explains which route matches a request and which routes it outranks.
 
-use config::{Body, Claims, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName};
-use router::{Ambiguous, Change, Found, Fragment, HostTable, Router};
+use config::{Action, Body, Claims, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName};
+use router::{Access, AccessRules, Ambiguous, Change, Found, Fragment, HostTable, Router};
 
 use super::{Explainer, Outcome, Stage, StepResult};
 
@@ -45,7 +45,22 @@ impl<'a> Explainer<'a> {
 
     fn find<'t, F>(&self, table: &'t HostTable<F, ()>, path: &str) -> Result<Option<Found<'t, F>>, Ambiguous> {
         let query = self.request.target.split_once('?').map(|(_, query)| query);
-        table.route(&self.request.method, path, &self.request.headers, query)
+        let access = |fragment: &Fragment<F>, claim| self.access_of(fragment, claim);
+        table.route_by_access(&self.request.method, path, &self.request.headers, query, access)
+    }
+
+    /// Returns what the route of a match requires of a request, or `None` if it serves none.
+    fn access_of<F>(&self, fragment: &Fragment<F>, claim: usize) -> Option<Access> {
+        let (_, Ok(Body::Fragment(body))) = self.resources.get(Kind::Fragment, fragment.name().clone()) else {
+            return None;
+        };
+        let route = body.actions.get(claim).filter(|route| !matches!(route.action, Action::Respond(_)))?;
+        let mut rules = Vec::new();
+        for name in &route.policies {
+            let (_, Ok(Body::Policy(policy))) = self.resources.get(Kind::Policy, name) else { return None };
+            rules.extend(AccessRules::of(name, policy));
+        }
+        Some(Access { to_https: route.to_https.is_some(), tls_only: route.tls_only, rules })
     }
 
     /// Returns a host's matches and their fragments in precedence order.

@@ -34,7 +34,8 @@ pub(super) const GLOBAL: [Global; 6] = [
     },
     Global {
         name: "ambiguous-paths",
-        text: "a path that a backend could interpret as another route's (through %2F, // or ;) returns 400",
+        text: "a path returns 400 if a backend could interpret it (through %2F, //, ; or %0A) as that of a route with \
+         other access control or in another namespace",
         applies: |_| true,
     },
     Global {

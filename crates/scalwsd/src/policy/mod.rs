@@ -37,6 +37,8 @@ pub struct Policy {
     satisfy: Satisfy,
     limits: Option<Box<Limits>>,
     cors: Option<Box<Cors>>,
+    /// The checks above in a form that can be compared with those of another policy.
+    pub(crate) access_rules: Option<Arc<router::AccessRules>>,
 }
 
 impl Policy {
@@ -84,6 +86,7 @@ impl Policies {
             satisfy: body.satisfy,
             limits: limits.transpose()?.map(Box::new),
             cors: body.cors.as_ref().map(Cors::build).transpose()?.map(Box::new),
+            access_rules: router::AccessRules::of(name, body),
         };
         self.live.insert(name.to_name(), Arc::new(policy));
         Ok(())

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use config::{FragmentBody, Redirect, RouteAction, UrlTemplate};
 use http::header::HOST;
 use http::{HeaderMap, Request, StatusCode};
-use router::RequestInfo;
+use router::{Access, Fragment, RequestInfo};
 
 use super::HostTable;
 use crate::forward::Forward;
@@ -70,6 +70,16 @@ pub enum Action {
 pub fn of<'t>(found: &router::Found<'t, Routes>) -> Option<&'t Route> {
     let routes = found.fragment.payload().as_ref().filter(|_| found.built)?;
     routes.get(found.claim).map(|route| &**route)
+}
+
+/// Returns what the route of a match requires of a request, or `None` if it serves none.
+pub fn access(fragment: &Fragment<Routes>, claim: usize) -> Option<Access> {
+    let route = fragment.payload().as_ref()?.get(claim)?;
+    (!matches!(route.action, Action::Respond(_) | Action::Unavailable)).then(|| Access {
+        to_https: route.to_https.is_some(),
+        tls_only: route.tls_only,
+        rules: route.policies.iter().filter_map(|policy| policy.access_rules.clone()).collect(),
+    })
 }
 
 /// Builds a fragment's routes. A route returns 503 if its pool or one of its policies is not live.

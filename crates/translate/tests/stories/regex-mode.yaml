@@ -36,10 +36,10 @@ stories:
           - regex (?i)/p -> demo/b:80
           - regex (?i)/ -> demo/b:80
       findings: [Ingress/demo/a Note RegexMode, Ingress/demo/late Note RegexMode, "Ingress/demo/late Warning PathConflict: ... demo/a"]
-  Lookaround rejects the Ingress, and its literal prefix does not shadow longer paths:
+  Unsupported lookaround rejects the Ingress, and its literal prefix does not shadow longer paths:
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80, h.x.io /app/api Prefix a:80]}
-    - {name: demo/b, created: 2, annotations: {use-regex: "true"}, rules: ["h.x.io /App/(?!api|x)(.*) Prefix b:80"]}
+    - {name: demo/b, created: 2, annotations: {use-regex: "true"}, rules: ["h.x.io /App/(?=api|x)(.*) Prefix b:80"]}
     expect:
       hosts:
         h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/app/api -> demo/a:80", "regex (?i)/app/ -> disabled", "regex (?i)/ -> demo/a:80"]}

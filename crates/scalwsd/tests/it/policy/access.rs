@@ -101,3 +101,33 @@ async fn the_denial_reason_is_logged_but_not_returned() {
     until(|| read().ends_with('\n')).await;
     assert!(read().contains(r#""why":"no such user""#) && !read().contains("barley"), "{}", read());
 }
+
+#[tokio::test]
+async fn an_ambiguous_path_is_served_unless_it_bypasses_a_check() {
+    let mut guarded = Guarded::new().await;
+    guarded.set_policy(json!({"allow": ["127.0.0.2/32"]})).await;
+    let open = RouteAction { policies: Vec::new(), ..guarded_route() };
+    let to_https = Some(ToHttps { status: 308, port: 443, trim_slash: false });
+    guarded
+        .routes(vec![
+            ("/list", guarded_route()),
+            ("/tls", RouteAction { tls_only: true, ..open.clone() }),
+            ("/https", RouteAction { to_https, ..open.clone() }),
+            ("/missing", RouteAction { policies: vec![policy_name("missing")], ..open.clone() }),
+            ("/refused", RouteAction::of(Action::Respond(503))),
+            ("/open", open.clone()),
+            ("/", open),
+        ])
+        .await;
+    for (name, status) in [("list", 403), ("tls", 403), ("https", 308), ("missing", 503), ("refused", 503)] {
+        for (spelling, status) in [("//@", status), ("/@%2Fx", status), ("/@;v", 400), ("/@%5Cx", 400), ("/@%0A", 400)]
+        {
+            let path = spelling.replace('@', name);
+            assert_eq!(guarded.fetch(1, &format!("GET {path}"), &[]).await.status, status, "{path}");
+        }
+    }
+    assert_eq!(guarded.backend.requests(), 0);
+    for (client, path) in [(1, "//open/x"), (1, "/open;jsessionid=1"), (1, "/open%0d%0a%1F"), (2, "//list")] {
+        assert_eq!(guarded.fetch(client, &format!("GET {path}"), &[]).await.echo()["target"], path);
+    }
+}

@@ -116,7 +116,7 @@ table! {
         USE_REGEX = "use-regex": Bool, Default,
             meaning: "treats paths as regular expressions; all paths of the host become case-insensitive prefix matches",
             default: "false",
-            difference: "paths of other Ingresses remain literal; lookaround and backreferences are rejected";
+            difference: "paths of other Ingresses remain literal; backreferences are rejected, and so is lookaround other than `(?!...)` after a literal prefix";
         APP_ROOT = "app-root": Path, Off,
             meaning: "redirects `/` of the host with 302",
             difference: "the oldest Ingress of the host that sets it wins, and its access control runs first";

@@ -20,7 +20,7 @@ impl Parsed {
             return;
         };
         let why = format!(
-            "{}.path {:?}: {why}; use a valid regex without lookaround or backreferences",
+            "{}.path {:?}: {why}; use a valid regex without backreferences, and lookaround only as (?!...) after a literal prefix",
             route.field,
             shorten(&route.path)
         );

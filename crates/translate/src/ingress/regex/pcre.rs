@@ -1,6 +1,9 @@
 //! PCRE expressions, which nginx matches on the decoded path, are converted for the router's normalized path.
 
-/// Converts an expression. Unsupported syntax, such as lookaround, is left for the router's parser to reject.
+/// What `\s` matches in a normalized path.
+const WHITESPACE: &str = "%20|%0[9A-D]";
+
+/// Converts an expression. Unsupported syntax, such as lookbehind, is left for the router's parser to reject.
 pub(super) fn convert(written: &str) -> String {
     let mut converter = Converter { rest: written, out: String::new(), groups: 0 };
     while let Some(c) = converter.next() {
@@ -111,7 +114,8 @@ impl Converter<'_> {
                 self.rest = rest;
             }
             Some('Z') => self.out.push('$'),
-            Some('s' | 'h') => self.character(' '),
+            Some('s') => self.out.extend(["(?:", WHITESPACE, ")"]),
+            Some('h') => self.out.push_str("(?:%20|%09)"),
             Some(c) if !c.is_ascii_alphanumeric() => self.character(c),
             other => self.out.extend(std::iter::once('\\').chain(other)),
         }
@@ -154,7 +158,7 @@ impl Converter<'_> {
             }
             c if c.is_ascii_alphanumeric() => {
                 self.out.extend(quoted.map(|_| '\\').into_iter().chain([c]));
-                escaped.extend(escapes(' ').filter(|_| quoted == Some('s')));
+                escaped.extend((quoted == Some('s')).then(|| WHITESPACE.to_owned()));
                 quoted.is_none()
             }
             c => {
@@ -188,6 +192,8 @@ mod tests {
             (r"/a?+b", "/ab", "/aab"),
             ("/caf\u{e9}? [a\u{fc}\\s]+$", "/caf%C3%A9%20a%C3%BC%20", "/cafe%20a"),
             (r"/a|/b", "/x/b", "/x/a"),
+            (r"/a\s\hb", "/a%0A%09b", "/a%0A%0Ab"),
+            (r"/a\-b/(?![\w-]+\.map|x y)", "/a-b/x", "/a-b/x%20y"),
         ] {
             let pattern = Pattern::of_path(&convert(written)).unwrap_or_else(|why| panic!("{written}: {why}"));
             assert!(pattern.is_match(matched.as_bytes()), "{written} misses {matched}");
@@ -198,7 +204,7 @@ mod tests {
     #[test]
     fn unsupported_and_invalid_expressions_stay_invalid() {
         for written in
-            ["/(?!a)", "/(?=a)", "/(?<!a)b", "/(?<=a)b", r"/(a)\1", "/(?>a)", "/a(", "/a)", "/[a", "/[", "/a\\"]
+            ["/.*(?!a)", "/(?=a)", "/(?<!a)b", "/(?<=a)b", r"/(a)\1", "/(?>a)", "/a(", "/a)", "/[a", "/[", "/a\\"]
         {
             assert!(Pattern::of_path(&convert(written)).is_err(), "{written}");
         }

@@ -39,7 +39,7 @@ const PATHS: [(&str, &str); 8] = [
     ("/a", "ImplementationSpecific"),
     ("/a(.*)", "ImplementationSpecific"),
 ];
-const TARGETS: [&str; 14] = [
+const TARGETS: [&str; 17] = [
     "/",
     "/?q=1",
     "/a",
@@ -54,6 +54,9 @@ const TARGETS: [&str; 14] = [
     "/a%2Fb",
     "/a../c",
     "/a%00",
+    "//a/b",
+    "/a;v=1",
+    "/a%0A",
 ];
 
 /// Annotations that belong together, as `name=value`. AUTH and MIRROR are the addresses of those pods.

@@ -12,7 +12,7 @@ pub(super) const LISTED: &str = "192.0.2.1";
 const HOSTS: [&str; 3] = ["h.test", "*.w.test", "one.w.test"];
 const LITERALS: [&str; 11] =
     ["/", "/", "/foo", "/foo", "/foo/", "/foo/bar", "/foo/bar/", "/fo", "/Bar", "/v1.0", "/api/v1"];
-const EXPRESSIONS: [&str; 8] = [
+const EXPRESSIONS: [&str; 9] = [
     "/foo(/|$)(.*)",
     "/(.*)",
     "/api/v([0-9]+)/?(.*)",
@@ -21,6 +21,7 @@ const EXPRESSIONS: [&str; 8] = [
     "/[a-z]{3}/bar",
     r"/v\d(\.\d)?",
     "/fo(.*)",
+    "/foo/(?!(bar|x))(.*)",
 ];
 const TARGETS: [&str; 8] = ["/", "/$2", "/new/$1", "/$1/x/$2", "/foo", "/p?from=$1", "/$2?", "https://other.test/$1"];
 /// Annotations with their values and frequency (one in N Ingresses).

@@ -28,7 +28,7 @@ const SEEDS: u64 = 30;
 const REQUESTS: u64 = 200;
 /// Response fields that describe the server, the connection or its error page, and are not compared.
 const OWN: [&str; 8] =
-    ["x-route", "server", "date", "connection", "content-type", "content-length", "@bytes", "@certificate"];
+    ["x-checks", "server", "date", "connection", "content-type", "content-length", "@bytes", "@certificate"];
 
 /// The `status`, the response headers (prefix `< `) and the backend's request (prefix `> `).
 type Seen = BTreeMap<String, String>;
@@ -79,10 +79,11 @@ fn see(fixture: &IngressFixture, request: &Request, port: u16) -> Result<Seen> {
     Ok(seen)
 }
 
-/// The location that nginx, with all amendments, chooses for a path.
-fn route(fixture: &IngressFixture, request: &Request, path: &str) -> Result<Option<String>> {
+/// Returns the checks of the location that nginx, with all amendments, chooses for a path.
+fn checks(fixture: &IngressFixture, request: &Request, path: &str) -> Result<BTreeSet<String>> {
     let port = render::port(request.port, AMENDMENTS.len());
-    Ok(fixture.send(&Request { port, target: path.to_owned(), ..request.clone() })?.fields.get("x-route"))
+    let reply = fixture.send(&Request { port, target: path.to_owned(), ..request.clone() })?;
+    Ok(reply.fields.get("x-checks").unwrap_or_default().split_whitespace().map(str::to_owned).collect())
 }
 
 /// Returns the classes that account for the difference from nginx, or describes the unexplained remainder.
@@ -96,9 +97,14 @@ fn explain(fixture: &IngressFixture, request: &Request, ours: &Seen) -> Result<R
     }
     if theirs != *ours {
         let written = request.target.split('?').next().unwrap_or_default();
-        let routes =
-            [route(fixture, request, written)?, route(fixture, request, &normalization::other_reading(written))?];
-        let path = &normalization::Path { written, routes };
+        let mut other_checks = BTreeSet::new();
+        for path in normalization::interpretations(written) {
+            other_checks.extend(checks(fixture, request, &path)?);
+        }
+        let bypasses = !other_checks.is_subset(&checks(fixture, request, written)?);
+        let with_tilde = Request { target: request.target.replace("%0A", "~"), ..request.clone() };
+        let with_tilde = see(fixture, &with_tilde, render::port(request.port, AMENDMENTS.len()))?;
+        let path = &normalization::Path { written, bypasses, with_tilde };
         let Some((name, _)) = SPELLINGS.iter().find(|(_, explains)| explains(path, &theirs, ours)) else {
             return Ok(Err(format!(
                 "nginx with {classes:?} has {:?}, we have {:?}",

@@ -5,27 +5,34 @@ use super::Seen;
 /// The path of a request.
 pub(super) struct Path<'a> {
     pub(super) written: &'a str,
-    /// The nginx locations for the path and for its [`other_reading`].
-    pub(super) routes: [Option<String>; 2],
+    /// Whether one of its [`interpretations`] has a check that nginx does not apply to it.
+    pub(super) bypasses: bool,
+    /// What nginx does if `%0A` is replaced with `~`.
+    pub(super) with_tilde: Seen,
 }
 
-/// Rewrites a path so that nginx parses it as other servers do: `//` is not merged, `%2F` is not a separator, and `;`
-/// starts parameters.
-pub(super) fn other_reading(path: &str) -> String {
-    path.split(';').next().unwrap_or_default().replace("//", "/~/").replace("%2F", "~2F")
+/// Rewrites a path so that nginx parses it as other servers do.
+pub(super) fn interpretations(path: &str) -> [String; 4] {
+    let decoded = path.replace("%2F", "/");
+    let after_authority = decoded.strip_prefix("//").map(|rest| rest.find('/').map_or("/", |at| &rest[at..]));
+    [
+        path.replace("//", "/~/").replace("%2F", "~2F"),
+        path.split(';').next().unwrap_or_default().to_owned(),
+        path.replace("%0A", ""),
+        after_authority.unwrap_or(path).to_owned(),
+    ]
 }
 
 /// Whether a class explains a difference: the path, what nginx did, and what we did.
 type Explains = fn(&Path<'_>, &Seen, &Seen) -> bool;
 
 /// The classes, by name.
-pub(super) const SPELLINGS: [(&str, Explains); 6] = [
-    ("AmbiguousPath", |path, _, ours| {
-        is_refused(ours) && ["..;", "\\", "%0A"].iter().any(|odd| path.written.contains(odd))
-    }),
-    ("AmbiguousSeparator", |Path { routes: [one, other], .. }, _, ours| {
-        let unrouted = other.is_none() && ours["status"] == "404" && !ours.contains_key("> @pod");
-        one != other && (is_refused(ours) || unrouted)
+pub(super) const SPELLINGS: [(&str, Explains); 7] = [
+    ("AmbiguousPath", |path, _, ours| is_refused(ours) && ["..;", "\\"].iter().any(|odd| path.written.contains(odd))),
+    ("AmbiguousSeparator", |path, _, ours| path.bypasses && is_refused(ours)),
+    ("NewlineInRegex", |path, _, ours| {
+        let restored = path.with_tilde.iter().map(|(name, value)| (name.clone(), value.replace('~', "%0A")));
+        path.written.contains("%0A") && restored.collect::<Seen>() == *ours
     }),
     ("DotsByRewrite", |Path { written: path, .. }, theirs, ours| {
         let has_dots = |path: &str| path.split(['/', '?']).any(|segment| segment == ".." || segment == ".");

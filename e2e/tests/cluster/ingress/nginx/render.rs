@@ -48,7 +48,7 @@ map $http_host $written_port { ~(:\d+)$ $1; }
 map $request_uri $target_trimmed { ~^(.*)/$ $1; default $request_uri; }
 map $request_uri $path_trimmed { ~^([^?]+)/$ $1; default $request_uri; }
 add_header Strict-Transport-Security $hsts always;
-add_header X-Route $route always;
+add_header X-Checks $checks always;
 "#;
 const HEADERS: [(&str, &str); 10] = [
     ("X-Request-ID", "$id"),
@@ -162,9 +162,9 @@ impl Host<'_> {
         } else {
             all.iter().flat_map(|one| self.literals(one, &all).into_iter().map(move |matcher| (matcher, one))).collect()
         };
-        for (number, (matcher, location)) in matchers.iter().enumerate() {
+        for (matcher, location) in &matchers {
             let body = [self.guard(location), self.headers(location), self.action(location)].concat();
-            out += &format!("location {matcher} {{ set $route {number}; {body} }}\n");
+            out += &format!("location {matcher} {{ set $checks \"{}\"; {body} }}\n", self.checks(location));
         }
         if all.iter().all(|location| location.path != "/") {
             out += "location / { return 404; }";
@@ -183,7 +183,8 @@ impl Host<'_> {
         let oldest = roots.min_by_key(|(location, _)| &location.ingress.name);
         oldest
             .map(|(location, redirect)| {
-                format!("location = / {{ set $route root; {} {redirect} }}\n", self.guard(location))
+                let (checks, guard) = (self.checks(location), self.guard(location));
+                format!("location = / {{ set $checks \"{checks}\"; {guard} {redirect} }}\n")
             })
             .unwrap_or_default()
     }
@@ -224,10 +225,23 @@ impl Host<'_> {
         [format!("{bare}/")].into_iter().chain(free.then(|| format!("= {itself}"))).collect()
     }
 
+    fn redirects_to_https(&self, location: &Location<'_>) -> bool {
+        location.get("force-ssl-redirect").is_some() || (self.tls && location.get("ssl-redirect").is_none())
+    }
+
+    /// Names what protects a location, separated by spaces. The source ranges of an Ingress are one policy.
+    fn checks(&self, location: &Location<'_>) -> String {
+        let lists = ["denylist-source-range", "allowlist-source-range"];
+        let policy: String = lists.into_iter().filter(|name| location.get(name).is_some()).collect();
+        let https = if self.redirects_to_https(location) { "https" } else { "" };
+        let lookahead = if location.path.contains("(?!") { "lookahead" } else { "" };
+        format!("{policy} {https} {lookahead}").trim().to_owned()
+    }
+
     /// Renders the HTTPS redirect and the source ranges.
     fn guard(&self, location: &Location<'_>) -> String {
         let mut out = String::new();
-        if location.get("force-ssl-redirect").is_some() || (self.tls && location.get("ssl-redirect").is_none()) {
+        if self.redirects_to_https(location) {
             let target = location.get("preserve-trailing-slash").map_or(self.trimmed(), |_| "$request_uri");
             out += &format!("if ($scheme = http) {{ return 308 https://$host{target}; }}");
         }

@@ -35,7 +35,7 @@
   ingresses: {a: {}, b: {at: "~h.test/b/x\nalias /etc/"}}
   requests: |
     / => a
-    /b/x%0Aalias%20/etc/ => 400
+    /b/x%0Aalias%20/etc/ => 503
   findings: [b PathInvalid*control character]
 
 - story: A path that looks like a directive matches literally.

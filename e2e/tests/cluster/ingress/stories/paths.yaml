@@ -122,11 +122,40 @@
   requests: |
     /x/../admin /%61dmin /./admin /x/%2e%2e/admin => 403
     //admin /admin%2f /%2fadmin /x//secret /x%2Fsecret /x/..%2fadmin /x/..;/admin => 400 or 403
+    /x;v/secret /x%5Csecret /x/%0Asecret /x/.%09./admin //host/admin => 400
     /admin/../open => a | a got /open
+
+- story: An ambiguous path is served if its interpretations have the same access control.
+  ingresses:
+    a: {allowlist-source-range: 10.9.0.0/16, enable-cors: true}
+    b: {at: h.test/app, allowlist-source-range: 10.9.0.0/16}
+  requests: |
+    //app/x | from 10.9.0.1 => b | b got //app/x
+    /app;jsessionid=1 | from 10.9.0.1 => a | a got /app;jsessionid=1
+    //app/x /app;jsessionid=1 => 403
+  then:
+  - ingresses: {b: {allowlist-source-range: 10.9.1.0/24}}
+    requests: //app/x /app;jsessionid=1 | from 10.9.0.1 => 400
+
+- story: Control characters stay escaped in rewrites, headers, redirects and the request to the auth service.
+  ingresses:
+    a: {at: ~h.test/a/(.*), rewrite-target: "/$1?from=$1", x-forwarded-prefix: /$1, auth-url: "http://<auth>/check$uri"}
+    b: {at: ~h.test/b/(.*), rewrite-target: "https://other.test/$1"}
+  requests: |
+    /a/%0D%0Ax => a | a got /%0D%0Ax?from=%0D%0Ax | a got x-forwarded-prefix: /%0D%0Ax | auth got /check/a/%0D%0Ax
+    /b/%0D%0Ax => 302 | location: https://other.test/%0D%0Ax
+    /a/%00 /a/..%0A/x => 400
+
+- story: A negative lookahead excludes its paths in every encoding.
+  ingresses: {a: {at: "~h.test/api/((?!internal|metrics).*)", rewrite-target: /$1}}
+  requests: |
+    /api/orders //api/orders => a | a got /orders
+    /api/internal/keys /api/METRICS => 404
+    /api//internal /api/%2Finternal /api/;/internal /api/%0Ainternal => 400
 
 - story: An unsupported regex rejects its Ingress, and its paths fail closed.
   ingresses: {a: {}, b: {use-regex: true}}
-  each: [{at: "~h.test/b/(?!public)"}, {at: '~h.test/b/(x)\1'}]
+  each: [{at: "~h.test/b/.*(?!public)"}, {at: '~h.test/b/(x)\1'}]
   requests: |
     /b/xx => 503
     / => a

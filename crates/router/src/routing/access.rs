@@ -1,0 +1,43 @@
+//! Compares the access control of two routes.
+
+use std::sync::Arc;
+
+use config::{PolicyBody, PolicyName};
+
+/// The checks of one policy that can deny a request. Equal values admit the same requests.
+#[derive(Debug, PartialEq, Eq)]
+pub struct AccessRules {
+    body: PolicyBody,
+    /// Set if the policy has limits, because each policy has its own counters.
+    counters: Option<PolicyName>,
+}
+
+impl AccessRules {
+    /// Returns the rules of a policy, or `None` if it admits every request.
+    pub fn of(name: &PolicyName, body: &PolicyBody) -> Option<Arc<AccessRules>> {
+        let body = PolicyBody { cors: None, ..body.clone() };
+        let counters = body.limits.as_ref().map(|_| name.clone());
+        let is_open = body == PolicyBody { satisfy: body.satisfy, ..PolicyBody::default() };
+        (!is_open).then(|| Arc::new(AccessRules { body, counters }))
+    }
+}
+
+/// What a route requires of a request.
+#[derive(Clone, Debug, Default)]
+pub struct Access {
+    /// Whether plain HTTP is redirected to HTTPS.
+    pub to_https: bool,
+    /// Whether connections without TLS get 403.
+    pub tls_only: bool,
+    /// The rules of the route's policies, all of which must pass.
+    pub rules: Vec<Arc<AccessRules>>,
+}
+
+impl Access {
+    /// Returns whether every check of `other` is also one of `self`.
+    pub(crate) fn includes(&self, other: &Access) -> bool {
+        (self.to_https || !other.to_https)
+            && (self.tls_only || !other.tls_only)
+            && other.rules.iter().all(|rules| self.rules.contains(rules))
+    }
+}
