@@ -60,6 +60,8 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>
                 draft
                     .findings
                     .iter()
+                    // The remarks on backend TLS below say the same.
+                    .filter(|finding| finding.reason != reasons::BACKEND_CA_MISSING)
                     .map(|finding| remark(finding, index.shares_a_host(ingress), &settings.annotations_prefix)),
             );
             remarks.extend(backend_tls::remarks(ingress, index.inherits_tls(ingress), draft, &translation));

@@ -109,6 +109,8 @@ reasons! {
     PORT_BY_TARGET = "PortByTarget";
     /// An ExternalName Service points to a forbidden name.
     EXTERNAL_NAME_REFUSED = "ExternalNameRefused";
+    /// A TLS backend has no CA bundle, and no public CA issues certificates for its name.
+    BACKEND_CA_MISSING = "BackendCAMissing";
     /// The backend is not a Service.
     RESOURCE_BACKEND = "ResourceBackendUnsupported";
     /// Endpoints with forbidden addresses were excluded.

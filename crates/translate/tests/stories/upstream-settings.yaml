@@ -14,6 +14,7 @@ stories:
         pool/demo/web/80/: {protocol: null, tls: null}
         pool/demo/web/80/h2: {protocol: h2, tls: null}
         pool/demo/web/80/h2-tls-...: {protocol: h2, tls: {serverName: web.demo.svc, caBundle: null, insecureSkipVerify: null}}
+      findings: [Ingress/demo/c Warning BackendCAMissing ... web.demo.svc ... proxy-ssl-secret]
   the name that is verified:
     objects: [{apiVersion: v1, kind: Service, metadata: {namespace: demo, name: far}, spec: {type: ExternalName, externalName: far.y.io}}]
     ingresses:
@@ -25,20 +26,24 @@ stories:
         pool/demo/far/1/...: {tls: {serverName: a.y.io}}
         pool/demo/far/2/...: {tls: {serverName: b.y.io}}
         pool/demo/far/3/...: {tls: {serverName: far.y.io}}
+      findings: []
   verified and unverified backends share no pool:
     fleet: {tenancy: {unverifiedBackends: [demo]}}
     ingresses:
     - {name: demo/a, annotations: {backend-protocol: HTTPS}, rules: [h.x.io /a Prefix web:80]}
     - {name: demo/b, annotations: {backend-protocol: HTTPS, proxy-ssl-verify: "off"}, rules: [h.x.io /b Prefix web:80]}
-    expect: {resources: {pool/...: {tls: {insecureSkipVerify: null}}, pool/demo/...: {tls: {insecureSkipVerify: true}}}}
+    expect:
+      resources: {pool/...: {tls: {insecureSkipVerify: null}}, pool/demo/...: {tls: {insecureSkipVerify: true}}}
+      findings: [Ingress/demo/a Warning BackendCAMissing]
   only a CA bundle:
     secrets: {demo/trust: {ca.crt: CERTIFICATE}}
-    expect: {resources: {pool/...: {tls: {caBundle: "...", clientCertificate: null}}}}
+    expect: {resources: {pool/...: {tls: {caBundle: "...", clientCertificate: null}}}, findings: []}
   a client certificate:
     secrets: {demo/trust: {ca.crt: "", tls.crt: CERTIFICATE, tls.key: KEY}}
     expect:
       resources: {pool/...: {tls: {caBundle: null, clientCertificate: demo/trust}}}
       needs: {Ingress/demo/a: [host/..., host/..., fragment/..., pool/demo/web/80/tls-..., certificate/demo/trust]}
+      findings: [Ingress/demo/a Warning BackendCAMissing]
   a broken pair:
     secrets: {demo/trust: {ca.crt: CERTIFICATE, tls.key: KEY}}
     expect: {findings: [Ingress/demo/a Warning Rejected ... tls.crt is missing]}

@@ -129,10 +129,11 @@
     /b => a | a got no @sni | a got no @certificate | a got @tls: TLSv1_2
     /c /d /e => 502
     / => a
+  findings: [e BackendCAMissing*a.shop.svc*proxy-ssl-secret]
 
 - story: Verification is off only where the owner of the fleet allows it.
   ingresses: {a: {backend-protocol: HTTPS, proxy-ssl-verify: "off"}}
   requests: / => 502
-  findings: [a AnnotationIgnored*unverifiedBackends]
+  findings: [a AnnotationIgnored*unverifiedBackends, a BackendCAMissing]
   then:
   - {fleet: {tenancy: {unverifiedBackends: [shop]}}, requests: / => a}
