@@ -89,7 +89,7 @@ impl Default for Status {
         registry.register("generation", "Last applied generation", status.generation.clone());
         registry.register("not_live_resources", "Resources that are not live", status.not_live.clone());
         registry.register("applied", "Configurations applied", status.applied.clone());
-        registry.register("refused", "Configurations rejected", status.refused.clone());
+        registry.register("rejections", "Configurations rejected", status.refused.clone());
         registry.register("member_changes", "Member updates processed", status.members.clone());
         registry.register("streams", "Streams opened", status.streams.clone());
         registry.register(

@@ -257,7 +257,7 @@ impl MemberLane {
                 out.push(Effect::PutMembers { set: change.set.clone(), members: set.members.clone() });
                 self.operation = Operation::Change(change, Some(set));
             }
-            (Err(CallError::Refused(message)), _) => self.refused(change, rejection::UNUSABLE, message, out),
+            (Err(CallError::Refused(message)), _) => self.refused(change, rejection::PROXY_ERROR, message, out),
             (Err(CallError::Conflict(_)), None) => {
                 self.refused(change, rejection::READ_BACK, "scalwsd did not drop the set".to_owned(), out);
             }

@@ -193,7 +193,7 @@ fn crashes_during_a_large_reload_are_transient() {
         resource(&mut bad, &format!("r{number}"), "1", &[]);
     }
     model.push(&bad, (1, 1));
-    assert_eq!(last_refusal(&model), Some((rejection::DIED, Vec::new(), true)));
+    assert_eq!(last_refusal(&model), Some((rejection::CRASH_LOOP, Vec::new(), true)));
     assert_eq!((model.scalwsd.crashes, model.core.facts().quarantined), (2, Vec::new()));
     model.scalwsd.crashing.clear();
     model.push(&bad, (1, 1));
@@ -270,7 +270,7 @@ fn a_rejected_commit_is_rolled_back_with_its_keys() {
     resource(&mut desired, "bad", "2", &[secret]);
     model.scalwsd.refused.insert(desired[&proxy_api::Key::new("fragment", "bad")].0.clone());
     model.push(&desired, (1, 2));
-    assert_eq!(last_refusal(&model), Some((rejection::UNUSABLE, Vec::new(), false)));
+    assert_eq!(last_refusal(&model), Some((rejection::PROXY_ERROR, Vec::new(), false)));
     assert_eq!(model.volume.config, before);
     model.assert_consistent();
     assert_eq!(model.core.facts().root, root_of(&good));
@@ -368,7 +368,7 @@ fn an_invalid_body_is_rejected() {
         desired.insert(proxy_api::Key::new("pool", "x"), (Bytes::from(body), Vec::new()));
         model.reports.clear();
         model.push(&desired, (1, 1));
-        assert_eq!(last_refusal(&model).map(|r| r.0), Some(rejection::BODY), "{body:?}");
+        assert_eq!(last_refusal(&model).map(|r| r.0), Some(rejection::INVALID_BODY), "{body:?}");
         model.assert_consistent();
     }
 }

@@ -25,7 +25,7 @@ impl ConfigLane {
             Ok(changes) => changes,
             Err(e) => {
                 let (code, transient) = match &e {
-                    TransferError::Body(_) => (rejection::BODY, false),
+                    TransferError::Body(_) => (rejection::INVALID_BODY, false),
                     TransferError::BaseLost | TransferError::SecretsMissing(_) => (rejection::BASE_LOST, true),
                 };
                 return self.refuse(version, transfer.root, code, e.to_string(), transient, out);
@@ -134,7 +134,7 @@ impl ConfigLane {
                 }
                 self.roll_back(rejection::READ_BACK, message, Vec::new(), false, out);
             }
-            Err(CallError::Refused(message)) => self.roll_back(rejection::UNUSABLE, message, Vec::new(), false, out),
+            Err(CallError::Refused(message)) => self.roll_back(rejection::PROXY_ERROR, message, Vec::new(), false, out),
             Err(CallError::Gone | CallError::Conflict(_)) => self.down(),
         }
     }

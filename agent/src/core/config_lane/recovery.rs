@@ -52,7 +52,7 @@ impl ConfigLane {
         let suspects: Vec<Digest> = leaves(&pending.changes).collect();
         if suspects.is_empty() || suspects.len() > QUARANTINED {
             let message = format!("{message}; no resource was identified as the cause");
-            return self.roll_back(rejection::DIED, message, Vec::new(), true, out);
+            return self.roll_back(rejection::CRASH_LOOP, message, Vec::new(), true, out);
         }
         self.roll_back(rejection::CRASHED, message, suspects, false, out);
     }

@@ -13,21 +13,20 @@ const TIMES: [f64; 16] =
     [0.0005, 0.001, 0.002, 0.003, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0];
 
 /// The known NACK codes. Any other code counts as `other`, so that agents cannot create series.
-const CODES: [&str; 16] = [
+const CODES: [&str; 15] = [
     "base_lost",
-    "body",
-    "broken",
+    "crash_loop",
     "crashed",
-    "died",
     "fenced",
-    "invalid",
     "invalid_body",
+    "invalid_members",
+    "malformed",
+    "proxy_error",
     "read_back",
     "root_mismatch",
     "secret_missing",
     "too_large",
     "too_many_secrets",
-    "unusable",
     "volume",
     "other",
 ];
@@ -97,7 +96,7 @@ impl PushMetrics {
                 Counter::default,
             ),
             refusals: registry.series(
-                "refusals",
+                "rejections",
                 ["fleet", "code"],
                 &format!("Generations and member sets that an agent rejected: {}", listed(&CODES)),
                 Counter::default,
@@ -110,9 +109,9 @@ impl PushMetrics {
                 Counter::default,
             ),
             not_admitted: registry.series(
-                "admission_refusals",
+                "admission_rejections",
                 ["fleet"],
-                "Agents turned away because too many initial syncs were in progress",
+                "Agent sessions rejected because too many initial syncs were in progress",
                 Counter::default,
             ),
         }
@@ -237,7 +236,7 @@ mod tests {
         metrics.end("a/ends");
         ends.disconnected(&Close::Gone);
         let text = registry.text();
-        assert!(text.contains("refusals_total{fleet=\"a/stays\",code=\"other\"} 1"), "{text}");
+        assert!(text.contains("rejections_total{fleet=\"a/stays\",code=\"other\"} 1"), "{text}");
         assert!(!text.contains("made_up") && !text.contains("a/ends"), "{text}");
     }
 }

@@ -279,11 +279,11 @@ fn bodies_and_names_that_could_break_a_journal_are_refused() {
         ("spaces around", vec![put("b", " 1", &[])], "invalid_body"),
         ("nothing", vec![put("b", "", &[])], "invalid_body"),
         ("a delimiter in a string", vec![put("b", "\"\u{1}\"", &[])], "invalid_body"),
-        ("twice", vec![put("b", "1", &[]), put("b", "1", &[])], "broken"),
-        ("put and removed", vec![put("a", "2", &[]), remove("a")], "broken"),
-        ("no name", vec![put("", "1", &[])], "broken"),
-        ("a long name", vec![put(&too_long, "1", &[])], "broken"),
-        ("no change", vec![Change::default()], "broken"),
+        ("twice", vec![put("b", "1", &[]), put("b", "1", &[])], "malformed"),
+        ("put and removed", vec![put("a", "2", &[]), remove("a")], "malformed"),
+        ("no name", vec![put("", "1", &[])], "malformed"),
+        ("a long name", vec![put(&too_long, "1", &[])], "malformed"),
+        ("no change", vec![Change::default()], "malformed"),
     ] {
         assert_eq!(Fixture::new().refusal(2, &changes), code, "{what}");
     }
@@ -322,7 +322,7 @@ fn missing_secrets_are_requested_once() {
     if let Some(change::Change::Blob(blob)) = &mut lying.change {
         blob.data = Bytes::from_static(b"something else");
     }
-    assert_eq!(fixture.refusal(2, &[lying, put("c", "1", &[key.digest()])]), "broken");
+    assert_eq!(fixture.refusal(2, &[lying, put("c", "1", &[key.digest()])]), "malformed");
 }
 
 #[test]
@@ -606,7 +606,7 @@ fn a_patch_is_applied_or_causes_a_resync() {
         let effects = fixture.receive(Down::Begin(begin));
         let messages = sent(&effects);
         let [Up::Refused(refused)] = &messages[..] else { panic!("{effects:?}") };
-        assert_eq!((&*refused.code, &*refused.message), ("broken", "duplicate resource in the transfer"));
+        assert_eq!((&*refused.code, &*refused.message), ("malformed", "duplicate resource in the transfer"));
     }
 }
 

@@ -165,7 +165,7 @@ fn refusals(fixture: &TelemetryFixture) -> Result<()> {
     let (_, secret) = tls_secret(NAMESPACE, "tls", "tls.example.com")?;
     fixture
         .apply(&format!("{secret}\n---\n{}", ingress_tls(NAMESPACE, "tls", "tls.example.com", "still", 80, "tls")))?;
-    fixture.rises("scalws_controller_refusals_total code=volume")?;
+    fixture.rises("scalws_controller_rejections_total code=volume")?;
     fixture.is("scalws_controller_agents state=refused", 1)?;
     fixture.is("scalws_controller_tls_certificates state=valid", 1)?;
     fixture.rises("scalws_controller_tls_certificate_expiration_timestamp_seconds secret=team/tls")?;
@@ -202,7 +202,7 @@ fn reconnect_storm(fixture: &TelemetryFixture) -> Result<()> {
     let agent_group = (1..=FAKE_AGENTS)
         .map(|number| fixture.run(fake_agent::connect_agent(&fixture.environment, number, runs.clone())));
     let agent_group = agent_group.collect::<Result<Vec<_>>>()?;
-    fixture.rises("scalws_controller_admission_refusals_total")?;
+    fixture.rises("scalws_controller_admission_rejections_total")?;
     fixture.rises("scalws_controller_queue_depth queue=admission")?;
     fixture.run(fake_agent::send_message(&agent_group[0], Up::Resync(Resync::default())))?;
     fixture.rises("scalws_controller_resyncs_total lane=configuration")?;
