@@ -1,4 +1,4 @@
-//! These tests run the `scalwsctl` query commands against `up`; `cluster/install` runs them against a cluster.
+//! These tests run the `scalwsctl` query commands against `up`; `cluster/serial/install` runs them against a cluster.
 
 use std::fs;
 use std::process::Command;

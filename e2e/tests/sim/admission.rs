@@ -91,7 +91,7 @@ fn reconnecting_agents_are_admitted_in_batches() -> Result<(), String> {
     Ok(())
 }
 
-/// An agent whose protocols do not overlap with ours is told so, and nothing else, at once.
+/// An agent without a common protocol version immediately gets an error and no other message.
 #[test]
 fn an_unsupported_protocol_is_rejected_explicitly() -> Result<(), String> {
     let (low, high) = limits::PROTOCOL;
