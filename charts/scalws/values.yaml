@@ -72,6 +72,8 @@ fleet:
   drain: {delaySeconds: 10, timeoutSeconds: 30}
   # Size of the tmpfs for configuration and keys. It counts as pod memory: about 1 KiB per route, twice that during compaction.
   volumeSize: 256Mi
+  # Node disk space per proxy for request bodies that are being buffered. One namespace can use up to 3/8 of it (docs/reference/http.md).
+  requestBufferMiB: 4096
   # After the initial load, 10,000 routes use 120 MiB in scalwsd and 55 MiB in the agent (docs/performance.md).
   resources:
     scalwsd:

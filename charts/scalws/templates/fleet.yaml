@@ -82,6 +82,8 @@ spec:
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
         - --drain-timeout={{ .Values.fleet.drain.timeoutSeconds }}s
+        - --buffer-dir=/var/cache/scalws
+        - --buffer-size-mib={{ int .Values.fleet.requestBufferMiB }}
         - --access-log=stdout
         - --log=json
         ports:
@@ -93,6 +95,7 @@ spec:
         securityContext: {{- include "scalws.containerSecurity" . | nindent 10 }}
         volumeMounts:
         - {name: volume, mountPath: /run/scalws}
+        - {name: request-buffer, mountPath: /var/cache/scalws}
       - name: agent
         image: {{ include "scalws.image" (dict "root" . "name" "scalws-proxy" "tag" .Values.fleet.imageTag) }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -125,6 +128,8 @@ spec:
       volumes:
       # Memory-backed, because it holds private keys.
       - {name: volume, emptyDir: {medium: Memory, sizeLimit: {{ .Values.fleet.volumeSize }}}}
+      # The kubelet evicts a pod that exceeds the limit, so it is above what scalwsd uses.
+      - {name: request-buffer, emptyDir: {sizeLimit: {{ add .Values.fleet.requestBufferMiB 64 }}Mi}}
       # Created by the leader. Pods wait until it exists.
       - {name: ca-bundle, configMap: {name: {{ include "scalws.controllers" . }}-ca-bundle}}
       - name: token

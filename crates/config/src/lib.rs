@@ -23,6 +23,7 @@ mod validate;
 pub use body::Body;
 pub use credentials::certificate::Leaf;
 pub use validate::claims::{check_claims, check_match};
+pub use validate::options::read_secret_headers;
 
 pub use body::forwarding::{
     Affinity, BODY_BYTES_DEFAULT, Balancing, Canary, CanaryHeader, CanaryRule, ErrorPages, ForwardOptions, Mirror,
@@ -30,7 +31,8 @@ pub use body::forwarding::{
 };
 pub use body::host::{CertificateBody, ClientAuth, ClientVerify, HostBody, HostTls};
 pub use body::listener::{
-    AccessLogFormat, Forwarded, ListenerBody, ListenerOptions, ListenerProtocol, TlsVersions, Traces, UnknownName,
+    AccessLogFormat, ClientLimits, Forwarded, ListenerBody, ListenerOptions, ListenerProtocol, TlsVersions, Traces,
+    UnknownName,
 };
 pub use body::policy::{AuthMethod, BasicAuth, Cors, ExternalAuth, Limits, PolicyBody, Rate, Satisfy};
 pub use body::pool::{BackendTls, MemberSource, PoolBody, UpstreamProtocol};

@@ -5,13 +5,14 @@
 //! request with [`authority()`] and [`normalize`].
 //!
 //! - `authority`, `forwarded`, `networks`: identify the host and the client.
-//! - `routing`: finds the route.
+//! - `health_check`, `routing`: recognize a load balancer's probe, or find the route.
 //! - `template`, `rewrite`, `redirect`, `canary`, `cors`: evaluate the route's settings for the request.
 
 mod authority;
 mod canary;
 pub mod cors;
 mod forwarded;
+mod health_check;
 mod networks;
 pub mod redirect;
 mod rewrite;
@@ -23,6 +24,7 @@ pub use authority::{AuthorityError, authority};
 pub use canary::{CanaryDecision, CanaryRule};
 pub use config::{Captures, PathError, normalize};
 pub use forwarded::{Hop, TrustedProxies};
+pub use health_check::is_health_check;
 pub use networks::Networks;
 pub use rewrite::upstream_target;
 pub use routing::access::{Access, AccessRules};

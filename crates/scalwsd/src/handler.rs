@@ -9,6 +9,7 @@ use http::{Request, Response, StatusCode, Version};
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use router::redirect;
+use tokio::sync::watch;
 
 use crate::forward::{self, local_response};
 use crate::peer::{OpenConnections, Peer};
@@ -50,6 +51,8 @@ pub(crate) struct Handler {
     pub(crate) proxy: Arc<Proxy>,
     /// Supplies the options if the connection outlives its listener.
     pub(crate) accepted_by: Arc<Listener>,
+    /// Becomes `true` when the listener starts to drain.
+    pub(crate) draining: watch::Receiver<bool>,
 }
 
 /// The parts of a request. The head is borrowed to keep nested futures small.
@@ -96,8 +99,14 @@ impl Handler {
                 );
             }
         };
-        let body = UnreadBody::new(body, &head.headers);
+        let body = UnreadBody::new(body, &head, options.clients.body_timeout());
         record.authority = Some(authority.clone());
+        let matched_host = || snapshot.router.find_host(peer.listener, &authority.host).map(|table| table.name());
+        if router::is_health_check(head.uri.path(), matched_host) {
+            record.skip_access_log();
+            let status = if *self.draining.borrow() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
+            return options.decorate(local_response(record, status), client.https);
+        }
         let origin = peer.origin(client, &authority, &options.forwarding);
         let routed = match find_route(&snapshot, &authority.host, &head, &mut record) {
             Ok(routed) => routed,

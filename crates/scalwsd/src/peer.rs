@@ -64,6 +64,13 @@ impl Peer {
         self.violations.as_ref()?.violation(number)
     }
 
+    /// Reports that a request with an `Upgrade` header got a response other than 101.
+    pub fn decline_upgrade(&self) {
+        if let Some(violations) = &self.violations {
+            violations.decline_upgrade();
+        }
+    }
+
     /// Stops HTTP/1 scanning after a protocol upgrade.
     pub fn mark_upgraded(&self) {
         if let Some(violations) = &self.violations {

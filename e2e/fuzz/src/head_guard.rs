@@ -119,7 +119,7 @@ fn serve(data: &Rc<[u8]>, step: usize) -> Vec<(Seen, Span)> {
 /// Scans `data` in reads of `size` bytes. Returns the first violation and the number of heads.
 fn scan(data: &[u8], size: usize) -> (Option<(u64, Violation)>, u64) {
     let mut scanner = Scanner::default();
-    data.chunks(size.max(1)).for_each(|piece| scanner.feed(piece));
+    data.chunks(size.max(1)).for_each(|piece| drop(scanner.feed(piece)));
     let violations = scanner.violations();
     let first =
         (0..=scanner.heads()).find_map(|number| violations.violation(number).map(|violation| (number, violation)));

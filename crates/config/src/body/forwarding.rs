@@ -26,7 +26,7 @@ pub struct ForwardOptions {
     /// The maximum request body size in bytes; larger requests get 413. 0 means unlimited. Defaults to 1 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body_bytes: Option<u64>,
-    /// Streams the request body. Otherwise up to 1 MiB is buffered before a member is selected.
+    /// Streams the request body. Otherwise it is buffered before a member is selected, unless the pool uses HTTP/2.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stream_request: bool,
     /// Buffers up to 1 MiB of the response for a slow client.

@@ -1,5 +1,7 @@
 //! Defines listeners and their options: trusted proxies, headers, access logs and tracing.
 
+use std::time::Duration;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -76,6 +78,9 @@ pub struct ListenerOptions {
     /// TLS only: disables HTTP/2.
     #[serde(default, skip_serializing_if = "is_default")]
     pub http1_only: bool,
+    /// Client timeouts and the request head limit.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub clients: ClientLimits,
     /// Forwards headers with `_` in their names, unless they could be mistaken for a header that the proxy sets.
     #[serde(default, skip_serializing_if = "is_default")]
     pub underscores_in_headers: bool,
@@ -94,6 +99,61 @@ pub struct ListenerOptions {
     /// The collector for traced routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traces: Option<Traces>,
+}
+
+/// Client timeouts and the request head limit. Changes apply to new connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct ClientLimits {
+    /// How long a connection may wait for its next request.
+    pub keep_alive_ms: u64,
+    /// The timeout for reading an HTTP/1 request head.
+    pub header_ms: u64,
+    /// The timeout between two reads of a request body that is being buffered.
+    pub body_ms: u64,
+    /// How long a client may accept nothing of a response.
+    pub send_ms: u64,
+    /// The maximum size of a request head, from 1 KiB to 512 KiB. Larger ones get 431.
+    pub head_bytes: u32,
+}
+
+impl Default for ClientLimits {
+    fn default() -> ClientLimits {
+        ClientLimits {
+            keep_alive_ms: 75_000,
+            header_ms: 60_000,
+            body_ms: 60_000,
+            send_ms: 60_000,
+            head_bytes: 64 << 10,
+        }
+    }
+}
+
+impl ClientLimits {
+    /// The largest allowed `head_bytes`.
+    pub const HEAD_BYTES_MAX: u32 = 512 << 10;
+    /// The largest allowed timeout: one day.
+    pub const TIMEOUT_MS_MAX: u64 = 86_400_000;
+
+    /// Returns `keep_alive_ms` as a duration.
+    pub fn keep_alive_timeout(&self) -> Duration {
+        Duration::from_millis(self.keep_alive_ms)
+    }
+
+    /// Returns `header_ms` as a duration.
+    pub fn header_timeout(&self) -> Duration {
+        Duration::from_millis(self.header_ms)
+    }
+
+    /// Returns `body_ms` as a duration.
+    pub fn body_timeout(&self) -> Duration {
+        Duration::from_millis(self.body_ms)
+    }
+
+    /// Returns `send_ms` as a duration.
+    pub fn send_timeout(&self) -> Duration {
+        Duration::from_millis(self.send_ms)
+    }
 }
 
 /// Trusted proxies in front of this one.

@@ -9,6 +9,8 @@ mod references;
 pub(crate) mod route;
 pub(crate) mod template;
 
+use std::collections::BTreeSet;
+
 use crate::{
     BackendTls, CertificateBody, FragmentBody, HostBody, HostTls, Kind, ListenerBody, PolicyBody, PoolBody,
     SecretDigest,
@@ -88,7 +90,11 @@ impl Body {
             Body::Pool(PoolBody { tls: Some(BackendTls { ca_bundle: Some(digest), .. }), .. }) => {
                 vec![digest.clone()]
             }
-            Body::Policy(PolicyBody { basic: Some(basic), .. }) => vec![basic.users.clone()],
+            Body::Policy(PolicyBody { basic, external, .. }) => {
+                let headers = external.iter().flat_map(|external| &external.secret_headers);
+                let digests: BTreeSet<_> = basic.iter().map(|basic| &basic.users).chain(headers).cloned().collect();
+                digests.into_iter().collect()
+            }
             _ => Vec::new(),
         }
     }

@@ -76,6 +76,9 @@ pub struct ExternalAuth {
     /// Additional subrequest headers, which override those of the client and the proxy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub request_headers: Vec<(String, Template)>,
+    /// The digest of a JSON file with more subrequest headers, in the form of `requestHeaders`, which they override.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_headers: Option<SecretDigest>,
     /// Response headers to copy to the backend request. Client headers with these names are always removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub response_headers: Vec<String>,

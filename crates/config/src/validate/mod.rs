@@ -2,7 +2,7 @@
 
 mod body;
 pub(crate) mod claims;
-mod options;
+pub(crate) mod options;
 
 use self::body::check_body;
 use self::claims::check_envelope;

@@ -3,8 +3,9 @@
 use crate::limits::{HEADER_CHANGES_MAX, HEADER_VALUE_BYTES_MAX, PIECES_MAX, RESPONSE_HEAD_BYTES_MAX, TIMEOUT_MS_MAX};
 use crate::text::{changeable_header, header_name, header_value, is_token, sent_authority};
 use crate::{
-    Balancing, Canary, CanaryHeader, ClientAuth, ClientVerify, Cors, ErrorPages, ExternalAuth, ForwardOptions,
-    HeaderChanges, Limits, ListenerOptions, Pattern, Piece, PolicyBody, SecretDigest, Template, UrlTemplate,
+    Balancing, Canary, CanaryHeader, ClientAuth, ClientLimits, ClientVerify, Cors, ErrorPages, ExternalAuth,
+    ForwardOptions, HeaderChanges, Limits, ListenerOptions, Pattern, Piece, PolicyBody, SecretDigest, Template,
+    UrlTemplate,
 };
 
 type Checked = Result<(), String>;
@@ -70,9 +71,19 @@ fn check_external(external: &ExternalAuth) -> Checked {
     each("host", external.host.as_deref(), sent_authority)?;
     each("target", [&external.target], check_template)?;
     check_computed("requestHeaders", &external.request_headers)?;
+    external.secret_headers.iter().try_for_each(|file| digest("secretHeaders", file))?;
     at_most("responseHeaders", external.response_headers.len(), HEADER_CHANGES_MAX)?;
     each("responseHeaders", &external.response_headers, |name| changeable_header(name))?;
     each("signin", &external.signin, check_url)
+}
+
+/// Parses and validates the file that [`ExternalAuth::secret_headers`] refers to.
+///
+/// # Errors
+/// Fails on invalid JSON, names or templates. The error contains nothing from the file.
+pub fn read_secret_headers(bytes: &[u8]) -> Result<Vec<(String, Template)>, &'static str> {
+    let headers = serde_json::from_slice::<Vec<_>>(bytes).ok();
+    headers.filter(|headers| check_computed("", headers).is_ok()).ok_or("a header name or value is invalid or too long")
 }
 
 fn check_limits(limits: &Limits) -> Checked {
@@ -163,6 +174,13 @@ pub(crate) fn check_listening(options: &ListenerOptions) -> Checked {
     )?;
     each("requestHeaders", [&options.request_headers], check_headers)?;
     each("responseHeaders", [&options.response_headers], check_headers)?;
+    let ClientLimits { keep_alive_ms, header_ms, body_ms, send_ms, head_bytes } = options.clients;
+    each("clients", [keep_alive_ms, header_ms, body_ms, send_ms], |ms| {
+        must((1..=ClientLimits::TIMEOUT_MS_MAX).contains(&ms), "timeouts must be from 1 ms to one day")
+    })?;
+    each("clients.headBytes", [head_bytes], |bytes| {
+        must((1024..=ClientLimits::HEAD_BYTES_MAX).contains(&bytes), "must be from 1 KiB to 512 KiB")
+    })?;
     each("hsts", options.hsts.as_deref(), header_value)?;
     each("traces", &options.traces, |traces| {
         must(traces.sampled_per_million <= 1_000_000, "sampledPerMillion must be at most 1000000")

@@ -77,6 +77,10 @@ impl Explainer<'_> {
         let router = self.resources.router(&host);
         let table = router.find_host(listener, &host);
         self.connect(body, table.map(|table| table.name()))?;
+        if router::is_health_check(target.split('?').next().unwrap_or_default(), || table.map(|table| table.name())) {
+            self.conditions.clear();
+            return Err(Outcome::response(200, "the proxy responds to health checks on unclaimed hosts"));
+        }
         // An invalid path is rejected regardless of the client certificate.
         let path = self.request.path().inspect_err(|_| self.conditions.clear())?;
         let table =

@@ -10,13 +10,15 @@ pub(super) enum Syntax {
     Bool,
     Number,
     Size,
+    /// A count and a size, such as `4 8k`, which are multiplied.
+    Buffers,
     Text,
     /// A list separated by commas or whitespace.
     Texts,
     Numbers,
 }
 
-use Syntax::{Bool, Number, Numbers, Size, Text, Texts};
+use Syntax::{Bool, Buffers, Number, Numbers, Size, Text, Texts};
 
 /// Keys that map directly to one setting.
 pub(super) const DIRECT: &[(&str, &str, Syntax)] = &[
@@ -56,6 +58,10 @@ pub(super) const DIRECT: &[(&str, &str, Syntax)] = &[
     ("hsts-preload", "hsts.preload", Bool),
     ("forwarded-for-header", "forwarded.header", Text),
     ("compute-full-forwarded-for", "forwarded.append", Bool),
+    ("keep-alive", "clients.keepAliveTimeout", Number),
+    ("client-header-timeout", "clients.headerTimeout", Number),
+    ("client-body-timeout", "clients.bodyTimeout", Number),
+    ("large-client-header-buffers", "clients.maxHeaderBytes", Buffers),
     ("enable-underscores-in-headers", "headers.allowUnderscores", Bool),
     ("hide-headers", "headers.hide", Texts),
     ("otlp-collector-host", "tracing.host", Text),
@@ -178,6 +184,7 @@ impl Syntax {
             Bool => parse_bool(text).map(Value::from),
             Number => text.parse::<u64>().ok().map(Value::from),
             Size => size(text).map(Value::from),
+            Buffers => entries(text).try_fold(1_u64, |product, one| product.checked_mul(size(one)?)).map(Value::from),
             Text => None,
             Texts => Some(entries(text).collect()),
             Numbers => Some(entries(text).map(|entry| Number.read(entry)).collect()),

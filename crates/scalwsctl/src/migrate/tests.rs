@@ -219,7 +219,8 @@ fn every_documented_key_is_converted_to_its_setting() {
         hsts-preload=true use-forwarded-headers=false enable-real-ip=true proxy-real-ip-cidr=10.0.0.0/24 forwarded-for-header=X-Client \
         compute-full-forwarded-for=true enable-underscores-in-headers=true proxy-set-headers=old/more add-headers=old/more \
         hide-headers=Server log-format-upstream={} disable-access-log=false otlp-collector-host=otel.test otel-service-name=edge \
-        otel-sampler=TraceIdRatioBased otel-sampler-ratio=0.25 use-proxy-protocol=false";
+        otel-sampler=TraceIdRatioBased otel-sampler-ratio=0.25 use-proxy-protocol=false keep-alive=620 \
+        client-header-timeout=10 client-body-timeout=10 large-client-header-buffers=4,32k";
     let flags = "--configmap=$(POD_NAMESPACE)/own --annotations-prefix x.test --default-ssl-certificate=old/all --default-backend-service=old/pages";
     let data = Value::from_iter(input.split(' ').map(|pair| pair.split_once('=').unwrap()));
     let report =

@@ -13,6 +13,7 @@ use proxy_api::admin::CheckLine;
 use proxy_api::{CONFIG_FILE, JournalReader, KEYS_DIR, Key};
 
 use super::cli::Check;
+use crate::protocol::body::Buffers;
 use crate::reload::standalone::ConfigFile;
 use crate::reload::state::{Bodies, Builder, Change, State};
 use crate::reload::watchdog::{self, Watchdog};
@@ -59,6 +60,7 @@ fn builder(keys: Keys) -> Result<Builder, Vec<String>> {
         members: Arc::new(Members::default()),
         resolver: Arc::new(Resolver::default()),
         keys,
+        buffers: Buffers::none(),
     })
 }
 

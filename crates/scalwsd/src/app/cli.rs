@@ -54,6 +54,12 @@ pub(super) struct Common {
     /// Access log destination: off, stdout or a file. Defaults to stdout, or to off with --supervised.
     #[arg(long, value_name = "off|stdout|PATH", env = "SCALWS_ACCESS_LOG")]
     pub access_log: Option<Destination>,
+    /// Directory for the unlinked files that hold large request bodies. Defaults to $TMPDIR or /tmp.
+    #[arg(long, value_name = "DIR")]
+    pub buffer_dir: Option<PathBuf>,
+    /// Maximum total size of those files in MiB. One namespace can use up to 3/8 of it.
+    #[arg(long, value_name = "MIB", default_value_t = 4096)]
+    pub buffer_size_mib: u32,
     /// Format of the log on standard error.
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub log: LogFormat,

@@ -15,6 +15,7 @@ use super::shutdown::ShutdownSignals;
 use crate::admin::{self, Admin};
 use crate::handler::Proxy;
 use crate::listener::{Listeners, Sockets};
+use crate::protocol::body::Buffers;
 use crate::reload::standalone::ConfigFile;
 use crate::reload::state::Builder;
 use crate::reload::{Loader, Source};
@@ -46,6 +47,7 @@ impl Worker {
         sockets: Sockets,
         rules: AddressRules,
         telemetry: Telemetry,
+        buffers: Arc<Buffers>,
     ) -> anyhow::Result<Worker> {
         let members = Arc::new(Members::default());
         let proxy = Proxy::new(telemetry);
@@ -54,6 +56,7 @@ impl Worker {
             members: Arc::clone(&members),
             resolver: Arc::new(Resolver::new(rules)),
             keys,
+            buffers,
         };
         let listeners = Listeners::new(Arc::clone(&proxy), sockets);
         let loader = Arc::new(Loader::new(source, builder, listeners, Arc::clone(&proxy)));
@@ -87,7 +90,7 @@ pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
     let (reader, accepted) = JournalReader::open(&journal).with_context(|| journal.display().to_string())?;
     let keys = Keys::Directory(options.volume.join(KEYS_DIR));
     let rules = AddressRules::for_this_host(common.allow_loopback);
-    let worker = Worker::new(Source::Volume(Box::new(reader)), keys, sockets, rules, telemetry)?;
+    let worker = Worker::new(Source::Volume(Box::new(reader)), keys, sockets, rules, telemetry, buffers(common))?;
     let admin = common.admin.clone().unwrap_or_else(|| options.volume.join("admin.sock"));
     // Bind first: a process that fails to start must not accept connections.
     let admin = open_admin(Some(&admin))?;
@@ -109,13 +112,22 @@ pub(super) async fn run_standalone(file: &Path, common: &Common) -> anyhow::Resu
     let source = Source::File(ConfigFile::new(file));
     let keys = Keys::Memory(Default::default());
     let rules = AddressRules::for_this_host(common.allow_loopback);
-    let worker = Worker::new(source, keys, Sockets::Own, rules, telemetry)?;
+    let worker = Worker::new(source, keys, Sockets::Own, rules, telemetry, buffers(common))?;
     let admin = open_admin(common.admin.as_deref())?;
     let response = worker.loader.reload(&ReloadRequest::default()).await?;
     for fault in response.not_live {
         tracing::warn!(resource = %fault.resource, code = %fault.code, why = fault.message, "resource is not live");
     }
     serve(&worker, admin, common.drain_timeout, signals, Some(hangup)).await
+}
+
+fn buffers(common: &Common) -> Arc<Buffers> {
+    let directory = common.buffer_dir.clone().unwrap_or_else(std::env::temp_dir);
+    // Not fatal, because most requests need no file.
+    if let Err(error) = tempfile::tempfile_in(&directory) {
+        tracing::warn!(%error, "--buffer-dir is not writable; large chunked uploads will return 503");
+    }
+    Buffers::new(Buffers::MEMORY_BYTES, directory, u64::from(common.buffer_size_mib) << 20)
 }
 
 fn open_telemetry(common: &Common, default: Destination) -> anyhow::Result<Telemetry> {

@@ -11,10 +11,9 @@ use tokio::time::Instant;
 
 use super::in_flight::{InFlight, is_request_sent};
 use super::local_response;
-use super::response::without_hop_by_hop;
 use crate::policy::Admission;
 use crate::protocol::body::ResponseBody;
-use crate::protocol::headers::{Changes, remove_all_spellings};
+use crate::protocol::headers::{Changes, for_client, remove_all_spellings};
 use crate::telemetry::RequestRecord;
 use crate::upstream::{Pool, UpstreamResponse};
 
@@ -105,15 +104,17 @@ impl ErrorPages {
         request: Request<Bytes>,
         mut record: RequestRecord,
     ) -> Response<ResponseBody> {
-        let (head, body) = upstream.response.into_parts();
+        let UpstreamResponse { response, lease } = upstream;
+        let status = response.status();
+        let challenges: Vec<_> = response.headers().get_all(WWW_AUTHENTICATE).iter().cloned().collect();
         if is_request_sent(&record) {
-            ResponseBody::upstream(body, 0, Some(deadline()), Box::new(upstream.lease)).discard();
+            ResponseBody::upstream(response, 0, Some(deadline()), Box::new(lease)).into_body().discard();
         }
-        record.set_reason(format!("upstream status {} was replaced with an error page", head.status.as_u16()));
-        let mut response = self.page(head.status, request, record).await;
+        record.set_reason(format!("upstream status {} was replaced with an error page", status.as_u16()));
+        let mut response = self.page(status, request, record).await;
         // Clients need the challenge to authenticate (RFC 9110 section 11.6.1).
-        for challenge in head.headers.get_all(WWW_AUTHENTICATE) {
-            response.headers_mut().append(WWW_AUTHENTICATE, challenge.clone());
+        for challenge in challenges {
+            response.headers_mut().append(WWW_AUTHENTICATE, challenge);
         }
         response
     }
@@ -129,8 +130,7 @@ impl ErrorPages {
         match self.pool.send_head(request, deadline()).await {
             Ok(UpstreamResponse { response, lease }) if !response.status().is_informational() => {
                 record.set_status(response.status());
-                without_hop_by_hop(response)
-                    .map(|body| ResponseBody::upstream(body, TIMEOUT_MS, None, Box::new(InFlight { record, lease })))
+                for_client(ResponseBody::upstream(response, TIMEOUT_MS, None, Box::new(InFlight { record, lease })))
             }
             Ok(_) => local_response(record, status),
             Err(error) => {

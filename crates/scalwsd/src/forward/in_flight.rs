@@ -31,6 +31,10 @@ impl BodyObserver for InFlight {
             self.lease.release();
         }
     }
+
+    fn request_progress_ms(&self) -> u64 {
+        self.record.progress.as_ref().map_or(0, |progress| progress.stage().1)
+    }
 }
 
 impl BodyObserver for RequestRecord {

@@ -68,7 +68,11 @@ impl MirrorRequest<'_> {
         copy.headers_mut().extend(self.headers);
         let (pool, slots) = (Arc::clone(&self.mirror.pool), Arc::clone(&self.mirror.slots));
         let start = move |body| drop(tokio::spawn(send(pool, slots, copy.map(|()| body))));
-        if self.mirror.config.without_body { start(Bytes::new()) } else { original.body_mut().copy_to(start) }
+        if self.mirror.config.without_body {
+            start(Bytes::new());
+        } else {
+            original.body_mut().copy_to(&self.mirror.pool.account, start);
+        }
     }
 }
 

@@ -9,13 +9,11 @@ mod local_response;
 mod mirror;
 mod response;
 mod response_rewrite;
-mod websocket;
-
-use std::pin::pin;
+mod upgrade;
 
 use bytes::Bytes;
 use config::UpstreamProtocol;
-use http::header::{CONNECTION, CONTENT_LENGTH, HOST};
+use http::header::{CONNECTION, CONTENT_LENGTH, HOST, TRAILER};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, Version};
 use hyper::body::Body;
@@ -24,7 +22,7 @@ use router::RequestInfo;
 use tokio::time::Instant;
 
 use crate::policy::Admission;
-use crate::protocol::body::{BodyError, RequestBody, ResponseBody, UnreadBody};
+use crate::protocol::body::{Account, BodyError, RequestBody, ResponseBody, UnreadBody};
 use crate::protocol::headers::{self, Origin};
 use crate::telemetry::RequestRecord;
 use crate::upstream::{Attempts, SendError, UpstreamResponse};
@@ -32,6 +30,7 @@ pub use action::Forward;
 use destination::Destination;
 pub use local_response::local_response;
 use response_rewrite::Replacements;
+use upgrade::UpgradeRequest;
 
 /// The matched route of a request that is about to be forwarded.
 #[derive(Debug)]
@@ -52,7 +51,7 @@ pub struct ForwardContext<'a> {
 struct Plan<'a> {
     destination: Destination<'a>,
     deadline: Option<Instant>,
-    websocket: Option<websocket::UpgradeRequest>,
+    upgrade: Option<UpgradeRequest>,
     replacements: Option<Box<Replacements<'a>>>,
     /// The error page request, still without `X-Code`.
     page: Option<Box<Request<Bytes>>>,
@@ -107,7 +106,7 @@ impl<'a> ForwardContext<'a> {
         Plan {
             deadline: self.forward.timeouts.deadline(),
             destination: self.forward.destination(&info).await,
-            websocket: websocket::parse_upgrade(head),
+            upgrade: UpgradeRequest::parse(head),
             replacements: Replacements::of(self.forward.options(), &info),
             page: None,
         }
@@ -132,6 +131,8 @@ impl<'a> ForwardContext<'a> {
         *request.method_mut() = head.method.clone();
         *request.uri_mut() = Uri::from(target.ok_or_else(SendError::invalid_request)?);
         *request.headers_mut() = std::mem::take(&mut head.headers);
+        // The extensions hold the original case of the header names.
+        *request.extensions_mut() = std::mem::take(&mut head.extensions);
         let headers = request.headers_mut();
         let http2 = plan.destination.pool.is_ok_and(|pool| pool.protocol == UpstreamProtocol::H2);
         record.id = Some(headers::prepare_request(headers, origin, http2));
@@ -151,12 +152,14 @@ impl<'a> ForwardContext<'a> {
         if let Some(copy) = copy {
             copy.send_after(request);
         }
-        if let Some(websocket) = &plan.websocket {
-            if http2 || record.progress.is_some() {
-                let why = "WebSocket is not supported with a request body or an HTTP/2 upstream";
-                return Err(SendError::new(StatusCode::NOT_IMPLEMENTED, why));
-            }
-            websocket.set_headers(request.headers_mut());
+        if plan.upgrade.take_if(|_| http2).is_some_and(|upgrade| upgrade.is_websocket()) {
+            return Err(SendError::new(
+                StatusCode::NOT_IMPLEMENTED,
+                "WebSocket is not supported with an HTTP/2 upstream",
+            ));
+        }
+        if let Some(upgrade) = &plan.upgrade {
+            upgrade.set_headers(request.headers_mut());
         }
         Ok(())
     }
@@ -197,19 +200,31 @@ impl<'a> ForwardContext<'a> {
         let (progress, deadline) = (progress.as_deref(), plan.deadline);
         // HTTP/2 pools always stream: a gRPC client may wait for a response before ending its request.
         if progress.is_some() && !stream_request && pool.protocol != UpstreamProtocol::H2 {
-            timeouts
-                .wait(pin!(request.body_mut().buffer()), progress, deadline)
-                .await
-                .unwrap_or(Err(BodyError::TimedOut))?;
-            if let Some(length) = request.body().fully_buffered().map(Bytes::len) {
-                request.headers_mut().entry(CONTENT_LENGTH).or_insert_with(|| length.into());
-            }
+            // Boxed to keep the future small for requests without a body.
+            Box::pin(buffer(request, &pool.account, deadline)).await?;
         }
         let options = self.forward.options();
         let (strategy, retry, head_bytes) = (plan.destination.strategy, &options.retry, options.head_bytes);
         let attempts = Attempts { pool, strategy, timeouts, deadline, retry, retries: *retries, head_bytes, progress };
         attempts.run(request, record).await
     }
+}
+
+/// Buffers the body and sends it with a `Content-Length`, without which WSGI and FastCGI applications see no body.
+async fn buffer(
+    request: &mut Request<RequestBody>,
+    account: &Account,
+    deadline: Option<Instant>,
+) -> Result<(), BodyError> {
+    let buffering = request.body_mut().buffer(account);
+    match deadline {
+        Some(deadline) => tokio::time::timeout_at(deadline, buffering).await.map_err(|_| BodyError::TimedOut)??,
+        None => buffering.await?,
+    }
+    let length = request.body().size_hint().lower();
+    request.headers_mut().insert(CONTENT_LENGTH, length.into());
+    request.headers_mut().remove(TRAILER);
+    Ok(())
 }
 
 /// Expands header templates. An empty or invalid value becomes `None`.

@@ -2,13 +2,13 @@
 
 use http::header::SET_COOKIE;
 use http::{Response, StatusCode};
-use hyper::body::{Body, Incoming};
+use hyper::body::Body;
 use hyper::upgrade::OnUpgrade;
 
 use super::in_flight::{InFlight, is_request_sent};
-use super::{ForwardContext, Plan, local_response, websocket};
+use super::{ForwardContext, Plan, local_response};
 use crate::protocol::body::ResponseBody;
-use crate::protocol::headers;
+use crate::protocol::headers::for_client;
 use crate::telemetry::RequestRecord;
 use crate::upstream::UpstreamResponse;
 
@@ -33,29 +33,22 @@ impl ForwardContext<'_> {
         }
         let idle_ms = self.forward.timeouts.idle_ms;
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-            let Some(requested) = plan.websocket else {
+            let Some(requested) = plan.upgrade else {
                 record.set_reason("unexpected 101 response from the upstream");
                 return local_response(record, StatusCode::BAD_GATEWAY);
             };
-            return websocket::open(requested, InFlight { record, lease }, response, upgrade, idle_ms);
+            return requested.open(InFlight { record, lease }, response, upgrade, idle_ms);
         }
         record.set_status(response.status());
-        without_hop_by_hop(response).map(|body| {
-            if self.forward.options().buffer_response && !body.is_end_stream() && is_request_sent(&record) {
-                ResponseBody::upstream(body, idle_ms, plan.deadline, Box::new(lease)).read_ahead(Box::new(record))
-            } else {
-                ResponseBody::upstream(body, idle_ms, plan.deadline, Box::new(InFlight { record, lease }))
-            }
+        if response.headers().contains_key("x-accel-redirect") {
+            record.set_reason("X-Accel-Redirect is not supported and was removed");
+        }
+        let buffered =
+            self.forward.options().buffer_response && !response.body().is_end_stream() && is_request_sent(&record);
+        for_client(match plan.destination.pool {
+            Ok(pool) if buffered => ResponseBody::upstream(response, idle_ms, plan.deadline, Box::new(lease))
+                .map(|body| body.read_ahead(&pool.account, Box::new(record))),
+            _ => ResponseBody::upstream(response, idle_ms, plan.deadline, Box::new(InFlight { record, lease })),
         })
     }
-}
-
-/// Keeps only the status, the end-to-end headers and the body.
-pub(super) fn without_hop_by_hop(response: Response<Incoming>) -> Response<Incoming> {
-    let (mut head, body) = response.into_parts();
-    headers::remove_hop_by_hop(&mut head.headers);
-    let mut response = Response::new(body);
-    *response.status_mut() = head.status;
-    *response.headers_mut() = head.headers;
-    response
 }

@@ -3,38 +3,42 @@
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
-use config::ListenerName;
-use http::header::CONNECTION;
-use http::{HeaderValue, StatusCode};
+use bytes::{Bytes, BytesMut};
+use config::{ClientLimits, ListenerName};
+use http::header::{CONNECTION, EXPECT, UPGRADE};
+use http::{HeaderValue, Request, StatusCode};
+use hyper::body::{Body, Incoming};
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{Notify, watch};
-use tokio::time::Sleep;
 
+use super::client_stream::{ClientStream, Socket};
+use super::streams::{Streams, TimedBody};
 use crate::handler::{Handler, Proxy};
 use crate::peer::{ConnectionGuard, Peer};
 use crate::protocol::head_guard::Scanner;
+use crate::protocol::headers::has_token;
+use crate::protocol::max_header_fields;
 use crate::snapshot::Listener;
 use crate::tls::client_auth::ClientAuthResult;
 
-/// The timeout for reading a request head. It also closes idle keep-alive connections.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a draining HTTP/1 connection still accepts a request. One may already be in transit; it is served with
 /// `Connection: close` (RFC 9112 section 9.6). HTTP/2 uses GOAWAY instead.
 const KEEP_ALIVE_GRACE: Duration = Duration::from_secs(2);
-/// The timeout for a write that makes no progress.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The maximum size of an HTTP/1 request head or an HTTP/2 header list.
-const HEAD_BYTES: usize = 64 * 1024;
+/// The size of the HTTP/1 read and write buffers, unless the head limit is larger.
+const BUFFER_BYTES: usize = 64 << 10;
+/// The maximum unread bytes of an HTTP/2 request body.
+const STREAM_WINDOW: u32 = 256 << 10;
+/// Large enough that uploads to a stalled backend do not block the other streams of a connection. h2 also derives
+/// its limit on small unread DATA frames from it.
+const CONNECTION_WINDOW: u32 = 8 << 20;
 /// The maximum concurrent streams per HTTP/2 connection.
 const MAX_STREAMS: u32 = 128;
 /// The HTTP/2 connection preface (RFC 9113 section 3.4).
@@ -69,21 +73,19 @@ pub(super) enum Version {
 /// Serves a connection without TLS: HTTP/2 if it begins with the preface, HTTP/1 otherwise.
 pub(super) async fn serve_plain(proxy: Arc<Proxy>, mut io: tokio::net::TcpStream, accepted: Accepted) {
     let mut stop = accepted.stop.clone();
+    let timeout = accepted.accepted_by.options.clients.header_timeout();
     let first = tokio::select! {
-        first = tokio::time::timeout(HEAD_TIMEOUT, detect_version(&mut io)) => first,
+        first = tokio::time::timeout(timeout, detect_version(&mut io)) => first,
         // No request has arrived, so the connection can close immediately.
         () = stopped(&mut stop) => return,
     };
     let Ok(Ok((first, version))) = first else { return };
-    serve(proxy, ClientStream::new(first, io, version), accepted, version, false).await;
+    serve(proxy, first, io, accepted, version, false).await;
 }
 
 /// Serves a connection after its TLS handshake.
-pub(super) async fn serve_tls<IO>(proxy: Arc<Proxy>, io: IO, accepted: Accepted, version: Version)
-where
-    IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    serve(proxy, ClientStream::new(Bytes::new(), io, version), accepted, version, true).await;
+pub(super) async fn serve_tls(proxy: Arc<Proxy>, socket: impl Socket, accepted: Accepted, version: Version) {
+    serve(proxy, Bytes::new(), socket, accepted, version, true).await;
 }
 
 /// Waits until shutdown is requested or the sender is dropped.
@@ -109,12 +111,12 @@ async fn detect_version(io: &mut (impl AsyncRead + Unpin)) -> io::Result<(Bytes,
     }
 }
 
-async fn serve<IO>(proxy: Arc<Proxy>, io: ClientStream<IO>, accepted: Accepted, version: Version, tls: bool)
-where
-    IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let Accepted { client, listener, accepted_by, proxy_protocol_port, client_auth, open, mut stop } = accepted;
-    let violations = io.scanner.as_ref().map(Scanner::violations);
+async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: Accepted, version: Version, tls: bool) {
+    let Accepted { client, listener, accepted_by, proxy_protocol_port, client_auth, open, stop } = accepted;
+    let scanner = (version == Version::Http1).then(Scanner::default);
+    let violations = scanner.as_ref().map(Scanner::violations);
+    let limits = accepted_by.options.clients;
+    let stream = ClientStream::new(first, socket, scanner, limits);
     let peer = Arc::new(Peer {
         client,
         listener,
@@ -126,139 +128,103 @@ where
         violations,
         _open: open,
     });
-    let handler = Arc::new(Handler { proxy, accepted_by });
-    let (shared_peer, draining) = (Arc::clone(&peer), stop.clone());
-    let service = service_fn(move |request| {
-        let (handler, peer, draining) = (Arc::clone(&handler), Arc::clone(&shared_peer), draining.clone());
-        async move {
-            let mut response = handler.handle(peer, request).await;
-            if version == Version::Http1 && *draining.borrow() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
-                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-            }
-            Ok::<_, Infallible>(response)
-        }
-    });
-    let io = TokioIo::new(io);
+    let handler = Arc::new(Handler { proxy, accepted_by, draining: stop });
     let result = match version {
-        Version::Http1 => {
-            let mut builder = http1::Builder::new();
-            builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES);
-            let mut connection = pin!(builder.serve_connection(io, service).with_upgrades());
-            tokio::select! {
-                result = connection.as_mut() => result,
-                () = stopped(&mut stop) => match tokio::time::timeout(KEEP_ALIVE_GRACE, connection.as_mut()).await {
-                    Ok(result) => result,
-                    Err(_) => {
-                        connection.as_mut().graceful_shutdown();
-                        connection.await
-                    }
-                },
-            }
-        }
-        Version::Http2 => {
-            let mut builder = http2::Builder::new(TokioExecutor::new());
-            builder
-                .timer(TokioTimer::new())
-                .max_concurrent_streams(MAX_STREAMS)
-                .max_header_list_size(HEAD_BYTES as u32)
-                .max_send_buf_size(256 * 1024)
-                .initial_stream_window_size(256 * 1024)
-                .initial_connection_window_size(1024 * 1024)
-                // PINGs detect clients that vanish without closing.
-                .keep_alive_interval(Duration::from_secs(30))
-                .keep_alive_timeout(Duration::from_secs(20));
-            let mut connection = pin!(builder.serve_connection(io, service));
-            let (stopping, shutdown_requested) = (pin!(stopped(&mut stop)), pin!(peer.shutdown_requested.notified()));
-            tokio::select! {
-                result = connection.as_mut() => result,
-                _ = futures_util::future::select(stopping, shutdown_requested) => {
-                    connection.as_mut().graceful_shutdown();
-                    connection.await
-                }
-            }
-        }
+        Version::Http1 => serve_http1(stream, handler, peer, limits).await,
+        Version::Http2 => serve_http2(stream, handler, peer, limits).await,
     };
     if let Err(error) = result {
         tracing::debug!(%error, %client, "client connection failed");
     }
 }
 
-/// Replays the bytes read for version detection, feeds HTTP/1 bytes to the scanner, and enforces the write timeout.
-/// Without that timeout, a stalled client would occupy an upstream connection forever.
-#[derive(Debug)]
-struct ClientStream<IO> {
-    first: Bytes,
-    io: IO,
-    scanner: Option<Scanner>,
-    write_timeout: Duration,
-    stalled: Option<Pin<Box<Sleep>>>,
-}
-
-impl<IO> ClientStream<IO> {
-    fn new(first: Bytes, io: IO, version: Version) -> ClientStream<IO> {
-        let scanner = (version == Version::Http1).then(Scanner::default);
-        ClientStream { first, io, scanner, write_timeout: WRITE_TIMEOUT, stalled: None }
-    }
-
-    /// Applies the write timeout to a pending write.
-    fn limit<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
-        if written.is_ready() {
-            self.stalled = None;
-            return written;
+async fn serve_http1(
+    stream: ClientStream<impl Socket>,
+    handler: Arc<Handler>,
+    peer: Arc<Peer>,
+    limits: ClientLimits,
+) -> hyper::Result<()> {
+    let (mut stop, control) = (handler.draining.clone(), stream.control());
+    let service = service_fn(move |request: Request<Incoming>| {
+        let (handler, peer, control) = (Arc::clone(&handler), Arc::clone(&peer), Arc::clone(&control));
+        async move {
+            let (is_http10, headers) = (request.version() == http::Version::HTTP_10, request.headers());
+            let has_upgrade = headers.contains_key(UPGRADE);
+            // botocore misreads its next response if it gets no 100 for an empty body.
+            if !is_http10 && request.body().is_end_stream() && has_token(headers, &EXPECT, "100-continue") {
+                control.send_continue().await;
+            }
+            let mut response = handler.handle(Arc::clone(&peer), request).await;
+            if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+                if has_upgrade {
+                    peer.decline_upgrade();
+                }
+                if *handler.draining.borrow() {
+                    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+                }
+            }
+            if is_http10 && response.body().size_hint().exact().is_none() {
+                control.reset_on_error();
+            }
+            Ok::<_, Infallible>(response)
         }
-        let limit = self.write_timeout;
-        let timer = self.stalled.get_or_insert_with(|| Box::pin(tokio::time::sleep(limit)));
-        ready!(timer.as_mut().poll(cx));
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "timed out writing to the client")))
+    });
+    let mut builder = http1::Builder::new();
+    builder
+        .timer(TokioTimer::new())
+        // hyper starts this timer when the connection becomes idle.
+        .header_read_timeout(limits.keep_alive_timeout())
+        .max_buf_size(BUFFER_BYTES.max(limits.head_bytes as usize))
+        .max_header_size(limits.head_bytes as usize)
+        .max_headers(max_header_fields(limits.head_bytes))
+        .preserve_header_case(true);
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service).with_upgrades());
+    tokio::select! {
+        result = connection.as_mut() => return result,
+        () = stopped(&mut stop) => {}
     }
+    if let Ok(result) = tokio::time::timeout(KEEP_ALIVE_GRACE, connection.as_mut()).await {
+        return result;
+    }
+    connection.as_mut().graceful_shutdown();
+    connection.await
 }
 
-impl<IO: AsyncRead + Unpin> AsyncRead for ClientStream<IO> {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let this = &mut *self;
-        let before = buffer.filled().len();
-        let result = if this.first.is_empty() {
-            Pin::new(&mut this.io).poll_read(cx, buffer)
-        } else {
-            let length = this.first.len().min(buffer.remaining());
-            buffer.put_slice(&this.first[..length]);
-            this.first.advance(length);
-            Poll::Ready(Ok(()))
-        };
-        if let Some(scanner) = &mut this.scanner {
-            scanner.feed(buffer.filled().get(before..).unwrap_or_default());
-        }
-        result
+async fn serve_http2(
+    stream: ClientStream<impl Socket>,
+    handler: Arc<Handler>,
+    peer: Arc<Peer>,
+    limits: ClientLimits,
+) -> hyper::Result<()> {
+    let (mut stop, shared_peer) = (handler.draining.clone(), Arc::clone(&peer));
+    let service = service_fn(move |request| {
+        let (handler, peer) = (Arc::clone(&handler), Arc::clone(&shared_peer));
+        async move { Ok::<_, Infallible>(handler.handle(peer, request).await.map(TimedBody)) }
+    });
+    let streams = Streams::new(limits.send_timeout());
+    let mut builder = http2::Builder::new(streams.clone());
+    builder
+        .timer(TokioTimer::new())
+        .max_concurrent_streams(MAX_STREAMS)
+        .max_header_list_size(limits.head_bytes)
+        .max_send_buf_size(STREAM_WINDOW as usize)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        // PINGs detect clients that vanish without closing.
+        .keep_alive_interval(Duration::from_secs(30))
+        .keep_alive_timeout(Duration::from_secs(20));
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    tokio::select! {
+        result = connection.as_mut() => return result,
+        () = stopped(&mut stop) => {}
+        () = peer.shutdown_requested.notified() => {}
+        () = streams.idle(limits.keep_alive_timeout()) => {}
     }
-}
-
-impl<IO: AsyncWrite + Unpin> AsyncWrite for ClientStream<IO> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.io).poll_write(cx, bytes);
-        self.limit(cx, written)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        slices: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.io).poll_write_vectored(cx, slices);
-        self.limit(cx, written)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.io.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let flushed = Pin::new(&mut self.io).poll_flush(cx);
-        self.limit(cx, flushed)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let closed = Pin::new(&mut self.io).poll_shutdown(cx);
-        self.limit(cx, closed)
+    connection.as_mut().graceful_shutdown();
+    tokio::select! {
+        result = connection => result,
+        // The client does not acknowledge the GOAWAY or read the end of its last response.
+        () = streams.idle(limits.send_timeout()) => Ok(()),
     }
 }
 
@@ -266,22 +232,6 @@ impl<IO: AsyncWrite + Unpin> AsyncWrite for ClientStream<IO> {
 mod tests {
     use super::*;
     use tokio::io::AsyncWriteExt;
-
-    #[tokio::test]
-    async fn a_stalled_write_times_out() {
-        let (near, mut far) = tokio::io::duplex(4);
-        let mut stream = ClientStream::new(Bytes::new(), near, Version::Http1);
-        stream.write_timeout = Duration::from_millis(200);
-        let writing = tokio::spawn(async move {
-            stream.write_all(b"12345678").await?;
-            // The client reads only the first four bytes.
-            stream.write_all(b"more").await
-        });
-        let mut half = [0; 4];
-        far.read_exact(&mut half).await.unwrap();
-        let error = writing.await.unwrap().unwrap_err();
-        assert_eq!((&half, error.kind()), (b"1234", io::ErrorKind::TimedOut));
-    }
 
     #[tokio::test]
     async fn the_preface_selects_http_2() {

@@ -1,10 +1,12 @@
 //! Opens and closes listeners to match the configuration, and runs their accept loops.
 
 mod client_hello;
+mod client_stream;
 mod connection;
 mod handshake;
 mod passthrough;
 mod proxy_protocol;
+mod streams;
 
 use std::collections::BTreeMap;
 use std::io;

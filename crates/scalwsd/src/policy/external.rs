@@ -1,20 +1,22 @@
 //! Implements external authentication: a request is allowed only if a subrequest returns 2xx.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use config::{AuthMethod, ExternalAuth, Piece, Template, UrlTemplate};
+use config::{AuthMethod, ExternalAuth, Piece, SecretDigest, Template, UrlTemplate};
 use http::header::{
-    CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue, LOCATION, SET_COOKIE, TRAILER, WWW_AUTHENTICATE,
+    CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue, LOCATION, PROXY_AUTHORIZATION, SET_COOKIE, TRAILER,
+    WWW_AUTHENTICATE,
 };
 use http::{Method, Request, StatusCode};
+use proxy_api::admin::codes;
 use router::RequestInfo;
 
 use super::{AdmissionRequest, Denial, Reason};
-use crate::protocol::headers::{self, X_FORWARDED_PROTO, X_REQUEST_ID};
-use crate::resource::Fault;
+use crate::protocol::headers::{self, X_REQUEST_ID};
+use crate::resource::{Fault, Keys};
 use crate::upstream::{Pool, Pools};
 
 /// Includes retries.
@@ -23,7 +25,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const FORWARD_AUTH_HEADERS: [&str; 3] = ["x-forwarded-method", "x-forwarded-uri", "x-forwarded-url"];
 
 /// The runtime form of [`ExternalAuth`].
-#[derive(Debug)]
 pub(super) struct External {
     service: Service,
     target: Template,
@@ -33,6 +34,13 @@ pub(super) struct External {
     pub(super) response_headers: Box<[HeaderName]>,
     signin: Option<UrlTemplate>,
     always_set_cookie: bool,
+}
+
+/// Omits the request headers, whose values may be credentials.
+impl fmt::Debug for External {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("External").field("service", &self.service).finish_non_exhaustive()
+    }
 }
 
 #[derive(Debug)]
@@ -55,12 +63,17 @@ pub(super) struct AuthOutput {
 }
 
 impl External {
-    pub(super) fn build(auth: &ExternalAuth, pools: &Pools) -> Result<External, Fault> {
+    pub(super) fn build(auth: &ExternalAuth, pools: &Pools, keys: &Keys) -> Result<External, Fault> {
         let name = |text: &str| {
             HeaderName::try_from(text)
                 .map_err(|_| Fault::invalid(format!("external: {text:?} is not a valid header name")))
         };
-        let given = auth.request_headers.iter().map(|(name, value)| (name.as_str(), value.clone()));
+        let secret = auth.secret_headers.as_ref().map(|digest| secret_headers(digest, keys)).transpose()?;
+        let given = auth
+            .request_headers
+            .iter()
+            .chain(secret.iter().flatten())
+            .map(|(name, value)| (name.as_str(), value.clone()));
         let request_headers =
             default_headers(auth).into_iter().chain(given).map(|(text, value)| Ok((name(text)?, value)));
         Ok(External {
@@ -144,8 +157,8 @@ impl External {
 
     fn headers(&self, info: &RequestInfo<'_>) -> Result<HeaderMap, Denial> {
         let mut headers = info.headers.clone();
-        // There is no body. The scheme is in X-Original-URL; ingress-nginx sends no X-Forwarded-Proto here.
-        for name in &[CONTENT_LENGTH, TRAILER, X_FORWARDED_PROTO] {
+        // There is no body.
+        for name in &[CONTENT_LENGTH, TRAILER] {
             headers.remove(name);
         }
         for (name, value) in &self.request_headers {
@@ -157,6 +170,14 @@ impl External {
         }
         Ok(headers)
     }
+}
+
+fn secret_headers(digest: &SecretDigest, keys: &Keys) -> Result<Vec<(String, Template)>, Fault> {
+    let headers = keys.read(digest).and_then(|bytes| config::read_secret_headers(&bytes).map_err(str::to_owned));
+    headers.map_err(|why| Fault {
+        code: codes::KEY_MISSING,
+        message: format!("failed to load external.secretHeaders: {why}"),
+    })
 }
 
 /// Returns the headers that ingress-nginx sends to authentication services.
@@ -186,6 +207,10 @@ fn sanitized_headers(incoming: &AdmissionRequest<'_>, id: &mut Option<HeaderValu
         headers.insert(X_REQUEST_ID, id);
     }
     *id = Some(headers::prepare_request(&mut headers, incoming.origin, false));
+    // These credentials are addressed to the proxy, which delegates their verification (RFC 9110 section 11.7.2).
+    for credentials in incoming.info.headers.get_all(PROXY_AUTHORIZATION) {
+        headers.append(PROXY_AUTHORIZATION, credentials.clone());
+    }
     incoming.origin.pass_certificate(&mut headers);
     headers
 }

@@ -76,7 +76,7 @@ impl Policies {
         // Keeps the login cache alive until the new policy references it.
         let _before = self.live.remove(&name.to_name());
         let basic = body.basic.as_ref().map(|basic| Basic::build(&name.namespace, basic, keys, &mut self.verifiers));
-        let external = body.external.as_ref().map(|external| External::build(external, pools));
+        let external = body.external.as_ref().map(|external| External::build(external, pools, keys));
         let limits = body.limits.as_ref().map(|limits| Limits::build(name, limits, &self.counters));
         let policy = Policy {
             deny: Networks::new(&body.deny),

@@ -3,6 +3,8 @@
 //! hyper silently drops `Content-Length` when `Transfer-Encoding` is present, and strips `#fragment` from the target
 //! (RFC 9112 sections 3.2 and 6.1). The scanner tracks message framing without buffering, so padding cannot evade it.
 //! After any byte it does not understand, all further requests on the connection are rejected.
+//!
+//! The scanner also percent-encodes the characters in a request target that nginx accepts and hyper does not.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
@@ -39,6 +41,8 @@ struct Shared {
     first: AtomicU64,
     kind: AtomicU8,
     upgraded: AtomicBool,
+    /// The number of requests with `Upgrade` that have not been declined. The bytes after one may not be HTTP.
+    upgrades_pending: AtomicU64,
 }
 
 impl Violations {
@@ -60,6 +64,11 @@ impl Violations {
         self.0.upgraded.store(true, Ordering::Release);
     }
 
+    /// Reports that a request with an `Upgrade` header got a response other than 101.
+    pub fn decline_upgrade(&self) {
+        let _none = self.0.upgrades_pending.fetch_update(Ordering::AcqRel, Ordering::Acquire, |n| n.checked_sub(1));
+    }
+
     fn record(&self, number: u64, violation: Violation) {
         let kind = match violation {
             Violation::TwoLengths => 1,
@@ -74,6 +83,7 @@ impl Violations {
 /// Only these two headers determine the body length (RFC 9112 section 6).
 const CONTENT_LENGTH: &[u8] = b"content-length";
 const TRANSFER_ENCODING: &[u8] = b"transfer-encoding";
+const UPGRADE: &[u8] = b"upgrade";
 /// The only supported transfer coding.
 const CHUNKED: &[u8] = b"chunked";
 
@@ -85,6 +95,7 @@ pub struct Scanner {
     /// The number of complete heads.
     heads: u64,
     hash: bool,
+    upgrade: bool,
     length: Option<u64>,
     encoding: Encoding,
     /// The lowercase prefix of the current header name.
@@ -103,7 +114,7 @@ enum State {
     Start,
     /// The end of such an empty line.
     StartLf,
-    RequestLine,
+    RequestLine(LinePart),
     /// A header, or the end of the head.
     LineStart,
     Name,
@@ -133,6 +144,24 @@ enum State {
     Stopped,
 }
 
+/// The position in the request line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum LinePart {
+    Method,
+    Path,
+    Query,
+    Version,
+}
+
+impl LinePart {
+    fn needs_escape(self, byte: u8) -> bool {
+        matches!(
+            (self, byte),
+            (Self::Path | Self::Query, b'<' | b'>' | 0x80..) | (Self::Path, b'`') | (Self::Query, b'"')
+        )
+    }
+}
+
 /// The position in a header value, which may be surrounded by whitespace (RFC 9112 section 5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Part {
@@ -160,14 +189,29 @@ impl Scanner {
         self.heads
     }
 
-    /// Scans the next bytes of the connection.
-    pub fn feed(&mut self, mut bytes: &[u8]) {
+    /// Returns whether the first request head, or the rest of a later one, is yet to arrive.
+    pub fn awaits_head(&self) -> bool {
+        use State::{Encoding, HeadLf, Length, LineLf, LineStart, Name, RequestLine, Value};
+        let in_head = matches!(
+            self.state,
+            RequestLine(_) | LineStart | Name | Value | Length(_) | Encoding(..) | LineLf | HeadLf
+        );
+        (in_head || self.heads == 0) && !self.may_be_upgraded()
+    }
+
+    fn may_be_upgraded(&self) -> bool {
+        self.violations.0.upgrades_pending.load(Ordering::Acquire) > 0
+    }
+
+    /// Scans the next bytes of the connection. Returns their replacement if a request target had to be escaped.
+    pub fn feed(&mut self, input: &[u8]) -> Option<Vec<u8>> {
+        let (mut bytes, mut escaped, mut copied) = (input, Vec::new(), 0);
         if self.state != State::Stopped && self.violations.0.upgraded.load(Ordering::Acquire) {
             self.state = State::Stopped;
         }
         while let Some((byte, rest)) = bytes.split_first() {
             match self.state {
-                State::Stopped => return,
+                State::Stopped => break,
                 State::Sized(left) | State::ChunkData(left) => {
                     let taken = left.min(bytes.len() as u64);
                     bytes = bytes.get(usize::try_from(taken).unwrap_or(bytes.len())..).unwrap_or_default();
@@ -178,32 +222,37 @@ impl Scanner {
                         (_, left) => State::ChunkData(left),
                     };
                 }
-                State::RequestLine | State::Value => {
+                State::Value => {
                     let end = bytes.iter().position(|byte| matches!(byte, b'\r' | b'\n'));
-                    let (text, rest) = bytes.split_at(end.unwrap_or(bytes.len()));
-                    self.hash |= self.state == State::RequestLine && text.contains(&b'#');
+                    let (_, rest) = bytes.split_at(end.unwrap_or(bytes.len()));
                     bytes = rest;
                     if let Some((end, rest)) = rest.split_first() {
                         self.state = if *end == b'\r' { State::LineLf } else { State::LineStart };
                         bytes = rest;
                     }
                 }
-                _ => {
+                state => {
+                    if matches!(state, State::RequestLine(part) if part.needs_escape(*byte)) && !self.may_be_upgraded()
+                    {
+                        let at = input.len() - bytes.len();
+                        escaped.extend_from_slice(&input[copied..at]);
+                        escaped.extend_from_slice(percent_encoding::percent_encode_byte(*byte).as_bytes());
+                        copied = at + 1;
+                    }
                     self.state = self.step(*byte);
                     bytes = rest;
                 }
             }
         }
+        (copied > 0).then(|| [&escaped, &input[copied..]].concat())
     }
 
     fn step(&mut self, byte: u8) -> State {
         match (self.state, byte) {
             (State::Start, b'\r') => State::StartLf,
             (State::Start | State::StartLf, b'\n') => State::Start,
-            (State::Start, _) => {
-                self.hash = byte == b'#';
-                State::RequestLine
-            }
+            (State::Start, _) => self.request_line_byte(LinePart::Method, byte),
+            (State::RequestLine(part), _) => self.request_line_byte(part, byte),
             (State::LineLf, b'\n') => State::LineStart,
             (State::LineStart, b'\r') => State::HeadLf,
             (State::LineStart | State::HeadLf, b'\n') => self.end_head(),
@@ -244,6 +293,17 @@ impl Scanner {
         State::Stopped
     }
 
+    fn request_line_byte(&mut self, part: LinePart, byte: u8) -> State {
+        self.hash |= byte == b'#';
+        State::RequestLine(match (part, byte) {
+            (_, b'\r' | b'\n') => return end_line(byte),
+            (LinePart::Method, b' ') => LinePart::Path,
+            (LinePart::Path, b'?') => LinePart::Query,
+            (_, b' ') => LinePart::Version,
+            _ => part,
+        })
+    }
+
     fn name_byte(&mut self, byte: u8) -> State {
         if let Some(kept) = self.name.get_mut(self.name_length) {
             *kept = byte.to_ascii_lowercase();
@@ -256,7 +316,10 @@ impl Scanner {
         match self.name.get(..self.name_length) {
             Some(CONTENT_LENGTH) => State::Length(Part::Before),
             Some(TRANSFER_ENCODING) => State::Encoding(Part::Before, 0),
-            _ => State::Value,
+            name => {
+                self.upgrade |= name == Some(UPGRADE);
+                State::Value
+            }
         }
     }
 
@@ -310,6 +373,9 @@ impl Scanner {
         let hash = std::mem::take(&mut self.hash);
         let number = self.heads;
         self.heads += 1;
+        if std::mem::take(&mut self.upgrade) {
+            self.violations.0.upgrades_pending.fetch_add(1, Ordering::AcqRel);
+        }
         let violation = match (length, encoding) {
             (Some(_), Encoding::Chunked | Encoding::Other) => Some(Violation::TwoLengths),
             _ => hash.then_some(Violation::Fragment),
@@ -359,7 +425,7 @@ mod tests {
             .into_iter()
             .map(|size| {
                 let mut scanner = Scanner::default();
-                stream.as_bytes().chunks(size).for_each(|piece| scanner.feed(piece));
+                stream.as_bytes().chunks(size).for_each(|piece| drop(scanner.feed(piece)));
                 let violations = scanner.violations();
                 (0..9).find_map(|n| violations.violation(n).map(|f| (n, f)))
             })
@@ -500,6 +566,25 @@ mod tests {
         ] {
             let stream = format!("POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n{body}");
             assert_eq!(violation(&stream), Some((1, Violation::AmbiguousFraming)), "{body:?}");
+        }
+    }
+
+    #[test]
+    fn only_request_targets_are_escaped() {
+        let request = |target: &str| format!("M`T {target} HTTP/1.1\r\nX: <\"\r\nContent-Length: 6\r\n\r\nA /<ä");
+        let (raw, escaped) = (request("/<`\"ä?<>`\"{ä"), request("/%3C%60\"%C3%A4?%3C%3E`%22{%C3%A4"));
+        let upgrade = "GET / HTTP/1.1\r\nUpgrade: x\r\n\r\n";
+        for size in [1, 2, 7, 4096] {
+            let mut scanner = Scanner::default();
+            let violations = scanner.violations();
+            let mut feed = |text: &str| {
+                let pieces = text.as_bytes().chunks(size).flat_map(|piece| scanner.feed(piece).unwrap_or(piece.into()));
+                String::from_utf8(pieces.collect()).unwrap()
+            };
+            assert_eq!(feed(&raw.repeat(2)), escaped.repeat(2));
+            assert_eq!(feed(&format!("{upgrade}{raw}")), format!("{upgrade}{raw}"), "this may be tunneled data");
+            violations.decline_upgrade();
+            assert_eq!(feed(&raw), escaped);
         }
     }
 

@@ -8,6 +8,14 @@ pub mod validate;
 
 use http::StatusCode;
 
+/// Returns how many HTTP/1 header fields fit in a head of `head_bytes`.
+///
+/// A field counts as at least 32 bytes, as in HTTP/2 (RFC 9113 section 6.5.2).
+pub(crate) fn max_header_fields(head_bytes: u32) -> usize {
+    // A `HeaderMap` panics beyond 24,576 names.
+    head_bytes.min(config::ClientLimits::HEAD_BYTES_MAX) as usize / 32
+}
+
 /// Parses the status code of a final (non-1xx) response.
 pub(crate) fn final_status(code: u16) -> Result<StatusCode, String> {
     StatusCode::from_u16(code)

@@ -1,11 +1,15 @@
-//! Rejects malformed and ambiguous requests (RFC 9112 sections 3.2 and 6.1, RFC 9113 section 8.3).
+//! Rejects malformed and ambiguous messages (RFC 9112 sections 3.2 and 6.1, RFC 9113 section 8.3).
 
-use http::header::{HOST, TRANSFER_ENCODING};
+use http::header::{CONTENT_LENGTH, HOST, TRANSFER_ENCODING};
 use http::request::Parts;
 use http::uri::Scheme;
-use http::{Method, StatusCode, Version};
+use http::{HeaderMap, Method, Response, StatusCode, Version};
+use hyper::body::{Body, Incoming};
 
 use super::head_guard::Violation;
+
+/// The host of an HTTP/1.0 request without `Host`, as in ingress-nginx. No Ingress can claim it.
+const NO_HOST: &[u8] = b"_";
 
 /// The HTTP authority of a request. Routing, logging and forwarding all use this value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,20 +53,43 @@ pub fn check(head: &Parts, violation: Option<Violation>, tls: bool) -> Result<Au
     Ok(authority)
 }
 
+/// Makes a response's `Content-Length` agree with the body that hyper reads (RFC 9112 section 6.3).
+///
+/// # Errors
+/// Fails if the body has a transfer coding that the client would not be told about.
+pub fn normalize_framing(response: &mut Response<Incoming>) -> Result<(), &'static str> {
+    if has_unsupported_coding(response.headers()) {
+        return Err("the response has an unsupported Transfer-Encoding");
+    }
+    if response.headers().contains_key(TRANSFER_ENCODING) {
+        response.headers_mut().remove(CONTENT_LENGTH);
+    } else if let Some(length @ 1..) = response.body().size_hint().exact() {
+        // The member may have sent a list, such as `2, 2`.
+        response.headers_mut().insert(CONTENT_LENGTH, length.into());
+    }
+    Ok(())
+}
+
+fn has_unsupported_coding(headers: &HeaderMap) -> bool {
+    let mut codings = headers.get_all(TRANSFER_ENCODING).iter();
+    codings.next().is_some_and(|first| codings.next().is_some() || !first.as_bytes().eq_ignore_ascii_case(b"chunked"))
+}
+
 fn authority_h1(head: &Parts, tls: bool) -> Result<Authority, Rejection> {
-    let mut encodings = head.headers.get_all(TRANSFER_ENCODING).iter();
-    if let Some(encoding) = encodings.next()
-        && (encodings.next().is_some() || !encoding.as_bytes().eq_ignore_ascii_case(b"chunked"))
-    {
+    if has_unsupported_coding(&head.headers) {
         // An unknown transfer coding gets 501 (RFC 9112 section 6.1).
         return Err(Rejection { status: StatusCode::NOT_IMPLEMENTED, why: "unsupported Transfer-Encoding" });
     }
     let mut hosts = head.headers.get_all(HOST).iter();
-    let host = hosts.next().ok_or_else(|| bad("missing Host header"))?;
+    let host = match hosts.next() {
+        Some(host) => host.as_bytes(),
+        None if head.version == Version::HTTP_10 => NO_HOST,
+        None => return Err(bad("missing Host header")),
+    };
     if hosts.next().is_some() {
         return Err(bad("duplicate Host header"));
     }
-    let host = parse(host.as_bytes()).ok_or_else(|| bad("invalid Host header"))?;
+    let host = parse(host).ok_or_else(|| bad("invalid Host header"))?;
     if let Some(target) = head.uri.authority() {
         // An absolute-form target must agree with Host and the connection (RFC 9112 section 3.2.2).
         let scheme = if tls { Scheme::HTTPS } else { Scheme::HTTP };

@@ -293,6 +293,7 @@ impl Inner {
             members: Arc::default(),
             resolver: Arc::new(Resolver::default()),
             keys: Keys::Memory(read.keys.clone()),
+            buffers: Arc::clone(&self.builder.buffers),
         };
         let mut state = State::default();
         // A panic only affects the scratch state. Aborting would lose the previous configuration for good.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use config::{AccessLogFormat, Traces};
+use config::{AccessLogFormat, ClientLimits, Traces};
 use http::Response;
 use http::header::{HeaderValue, STRICT_TRANSPORT_SECURITY};
 use router::{Networks, TrustedProxies};
@@ -18,6 +18,8 @@ pub struct ListenerOptions {
     pub proxy_protocol: Networks,
     /// Trusted proxies and request header changes.
     pub forwarding: ForwardingOptions,
+    /// Client timeouts and the request head limit.
+    pub clients: ClientLimits,
     response_headers: Changes,
     hsts: Option<HeaderValue>,
     /// The access log format.
@@ -43,6 +45,7 @@ impl ListenerOptions {
                 underscores: options.underscores_in_headers,
                 request_headers: Changes::compile(&options.request_headers)?,
             },
+            clients: options.clients,
             response_headers: Changes::compile(&options.response_headers)?,
             hsts: hsts.map_err(|_| "hsts: invalid header value")?,
             access_log: options.access_log,

@@ -70,7 +70,7 @@ pub struct Metrics {
     pub not_live: Gauge,
     /// Member set updates.
     pub member_updates: Counter,
-    /// Open WebSocket and TLS passthrough connections.
+    /// Open upgraded (WebSocket) and TLS passthrough connections.
     pub tunnels_active: Gauge,
     /// Response body bytes.
     pub bytes_sent: Counter,
@@ -156,7 +156,7 @@ impl Metrics {
             resources: gauge(r, "resources", "Loaded resources"),
             not_live: gauge(r, "resources_not_live", "Loaded resources that are not live"),
             member_updates: counter(r, "member_updates", "Member set updates"),
-            tunnels_active: gauge(r, "tunnels_active", "Open WebSocket and TLS passthrough connections"),
+            tunnels_active: gauge(r, "tunnels_active", "Open upgraded (WebSocket) and TLS passthrough connections"),
             bytes_sent: counter(r, "response_bytes", "Response body bytes sent"),
             bytes_received: counter(r, "request_bytes", "Request body bytes received"),
             registry,

@@ -123,7 +123,7 @@ impl RequestRecord {
         headers: &mut HeaderMap,
     ) {
         if recording.unlogged {
-            self.format = AccessLogFormat::Off;
+            self.skip_access_log();
         }
         if let Some((wanted, collector)) = recording.span.as_ref().zip(collector) {
             self.span = Span::begin(wanted, collector, headers).map(Box::new);
@@ -131,6 +131,11 @@ impl RequestRecord {
             self.fragment = Some(fragment.clone());
             self.agent = headers.get(USER_AGENT).cloned();
         }
+    }
+
+    /// Omits this request from the access log.
+    pub fn skip_access_log(&mut self) {
+        self.format = AccessLogFormat::Off;
     }
 
     /// Returns the telemetry outputs.

@@ -1,4 +1,7 @@
 //! Performs upstream HTTP handshakes and keeps a member's idle connections for reuse.
+//!
+//! A connection carries one request at a time, also with HTTP/2. Streams that share a connection share its flow control
+//! window, its stream limit and its errors, so one client could stall or reset the requests of others.
 
 use std::time::Duration;
 
@@ -6,20 +9,26 @@ use futures_util::future::{Either, FutureExt};
 use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::client::conn::{TrySendError, http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 
 use crate::clock;
 use crate::protocol::body::RequestBody;
+use crate::protocol::max_header_fields;
 
-/// The maximum idle HTTP/1.1 connections per member and [`ConnectionKey`].
+/// The maximum idle connections per member and [`ConnectionKey`].
 const IDLE_MAX: usize = 128;
 /// The idle connection timeout.
 const IDLE_MS: u64 = 60_000;
 /// How long to wait for a connection to finish its previous request. A member may respond without reading the body.
 const FINISH_TIMEOUT: Duration = Duration::from_millis(250);
+/// The maximum unread bytes of an HTTP/2 response.
+const STREAM_WINDOW: u32 = 128 << 10;
+/// h2 fails a connection once its unread DATA frames, at 256 bytes each, exceed half of this window. This leaves room
+/// for a stream window full of the smallest gRPC messages, which have 5 bytes.
+const CONNECTION_WINDOW: u32 = 16 << 20;
 
 /// The settings that must match to reuse a connection. Pools share members, but not CA bundles or client certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,26 +97,20 @@ impl Connections {
         let now_ms = clock::now_ms();
         let mut all = self.0.lock();
         let (_, idle) = all.iter_mut().find(|(theirs, _)| *theirs == key)?;
-        let Idle { sender, .. } = std::iter::from_fn(|| idle.pop()).find(|idle| idle.is_usable(now_ms))?;
-        if let Sender::Http2(shared) = &sender {
-            idle.push(Idle { sender: Sender::Http2(shared.clone()), used_ms: now_ms });
-        }
-        Some(sender)
+        std::iter::from_fn(|| idle.pop()).find(|idle| idle.is_usable(now_ms)).map(|idle| idle.sender)
     }
 
     pub(super) fn put(&self, key: ConnectionKey, sender: Sender) {
         let new = Idle { sender, used_ms: clock::now_ms() };
         let mut all = self.0.lock();
         match all.iter_mut().find(|(theirs, _)| *theirs == key) {
-            // Concurrent requests may each have connected, but one HTTP/2 connection is enough.
-            Some((_, idle)) if key.http2 => *idle = vec![new],
             Some((_, idle)) if idle.len() < IDLE_MAX => idle.push(new),
             Some(_) => {}
             None => all.push((key, vec![new])),
         }
     }
 
-    /// Drops expired idle connections. An HTTP/2 connection closes after its last stream.
+    /// Drops expired idle connections.
     pub(crate) fn sweep(&self) {
         let now_ms = clock::now_ms();
         self.0.lock().retain_mut(|(_, idle)| {
@@ -123,7 +126,16 @@ pub(super) async fn handshake(
 ) -> hyper::Result<Sender> {
     let io = TokioIo::new(io);
     if !key.http2 {
-        let (sender, connection) = http1::Builder::new().max_buf_size(key.head_bytes as usize).handshake(io).await?;
+        let (sender, connection) = http1::Builder::new()
+            .max_buf_size(key.head_bytes as usize)
+            .max_headers(max_header_fields(key.head_bytes))
+            .preserve_header_case(true)
+            // One malformed field does not fail the response: it is repaired (RFC 9112 section 5) or dropped.
+            .allow_spaces_after_header_name_in_responses(true)
+            .allow_obsolete_multiline_headers_in_responses(true)
+            .ignore_invalid_headers_in_responses(true)
+            .handshake(io)
+            .await?;
         let (close_on_drop, released) = oneshot::channel();
         // hyper would wait forever for a member that stops reading, holding the client's body and connection.
         let abandoned = released.then(|_| tokio::time::sleep(FINISH_TIMEOUT));
@@ -137,12 +149,11 @@ pub(super) async fn handshake(
         });
         return Ok(Sender::Http1 { sender, _close_on_drop: close_on_drop });
     }
+    // gRPC servers close connections that send PINGs, so neither keep-alive nor the adaptive window is enabled.
     let (sender, connection) = http2::Builder::new(TokioExecutor::new())
-        .timer(TokioTimer::new())
-        .adaptive_window(true)
-        // PINGs detect members that vanish without closing.
-        .keep_alive_interval(Duration::from_secs(20))
-        .keep_alive_timeout(Duration::from_secs(10))
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_send_buf_size(STREAM_WINDOW as usize)
         .max_header_list_size(key.head_bytes)
         .handshake(io)
         .await?;

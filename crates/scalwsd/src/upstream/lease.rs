@@ -5,7 +5,7 @@ use config::UpstreamProtocol;
 use super::Pool;
 use super::connections::{ConnectionKey, Sender, handshake};
 use super::member::{ConnectError, Load, Member};
-use super::member_stream::MemberStream;
+use super::member_stream::{MemberStream, enable_keepalive};
 use crate::protocol::body::BodyObserver;
 
 /// The default and minimum size limit for a response head.
@@ -27,7 +27,7 @@ impl Lease {
 
     /// Returns the connection for reuse. The request and the response must be complete.
     pub fn release(self) {
-        if matches!(self.sender, Sender::Http1 { .. }) && !self.sender.is_closed() {
+        if !self.sender.is_closed() {
             self.load.member().connections().put(self.key, self.sender);
         }
     }
@@ -54,22 +54,21 @@ impl Pool {
         member: &Member,
         key: ConnectionKey,
         connect_ms: u64,
-        websocket: bool,
+        upgrade: bool,
     ) -> Result<Sender, ConnectError> {
         let address = member.address;
         let refused = |why: String| ConnectError::Refused { address, why };
         let stream = member.connect(connect_ms).await?;
-        let stream = MemberStream::new(stream, websocket || key.http2).map_err(|e| refused(e.to_string()))?;
+        if key.http2 {
+            enable_keepalive(&stream).map_err(|e| refused(e.to_string()))?;
+        }
+        let stream = MemberStream::new(stream, upgrade).map_err(|e| refused(e.to_string()))?;
         let sender = match &self.tls {
             None => handshake(stream, key).await,
             Some(tls) => {
                 Box::pin(async { Ok(handshake(tls.connect(stream, address, connect_ms).await?, key).await) }).await?
             }
         };
-        let sender = sender.map_err(|e| refused(e.to_string()))?;
-        if let Sender::Http2(shared) = &sender {
-            member.connections().put(key, Sender::Http2(shared.clone()));
-        }
-        Ok(sender)
+        sender.map_err(|e| refused(e.to_string()))
     }
 }

@@ -1,10 +1,11 @@
-//! Sets `TCP_USER_TIMEOUT` on upstream connections, so that a dead node is detected in time to retry.
+//! Sets `TCP_USER_TIMEOUT` and TCP keepalive on upstream connections, so that a dead node is detected early.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
-use rustix::net::sockopt::set_tcp_user_timeout;
+use rustix::net::sockopt::{self, set_tcp_user_timeout};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -13,6 +14,14 @@ const UNACKNOWLEDGED_MS: u32 = 10_000;
 /// The bytes that any member's kernel can buffer. Beyond this, a slow reader looks like a dead node, so the timeout is
 /// disabled for the rest of the connection.
 const MIN_RECEIVE_BUFFER: usize = 16 * 1024;
+
+/// Fails a quiet connection within 15 s of the loss of its peer. gRPC streams often have a read timeout of hours.
+pub(crate) fn enable_keepalive(stream: &TcpStream) -> io::Result<()> {
+    sockopt::set_tcp_keepidle(stream, Duration::from_secs(5))?;
+    sockopt::set_tcp_keepintvl(stream, Duration::from_secs(2))?;
+    sockopt::set_tcp_keepcnt(stream, 5)?;
+    Ok(sockopt::set_socket_keepalive(stream, true)?)
+}
 
 /// A TCP connection to a member.
 #[derive(Debug)]
@@ -23,12 +32,12 @@ pub(crate) struct MemberStream {
 }
 
 impl MemberStream {
-    /// Sets the timeout unless the protocol is `duplex` (WebSocket, HTTP/2), where a healthy peer may stop reading.
-    pub(crate) fn new(stream: TcpStream, duplex: bool) -> io::Result<MemberStream> {
-        if !duplex {
+    /// Sets the timeout unless the connection is for an `upgrade`, after which a healthy peer may stop reading.
+    pub(crate) fn new(stream: TcpStream, upgrade: bool) -> io::Result<MemberStream> {
+        if !upgrade {
             set_tcp_user_timeout(&stream, UNACKNOWLEDGED_MS)?;
         }
-        Ok(MemberStream { stream, written_since_read: (!duplex).then_some(0) })
+        Ok(MemberStream { stream, written_since_read: (!upgrade).then_some(0) })
     }
 
     fn wrote(&mut self, bytes: usize) -> io::Result<usize> {

@@ -18,13 +18,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use config::{Name, Retry, UpstreamProtocol};
-use http::header::{CONTENT_LENGTH, HOST, TE};
+use http::header::{CONTENT_LENGTH, HOST, TE, TRANSFER_ENCODING};
 use http::uri::Scheme;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version};
+use hyper::body::Body;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use crate::protocol::body::{RequestBody, ResponseBody};
+use crate::protocol::body::{Account, RequestBody, ResponseBody};
 pub use balancing::Strategy;
 pub use lease::Lease;
 use member::Load;
@@ -46,6 +47,8 @@ pub struct Pool {
     pub targets: Arc<Targets>,
     /// The upstream TLS settings.
     pub tls: Option<Box<MemberTls>>,
+    /// Charged for the buffered bodies of requests to this pool.
+    pub account: Account,
 }
 
 /// A failure to get a response from a pool.
@@ -98,7 +101,7 @@ impl Pool {
     pub async fn send(&self, request: Request<Bytes>, limit: Duration) -> Result<Response<ResponseBody>, SendError> {
         let deadline = Instant::now() + limit;
         let UpstreamResponse { response, lease } = self.send_head(request, deadline).await?;
-        Ok(response.map(|body| ResponseBody::upstream(body, 0, Some(deadline), Box::new(lease))))
+        Ok(ResponseBody::upstream(response, 0, Some(deadline), Box::new(lease)))
     }
 
     /// Like [`Pool::send`], but `deadline` covers only the response head.
@@ -153,10 +156,16 @@ impl Pool {
         }
     }
 
-    /// Sets the HTTP version, and converts `Host` to `:authority` for HTTP/2 (RFC 9113 section 8.3.1).
+    /// Sets the HTTP version and the framing, and converts `Host` to `:authority` for HTTP/2 (RFC 9113 section 8.3.1).
     fn adapt_to_protocol(&self, request: &mut Request<RequestBody>) -> Result<(), SendError> {
         match self.protocol {
-            UpstreamProtocol::Http1 => *request.version_mut() = Version::HTTP_11,
+            UpstreamProtocol::Http1 => {
+                *request.version_mut() = Version::HTTP_11;
+                // Without this header, hyper drops the body of a GET or HEAD request.
+                if request.body().size_hint().exact().is_none() {
+                    request.headers_mut().insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
+                }
+            }
             UpstreamProtocol::H2 => {
                 let mut uri = std::mem::take(request.uri_mut()).into_parts();
                 uri.scheme = Some(if self.tls.is_some() { Scheme::HTTPS } else { Scheme::HTTP });

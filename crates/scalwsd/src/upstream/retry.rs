@@ -2,6 +2,8 @@
 //!
 //! A request that reached no member is safe to retry. Any other is retried only if its body is fully buffered and its
 //! method is idempotent (or `nonIdempotent` is set). The route's [`Retry`] selects which failures qualify.
+//!
+//! `Attempts::attempt` maps each outcome to a `Decision`. The tests are in `tests/it/retries.rs`.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -16,6 +18,7 @@ use super::member::{ConnectError, Load};
 use super::{Lease, Pool, SendError, Strategy, Timeouts};
 use crate::clock;
 use crate::protocol::body::{BodyError, Progress, RequestBody, Stage};
+use crate::protocol::validate::normalize_framing;
 
 /// The retries for subrequests and TLS passthrough, which have no route setting.
 pub(super) const DEFAULT_RETRIES: u8 = 2;
@@ -92,7 +95,10 @@ impl From<BodyError> for SendError {
     fn from(error: BodyError) -> SendError {
         match error {
             BodyError::TooLarge => SendError::new(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
-            BodyError::Short => SendError::new(StatusCode::BAD_REQUEST, error.to_string()),
+            BodyError::Truncated => SendError::new(StatusCode::BAD_REQUEST, error.to_string()),
+            BodyError::NoBufferSpace | BodyError::Buffer(_) => {
+                SendError::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
+            }
             BodyError::TimedOut => SendError::new(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body"),
             BodyError::Http(error) => {
                 SendError::new(StatusCode::BAD_REQUEST, format!("failed to read the request body: {error}"))
@@ -157,29 +163,34 @@ impl Attempts<'_> {
         observer: &impl AttemptObserver,
     ) -> (Result<UpstreamResponse, SendError>, Decision) {
         let (member, key) = (load.member(), self.pool.connection_key(self.head_bytes));
-        let websocket = request.headers().contains_key(UPGRADE);
-        let idle = if fresh || websocket { None } else { member.connections().reuse(key).await };
+        let upgrade = request.headers().contains_key(UPGRADE);
+        let idle = if fresh || upgrade { None } else { member.connections().reuse(key).await };
         let (mut sender, reused) = match idle {
             Some(sender) => (sender, true),
             None => {
                 let connect_ms = self.timeouts.connect_within(self.deadline);
                 // Boxed, because the handshake future is large and rarely needed.
-                match Box::pin(self.pool.connect(member, key, connect_ms, websocket)).await {
+                match Box::pin(self.pool.connect(member, key, connect_ms, upgrade)).await {
                     Ok(sender) => (sender, false),
                     Err(error) => return self.connect_failed(error, &load, observer),
                 }
             }
         };
         let idempotent = request.method().is_idempotent();
-        let replayable =
-            self.retries > 0 && (idempotent || self.retry.non_idempotent) && request.body().fully_buffered().is_some();
+        let may_resend = self.retries > 0 && (idempotent || self.retry.non_idempotent);
+        let copy = if may_resend { try_clone(request) } else { None };
+        let replayable = copy.is_some();
         let sent = {
-            let sending = pin!(sender.send(if replayable { clone_request(request) } else { std::mem::take(request) }));
+            let sending = pin!(sender.send(copy.unwrap_or_else(|| std::mem::take(request))));
             self.timeouts.wait(sending, self.progress, self.deadline).await
         };
         let (error, decision) = match sent {
-            Ok(Ok(response)) => {
+            Ok(Ok(mut response)) => {
                 member.record_success();
+                if let Err(why) = normalize_framing(&mut response) {
+                    let error = SendError::new(StatusCode::BAD_GATEWAY, format!("{}: {why}", member.address));
+                    return (Err(error), Decision::Stop);
+                }
                 let decision = Decision::RetryOtherMember
                     .only_if(replayable && self.retry.on_status.contains(&response.status().as_u16()));
                 return (Ok(UpstreamResponse { response, lease: Lease { load, key, sender } }), decision);
@@ -254,12 +265,13 @@ fn timed_out(stage: Stage, address: SocketAddr) -> SendError {
     }
 }
 
-/// The body must be fully buffered.
-fn clone_request(request: &Request<RequestBody>) -> Request<RequestBody> {
-    let mut copy = Request::new(request.body().fully_buffered().cloned().unwrap_or_default().into());
+/// Returns a copy of a request whose body is fully buffered.
+fn try_clone(request: &Request<RequestBody>) -> Option<Request<RequestBody>> {
+    let mut copy = Request::new(request.body().try_clone()?);
     *copy.method_mut() = request.method().clone();
     *copy.uri_mut() = request.uri().clone();
     *copy.version_mut() = request.version();
     *copy.headers_mut() = request.headers().clone();
-    copy
+    *copy.extensions_mut() = request.extensions().clone();
+    Some(copy)
 }

@@ -13,7 +13,7 @@ use crate::protocol::body::{Progress, Stage};
 pub struct Timeouts {
     /// For the TCP handshake, and separately for the TLS handshake.
     pub connect_ms: u64,
-    /// Between two reads. Also the WebSocket idle timeout.
+    /// Between two reads. Also the idle timeout of upgraded connections.
     pub idle_ms: u64,
     /// Between two writes of the request's body.
     pub send_ms: u64,

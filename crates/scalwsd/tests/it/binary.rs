@@ -114,6 +114,17 @@ fn standalone_mode_reloads_on_sighup_and_rejects_invalid_files() {
     assert_eq!(status(port, "a.example"), None);
 }
 
+#[test]
+fn a_standalone_file_may_use_one_anchor_500_times() {
+    let dir = tempfile::tempdir().unwrap();
+    let (path, port) = (dir.path().join("scalws.yaml"), free_port());
+    let hosts: String = (0..500).map(|n| format!("  - {{domain: h{n}.example, routes: *routes}}\n")).collect();
+    std::fs::write(&path, file(port, "204").replace("routes:", "routes: &routes") + &hosts).unwrap();
+    let admin = dir.path().join("admin.sock");
+    let _process = Process::start(&["--config", path.to_str().unwrap(), "--admin", admin.to_str().unwrap()]);
+    until(|| status(port, "h499.example").filter(|s| *s == 204));
+}
+
 /// `POST /v1/reload` with plain bytes.
 fn reload(admin: &Path) -> String {
     let mut stream = std::os::unix::net::UnixStream::connect(admin).unwrap();

@@ -77,26 +77,44 @@ async fn a_local_response_survives_a_full_upload() {
 }
 
 #[tokio::test]
-async fn only_a_fully_buffered_body_gains_a_content_length() {
+async fn request_trailers_are_forwarded_only_without_buffering() {
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    let trailed = format!("{POST}Trailer: x-sum\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\nx-sum: 7\r\n\r\n");
+    for (streamed, trailers) in [(true, Some(r#"{"x-sum": "7"}"#)), (false, None)] {
+        fixture.serve("a.example", &[&backend.address], limit(None, streamed)).await;
+        let reply = send(&mut connect(fixture.http).await, &trailed).await;
+        assert_eq!(reply.echo()["trailers"].as_str(), trailers);
+        assert_eq!(reply.upstream_header("trailer").is_empty(), !streamed);
+    }
+}
+
+#[tokio::test]
+async fn a_body_in_a_file_is_sent_again_on_a_retry() {
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    let failing = scripted(|_, mut stream| async move { drop(stream.read_exact(&mut vec![0; MIB]).await) }).await;
+    fixture.serve("a.example", &[&failing.0, &backend.address], limit(Some(0), false)).await;
+    let long: String = (0..MIB / 4).map(|number| format!("{number:06}")).collect();
+    while failing.1.load(std::sync::atomic::Ordering::SeqCst) == 0 {
+        let reply = send(&mut connect(fixture.http).await, &chunked(&long).replacen("POST", "PUT", 1)).await;
+        assert!(reply.echo()["body"] == long, "the body changed");
+    }
+}
+
+#[tokio::test]
+async fn a_failed_file_write_fails_only_a_body_without_a_length() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], limit(Some(0), false)).await;
-    let long: String = (0..MIB / 5).map(|number| format!("{number:06}")).collect();
-    for (body, request, has_length) in
-        [("hello", chunked("hello"), true), (&long, chunked(&long), false), (&long, with_length(&long), true)]
-    {
-        let reply = send(&mut connect(fixture.http).await, &request).await;
-        assert!(reply.echo()["body"] == body, "a body of {} bytes changed", body.len());
-        assert_eq!(reply.upstream_header("content-length").pop(), has_length.then(|| body.len().to_string()));
-    }
-    let trailed = format!("{POST}Trailer: x-sum\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\nx-sum: 7\r\n\r\n");
-    assert_eq!(send(&mut connect(fixture.http).await, &trailed).await.echo()["trailers"], r#"{"x-sum": "7"}"#);
+    std::fs::remove_dir(fixture.dir.path().join("buffers")).unwrap();
+    let long: String = (0..MIB / 4).map(|number| format!("{number:06}")).collect();
+    assert_eq!(send(&mut connect(fixture.http).await, &chunked(&long)).await.status, 503);
+    assert!(send(&mut connect(fixture.http).await, &with_length(&long)).await.echo()["body"] == long);
 }
 
 #[tokio::test]
 async fn a_failure_while_buffering_never_reaches_a_member() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
-    let buffered = |f: &mut ForwardAction| (f.options.stream_request, f.timeouts.idle_ms) = (false, Some(50));
-    fixture.serve("a.example", &[&backend.address], buffered).await;
+    fixture.listen_with(serde_json::json!({"clients": {"bodyMs": 50}})).await;
+    fixture.serve("a.example", &[&backend.address], limit(None, false)).await;
     for (rest, status) in
         [("Content-Length: 9\r\n\r\nhalf", 408), ("Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\nz\r\n", 400)]
     {

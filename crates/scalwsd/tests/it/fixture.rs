@@ -15,6 +15,7 @@ use proxy_api::record::encode_transaction;
 use proxy_api::{CONFIG_FILE, Digest, JournalFile, JournalReader, KEYS_DIR, Key, MEMBERS_FILE, Record, Tree, digest};
 use scalwsd::app::Worker;
 use scalwsd::listener::Sockets;
+use scalwsd::protocol::body::Buffers;
 use scalwsd::reload::{ReloadError, Source};
 use scalwsd::resource::Keys;
 use scalwsd::telemetry::Telemetry;
@@ -49,7 +50,18 @@ impl Fixture {
     }
 
     pub(crate) async fn with_log(log: Destination) -> Fixture {
+        Fixture::start(log, Buffers::MEMORY_BYTES, 1 << 30).await
+    }
+
+    /// With these budgets in bytes for buffering bodies.
+    pub(crate) async fn with_buffers(memory: u64, disk: u64) -> Fixture {
+        Fixture::start(Destination::Off, memory, disk).await
+    }
+
+    async fn start(log: Destination, memory: u64, disk: u64) -> Fixture {
         let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("buffers")).unwrap();
+        let buffers = Buffers::new(memory, dir.path().join("buffers"), disk);
         let keeper = Keeper::new();
         let (http, https) = (keeper.pin(0).unwrap(), keeper.pin(0).unwrap());
         let listener = tokio::net::UnixListener::bind(dir.path().join("keeper")).unwrap();
@@ -60,7 +72,7 @@ impl Fixture {
         let mut line = Vec::new();
         Record::Journal { id: JOURNAL.to_owned() }.encode_into(&mut line);
         journal.append(&line).unwrap();
-        let worker = start(dir.path().to_owned(), log).await;
+        let worker = start(dir.path().to_owned(), log, buffers).await;
         let mut fixture = Fixture { dir, keeper, worker, http, https, journal, tree: Tree::default(), commit: 0 };
         let listeners = [listener_on(http, ListenerProtocol::Http), listener_on(https, ListenerProtocol::Tls)];
         fixture.commit(listeners).await;
@@ -69,7 +81,7 @@ impl Fixture {
 
     /// Starts a second worker on the same volume and keeper, as after a crash.
     pub(crate) async fn another_worker(&self) -> Worker {
-        start(self.dir.path().to_owned(), Destination::Off).await
+        start(self.dir.path().to_owned(), Destination::Off, Buffers::none()).await
     }
 
     /// Commits, reloads and accepts.
@@ -154,14 +166,14 @@ impl Fixture {
     }
 }
 
-async fn start(volume: PathBuf, log: Destination) -> Worker {
+async fn start(volume: PathBuf, log: Destination, buffers: Arc<Buffers>) -> Worker {
     let client = process::sockets::Client::connect(volume.join("keeper")).await.unwrap();
     let (reader, accepted) = JournalReader::open(&volume.join(CONFIG_FILE)).unwrap();
     let telemetry = Telemetry::new(&log).unwrap();
     let rules = AddressRules { allow_loopback: true, own: Vec::new() };
     let source = Source::Volume(Box::new(reader));
     let keys = Keys::Directory(volume.join(KEYS_DIR));
-    let worker = Worker::new(source, keys, Sockets::Keeper(client), rules, telemetry).unwrap();
+    let worker = Worker::new(source, keys, Sockets::Keeper(client), rules, telemetry, buffers).unwrap();
     worker.loader.load_volume(accepted, Some(volume.join(MEMBERS_FILE))).await.unwrap();
     worker
 }
@@ -222,8 +234,12 @@ pub(crate) fn pool_name(service: &str) -> PoolName {
 }
 
 pub(crate) fn pool(service: &str, protocol: UpstreamProtocol) -> Edit {
-    let body = PoolBody { members: MemberSource::Set(set_name(service)), protocol, tls: None };
-    put(Kind::Pool, pool_name(service).to_name(), None, &Body::Pool(body))
+    pool_named(&pool_name(service), protocol)
+}
+
+pub(crate) fn pool_named(name: &PoolName, protocol: UpstreamProtocol) -> Edit {
+    let body = PoolBody { members: MemberSource::Set(set_name(&name.service)), protocol, tls: None };
+    put(Kind::Pool, name.to_name(), None, &Body::Pool(body))
 }
 
 pub(crate) fn pool_id(service: &str) -> ResourceId {

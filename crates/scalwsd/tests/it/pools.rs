@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use crate::backend::{Backend, responding, scripted};
 use crate::client::{connect, get, send, within};
 use crate::fixture::{Fixture, act, certificate, certificate_name, forward_to, fragment, host, pool_id, raw, set_name};
-use crate::websocket::{ACCEPT, UPGRADE_REQUEST};
+use crate::upgrades::{ACCEPT, UPGRADE_REQUEST};
 
 type Issued = CertifiedIssuer<'static, KeyPair>;
 

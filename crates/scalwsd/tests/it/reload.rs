@@ -131,6 +131,7 @@ async fn an_empty_volume_is_not_ready() {
         scalwsd::listener::Sockets::Own,
         scalwsd::upstream::dns::AddressRules::default(),
         scalwsd::telemetry::Telemetry::new(&Destination::Off).unwrap(),
+        scalwsd::protocol::body::Buffers::none(),
     )
     .unwrap();
     worker.loader.load_volume(accepted, Some(dir.path().join("members.jsonl"))).await.unwrap();

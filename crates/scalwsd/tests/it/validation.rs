@@ -50,7 +50,6 @@ async fn ambiguous_requests_are_refused_and_the_connection_ends() {
         ("a list of lengths", "400", "POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 4, 4\r\n\r\nabcd"),
         ("a signed length", "400", "POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: +4\r\n\r\nabcd"),
         ("no Host", "400", "GET / HTTP/1.1\r\n\r\n"),
-        ("no Host in 1.0", "400", "GET / HTTP/1.0\r\n\r\n"),
         ("two Hosts", "400", "GET / HTTP/1.1\r\nHost: a.example\r\nHost: a.example\r\n\r\n"),
         ("an empty Host", "400", "GET / HTTP/1.1\r\nHost:\r\n\r\n"),
         ("a user in Host", "400", "GET / HTTP/1.1\r\nHost: x@a.example\r\n\r\n"),
@@ -158,7 +157,7 @@ async fn paths_that_two_servers_may_read_differently_are_refused() {
 }
 
 #[tokio::test]
-async fn only_websocket_upgrades_and_others_are_ignored() {
+async fn an_upgrade_to_h2c_is_ignored() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;
     let request = "GET / HTTP/1.1\r\nHost: a.example\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n\r\n";

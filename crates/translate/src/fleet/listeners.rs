@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use config::{
-    AccessLogFormat, Body, CertificateName, Envelope, Forwarded, HeaderChanges, Kind, ListenerBody, ListenerName,
-    ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, Traces, UnknownName,
+    AccessLogFormat, Body, CertificateName, ClientLimits, Envelope, Forwarded, HeaderChanges, Kind, ListenerBody,
+    ListenerName, ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, Traces, UnknownName,
 };
 
 use crate::cluster::FleetSettings;
 use crate::ingress::rules::Rules;
-use crate::objects::{AccessLog, ForwardedSettings, Hsts, IngressSettings, TlsVersion};
+use crate::objects::{AccessLog, ClientSettings, ForwardedSettings, Hsts, IngressSettings, TlsVersion};
 
 /// Returns both listeners. They are open even if the fleet serves nothing.
 pub(super) fn listeners(
@@ -45,6 +45,7 @@ fn options(settings: &IngressSettings, traces: Option<Traces>) -> ListenerOption
     ListenerOptions {
         proxy_protocol: settings.proxy_protocol.clone(),
         forwarded: forwarded(&settings.forwarded),
+        clients: client_limits(settings.clients),
         underscores_in_headers: settings.headers.allow_underscores,
         request_headers: changes(&settings.headers.request, &[]),
         response_headers: changes(&settings.headers.response, &settings.headers.hide),
@@ -56,6 +57,17 @@ fn options(settings: &IngressSettings, traces: Option<Traces>) -> ListenerOption
         },
         traces,
         ..ListenerOptions::default()
+    }
+}
+
+fn client_limits(settings: ClientSettings) -> ClientLimits {
+    let ms = |seconds| u64::from(seconds) * 1000;
+    ClientLimits {
+        keep_alive_ms: ms(settings.keep_alive_timeout),
+        header_ms: ms(settings.header_timeout),
+        body_ms: ms(settings.body_timeout),
+        send_ms: ms(settings.send_timeout),
+        head_bytes: settings.max_header_bytes,
     }
 }
 

@@ -9,7 +9,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::listener_settings::{
-    AccessLog, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts, PublicPorts, TlsSettings, Tracing,
+    AccessLog, ClientSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts, PublicPorts, TlsSettings,
+    Tracing,
 };
 use super::settings_schema::{HEADER, SUBDOMAIN, URL, header_names, namespaces, networks, paths, retry_conditions};
 
@@ -61,6 +62,8 @@ pub struct IngressSettings {
     /// `proxy-real-ip-cidr`).
     #[schemars(schema_with = "networks")]
     pub proxy_protocol: Vec<Network>,
+    /// Timeouts and limits for clients.
+    pub clients: ClientSettings,
     /// Header settings for all requests and responses.
     pub headers: HeaderSettings,
     /// The access log format (`log-format-upstream`, `disable-access-log`).
@@ -87,6 +90,7 @@ impl Default for IngressSettings {
             hsts: Hsts::default(),
             forwarded: ForwardedSettings::default(),
             proxy_protocol: Vec::new(),
+            clients: ClientSettings::default(),
             headers: HeaderSettings::default(),
             access_log: AccessLog::default(),
             tracing: Tracing::default(),

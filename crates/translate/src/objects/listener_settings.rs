@@ -126,6 +126,40 @@ pub struct HeaderSettings {
     pub hide: Vec<String>,
 }
 
+/// Timeouts and limits for clients. Changes apply to new connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ClientSettings {
+    /// How long a connection may wait for its next request, in seconds. Set it above the idle timeout of the load
+    /// balancer (`keep-alive`).
+    #[schemars(range(min = 1, max = 86_400))]
+    pub keep_alive_timeout: u32,
+    /// The timeout for reading an HTTP/1 request head, in seconds (`client-header-timeout`).
+    #[schemars(range(min = 1, max = 86_400))]
+    pub header_timeout: u32,
+    /// The timeout between two reads of a request body that is being buffered, in seconds (`client-body-timeout`).
+    #[schemars(range(min = 1, max = 86_400))]
+    pub body_timeout: u32,
+    /// How long a client may accept nothing of a response, in seconds.
+    #[schemars(range(min = 1, max = 86_400))]
+    pub send_timeout: u32,
+    /// The maximum size of the request line and all headers, in bytes (`large-client-header-buffers`).
+    #[schemars(range(min = 1024, max = 524_288))]
+    pub max_header_bytes: u32,
+}
+
+impl Default for ClientSettings {
+    fn default() -> ClientSettings {
+        ClientSettings {
+            keep_alive_timeout: 75,
+            header_timeout: 60,
+            body_timeout: 60,
+            send_timeout: 60,
+            max_header_bytes: 64 << 10,
+        }
+    }
+}
+
 /// The access log format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[allow(missing_docs, reason = "comments on variants make a schema that no API server takes")]

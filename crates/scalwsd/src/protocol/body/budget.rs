@@ -1,85 +1,130 @@
-//! Limits the memory used for buffering bodies. When a budget is exhausted, bodies are streamed instead.
+//! Limits the memory and disk space used for buffering bodies, and shares them between namespaces.
+//!
+//! A namespace may hold as much of a budget as it leaves free for the others, so busy namespaces converge on equal
+//! shares. A quarter of each budget is set aside for small amounts, so that they cannot starve the remaining ones.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::Arc;
 
-use bytes::Bytes;
+use parking_lot::Mutex;
 
-/// For request bodies buffered before a member is selected.
-pub(super) static REQUESTS: Budget = Budget::of(32 << 20);
-/// For responses read ahead of the client.
-pub(super) static RESPONSES: Budget = Budget::of(32 << 20);
-/// For request bodies copied to mirrors.
-pub(super) static MIRRORS: Budget = Budget::of(16 << 20);
+/// The number of namespaces that can draw on the reserved quarter of a budget at once.
+const RESERVED_SHARES: u64 = 64;
 
-/// The remaining bytes.
+/// The budgets of the process.
 #[derive(Debug)]
-pub(super) struct Budget(AtomicUsize);
-
-/// A share of a budget, released on drop.
-#[derive(Debug)]
-pub(super) struct Reservation {
-    budget: &'static Budget,
-    bytes: usize,
+pub struct Buffers {
+    /// The directory for request bodies that do not fit in memory.
+    pub(super) directory: PathBuf,
+    pub(super) request_files: Arc<Budget>,
+    pub(super) requests: Arc<Budget>,
+    /// For responses read ahead of the client.
+    pub(super) responses: Arc<Budget>,
+    /// For request bodies copied to mirrors.
+    pub(super) mirrors: Arc<Budget>,
 }
 
-/// A contiguous buffer that is charged to a budget until its last reference is dropped.
+impl Buffers {
+    /// The default memory budget in bytes.
+    pub const MEMORY_BYTES: u64 = 32 << 20;
+
+    /// Allows `memory_bytes` each for requests, responses and mirrors, and `disk_bytes` of files in `directory`.
+    pub fn new(memory_bytes: u64, directory: PathBuf, disk_bytes: u64) -> Arc<Buffers> {
+        let [requests, responses, mirrors, request_files] =
+            [memory_bytes, memory_bytes, memory_bytes, disk_bytes].map(Budget::new);
+        Arc::new(Buffers { directory, request_files, requests, responses, mirrors })
+    }
+
+    /// Returns budgets that allow no buffering, for a configuration that serves no requests.
+    pub fn none() -> Arc<Buffers> {
+        Buffers::new(0, PathBuf::new(), 0)
+    }
+}
+
+/// The budgets, and the namespace that is charged for using them.
+#[derive(Clone, Debug)]
+pub struct Account {
+    /// The budgets of the process.
+    pub buffers: Arc<Buffers>,
+    /// The namespace.
+    pub namespace: Arc<str>,
+}
+
+/// A number of bytes that namespaces share.
 #[derive(Debug)]
-pub(super) struct Buffer {
-    bytes: Vec<u8>,
-    reservation: Reservation,
-    max_bytes: usize,
+pub(super) struct Budget {
+    capacity: u64,
+    usage: Mutex<Usage>,
+}
+
+#[derive(Debug, Default)]
+struct Usage {
+    total: u64,
+    by_namespace: HashMap<Arc<str>, u64>,
+}
+
+/// A namespace's share of a budget, released on drop.
+#[derive(Debug)]
+pub(super) struct Reservation {
+    budget: Arc<Budget>,
+    namespace: Arc<str>,
+    bytes: u64,
 }
 
 impl Budget {
-    const fn of(bytes: usize) -> Budget {
-        Budget(AtomicUsize::new(bytes))
+    fn new(capacity: u64) -> Arc<Budget> {
+        Arc::new(Budget { capacity, usage: Mutex::default() })
     }
 
-    /// Reserves `bytes`, or returns `None` if the budget is too low.
-    pub(super) fn reserve(&'static self, bytes: usize) -> Option<Reservation> {
-        self.take(bytes).then(|| Reservation { budget: self, bytes })
+    /// Returns an empty reservation.
+    pub(super) fn reservation(self: &Arc<Self>, namespace: &Arc<str>) -> Reservation {
+        Reservation { budget: Arc::clone(self), namespace: Arc::clone(namespace), bytes: 0 }
     }
 
-    /// Returns an empty buffer that can grow to `max_bytes`.
-    pub(super) fn buffer(&'static self, max_bytes: usize) -> Buffer {
-        Buffer { bytes: Vec::new(), reservation: Reservation { budget: self, bytes: 0 }, max_bytes }
+    /// Returns whether `namespace` could reserve `bytes` now.
+    pub(super) fn has_room(&self, namespace: &str, bytes: u64) -> bool {
+        self.allows(&self.usage.lock(), namespace, bytes)
     }
 
-    fn take(&self, bytes: usize) -> bool {
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(bytes)).is_ok()
+    fn allows(&self, usage: &Usage, namespace: &str, bytes: u64) -> bool {
+        let Some(free) = (self.capacity - usage.total).checked_sub(bytes) else { return false };
+        let used = usage.by_namespace.get(namespace).unwrap_or(&0) + bytes;
+        let reserved = self.capacity / 4;
+        used <= reserved / RESERVED_SHARES || used <= free.saturating_sub(reserved)
+    }
+}
+
+impl Reservation {
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Grows the reservation to at least `bytes`. Returns `false` if the namespace has used up its share.
+    pub(super) fn grow_to(&mut self, bytes: u64) -> bool {
+        let more @ 1.. = bytes.saturating_sub(self.bytes) else { return true };
+        let mut usage = self.budget.usage.lock();
+        if !self.budget.allows(&usage, &self.namespace, more) {
+            return false;
+        }
+        usage.total += more;
+        *usage.by_namespace.entry(Arc::clone(&self.namespace)).or_default() += more;
+        self.bytes = bytes;
+        true
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.budget.0.fetch_add(self.bytes, Ordering::Relaxed);
-    }
-}
-
-impl Buffer {
-    /// Appends all of `more`, or returns `false`. Capacity depends on bytes received, never on a declared length.
-    pub(super) fn push(&mut self, more: &[u8]) -> bool {
-        let needed = self.bytes.len() + more.len();
-        if needed > self.reservation.bytes {
-            let capacity = needed.max(2 * self.reservation.bytes).min(self.max_bytes);
-            if capacity < needed || !self.reservation.budget.take(capacity - self.reservation.bytes) {
-                return false;
-            }
-            self.reservation.bytes = capacity;
-            self.bytes.reserve_exact(capacity - self.bytes.len());
+        if self.bytes == 0 {
+            return;
         }
-        self.bytes.extend_from_slice(more);
-        true
-    }
-
-    pub(super) fn freeze(self) -> Bytes {
-        Bytes::from_owner(self)
-    }
-}
-
-impl AsRef<[u8]> for Buffer {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
+        let mut usage = self.budget.usage.lock();
+        usage.total -= self.bytes;
+        match usage.by_namespace.get_mut(&self.namespace) {
+            Some(used) if *used > self.bytes => *used -= self.bytes,
+            _ => drop(usage.by_namespace.remove(&self.namespace)),
+        }
     }
 }
 
@@ -87,16 +132,36 @@ impl AsRef<[u8]> for Buffer {
 mod tests {
     use super::*;
 
+    const CAPACITY: u64 = 256 * 100;
+
+    /// Reserves all that the budget gives to a namespace.
+    fn fill(budget: &Arc<Budget>, namespace: impl ToString) -> Reservation {
+        let mut reservation = budget.reservation(&namespace.to_string().into());
+        while reservation.grow_to(reservation.bytes() + 10) {}
+        reservation
+    }
+
     #[test]
-    fn buffers_release_their_budget_on_drop() {
-        static BUDGET: Budget = Budget::of(10);
-        let (mut first, mut second) = (BUDGET.buffer(8), BUDGET.buffer(8));
-        assert!(first.push(b"12345") && first.push(b"678"));
-        assert!(!first.push(b"9"), "a buffer grew beyond its own limit");
-        let buffered = first.freeze().slice(6..);
-        assert!(!second.push(b"abc") && BUDGET.reserve(3).is_none(), "the budget was exceeded");
-        assert_eq!(buffered, "78");
-        drop(buffered);
-        assert!(BUDGET.reserve(10).is_some() && BUDGET.reserve(11).is_none(), "the budget is not what it was");
+    fn greedy_namespaces_neither_starve_another_nor_exceed_the_capacity() {
+        let budget = Budget::new(CAPACITY);
+        let mut reservations: Vec<_> = (0..RESERVED_SHARES).map(|namespace| fill(&budget, namespace)).collect();
+        assert_eq!(reservations[0].bytes(), CAPACITY * 3 / 8);
+        assert!(reservations.iter().all(|reservation| reservation.bytes() >= CAPACITY / 256));
+        reservations.extend((100..200).map(|namespace| fill(&budget, namespace)));
+        assert_eq!(reservations.iter().map(Reservation::bytes).sum::<u64>(), CAPACITY);
+        drop(reservations);
+        let usage = budget.usage.lock();
+        assert_eq!((usage.total, usage.by_namespace.len()), (0, 0));
+    }
+
+    #[test]
+    fn busy_namespaces_converge_on_equal_shares() {
+        let budget = Budget::new(CAPACITY);
+        let mut reservations = [fill(&budget, 0), fill(&budget, 1)];
+        for namespace in [0, 1].repeat(5) {
+            reservations[namespace] = budget.reservation(&"idle".into());
+            reservations[namespace] = fill(&budget, namespace);
+        }
+        assert!(reservations.iter().all(|reservation| reservation.bytes().abs_diff(CAPACITY / 4) <= 20));
     }
 }

@@ -1,9 +1,12 @@
 //! Streams and buffers message bodies, enforcing size limits and timeouts.
 
 mod budget;
+mod buffer;
+mod received;
 mod request;
 mod response;
 
+pub use budget::{Account, Buffers};
 pub use request::{Progress, RequestBody, Stage, UnreadBody};
 pub use response::{BodyObserver, ResponseBody};
 
@@ -19,9 +22,15 @@ pub enum BodyError {
     /// The body exceeds the route's size limit.
     #[error("the body exceeds the route's size limit")]
     TooLarge,
-    /// The body is shorter than its `Content-Length`.
-    #[error("the body is shorter than its Content-Length")]
-    Short,
+    /// The peer reset its HTTP/2 stream before the end of the body.
+    #[error("the stream was reset before the end of the body")]
+    Truncated,
+    /// A body without a length must be buffered, and there is no space for it.
+    #[error("no buffer space is left for the request body")]
+    NoBufferSpace,
+    /// A temporary file could not be used.
+    #[error("failed to buffer the request body: {0}")]
+    Buffer(#[from] std::io::Error),
 }
 
 type Polled = std::task::Poll<Option<Result<hyper::body::Frame<bytes::Bytes>, BodyError>>>;

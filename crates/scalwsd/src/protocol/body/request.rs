@@ -7,19 +7,19 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use http::request::Parts;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
-use super::budget::{self, Buffer};
-use super::{BodyError, Polled};
+use super::buffer::{BodyReader, BodyWriter, MEMORY_MAX, MemoryBuffer};
+use super::received::ReceivedBody;
+use super::{Account, BodyError, Polled};
 use crate::clock;
 use crate::protocol::headers;
 
-/// The maximum buffered bytes per request.
-const BUFFER_MAX: usize = 1 << 20;
 /// The maximum size of a mirrored body in bytes.
 const COPY_MAX: usize = 4 << 20;
 /// The idle and total timeouts for draining an unused body.
@@ -33,7 +33,7 @@ pub enum Stage {
     Sending,
     /// Waiting for the client to send data.
     Receiving,
-    /// The body was read completely.
+    /// The whole body was passed on.
     Done,
     /// The body exceeds its size limit.
     TooLarge,
@@ -59,7 +59,7 @@ impl Progress {
         *self.stage.lock()
     }
 
-    /// Returns whether the body was read completely.
+    /// Returns whether the whole body was passed on.
     pub fn is_done(&self) -> bool {
         self.stage().0 == Stage::Done
     }
@@ -76,26 +76,25 @@ impl Progress {
 /// An upstream request body: the buffered bytes, followed by the rest of the client's stream.
 #[derive(Debug, Default)]
 pub struct RequestBody {
-    buffered: Bytes,
+    buffered: BodyReader,
     rest: Option<Box<Remaining>>,
+    progress: Option<Arc<Progress>>,
 }
 
 #[derive(Debug)]
 struct Remaining {
-    /// A frame that was read but not buffered: trailers, or data that did not fit.
-    next: Option<Frame<Bytes>>,
-    /// `None` after the end of the stream.
-    incoming: Option<Incoming>,
+    /// Data that was read but did not fit in the buffer.
+    next: Option<Bytes>,
+    unread: UnreadBody,
     progress: Arc<Progress>,
     limit: u64,
-    awaits_continue: bool,
     tap: Option<Tap>,
     stripped_trailers: Box<[http::HeaderName]>,
 }
 
 /// Collects a copy of a body as it is read.
 struct Tap {
-    buffer: Buffer,
+    buffer: MemoryBuffer,
     then: Box<dyn FnOnce(Bytes) + Send + Sync>,
 }
 
@@ -107,25 +106,22 @@ impl std::fmt::Debug for Tap {
 
 impl From<Bytes> for RequestBody {
     fn from(buffered: Bytes) -> RequestBody {
-        RequestBody { buffered, rest: None }
+        RequestBody { buffered: buffered.into(), ..RequestBody::default() }
     }
 }
 
 impl RequestBody {
     /// Wraps the client's body, which fails beyond `limit` bytes. The progress is `None` if there is no body.
-    pub fn new(mut unread: UnreadBody, limit: u64) -> (RequestBody, Option<Arc<Progress>>) {
-        let Some(incoming) = unread.incoming.take() else { return (RequestBody::default(), None) };
+    pub fn new(unread: UnreadBody, limit: u64) -> (RequestBody, Option<Arc<Progress>>) {
+        if unread.incoming.is_none() {
+            return (RequestBody::default(), None);
+        }
         let progress = Arc::new(Progress::default());
-        let rest = Remaining {
-            next: None,
-            incoming: Some(incoming),
-            progress: Arc::clone(&progress),
-            limit,
-            awaits_continue: unread.awaits_continue,
-            tap: None,
-            stripped_trailers: Box::default(),
-        };
-        (RequestBody { buffered: Bytes::new(), rest: Some(Box::new(rest)) }, Some(progress))
+        let stripped_trailers = Box::default();
+        let rest =
+            Remaining { next: None, unread, progress: Arc::clone(&progress), limit, tap: None, stripped_trailers };
+        let body = RequestBody { rest: Some(Box::new(rest)), progress: Some(Arc::clone(&progress)), ..Self::default() };
+        (body, Some(progress))
     }
 
     /// Removes trailers with these names, because some upstreams treat trailers as headers.
@@ -135,41 +131,52 @@ impl RequestBody {
         }
     }
 
-    /// Returns the body if it is completely in memory.
-    pub fn fully_buffered(&self) -> Option<&Bytes> {
-        self.rest.is_none().then_some(&self.buffered)
+    /// Returns a copy of the body if all of it is buffered.
+    pub fn try_clone(&self) -> Option<RequestBody> {
+        let copy = || RequestBody { buffered: self.buffered.clone(), rest: None, progress: self.progress.clone() };
+        self.rest.is_none().then(copy)
     }
 
     /// Calls `then` with a copy once the body has been read, unless it fails or is too large. Call this before reading.
-    pub fn copy_to(&mut self, then: impl FnOnce(Bytes) + Send + Sync + 'static) {
-        match &mut self.rest {
-            Some(rest) => rest.tap = Some(Tap { buffer: budget::MIRRORS.buffer(COPY_MAX), then: Box::new(then) }),
-            None => then(self.buffered.clone()),
-        }
+    pub fn copy_to(&mut self, account: &Account, then: impl FnOnce(Bytes) + Send + Sync + 'static) {
+        let Some(rest) = &mut self.rest else { return then(Bytes::new()) };
+        let buffer = MemoryBuffer::new(account.buffers.mirrors.reservation(&account.namespace), COPY_MAX);
+        rest.tap = Some(Tap { buffer, then: Box::new(then) });
     }
 
-    /// Buffers an unread body until it ends, reaches trailers or 1 MiB, or exhausts the budget.
+    /// Buffers an unread body and drops its trailers. Afterwards, the body has an exact length.
+    ///
+    /// If a body with a declared length does not fit, the rest of it is streamed, which does not change its framing.
     ///
     /// # Errors
-    /// Fails if the body is too large or cannot be read.
-    pub async fn buffer(&mut self) -> Result<(), BodyError> {
+    /// Fails if the body is too large or cannot be read, or if it has no declared length and does not fit.
+    pub async fn buffer(&mut self, account: &Account) -> Result<(), BodyError> {
+        let length = self.size_hint().exact();
         let Some(rest) = &mut self.rest else { return Ok(()) };
-        let mut buffer = budget::REQUESTS.buffer(BUFFER_MAX);
-        while let Some(frame) = std::future::poll_fn(|cx| rest.poll_next(cx)).await.transpose()? {
-            match frame.data_ref() {
-                // Most bodies arrive in one frame, which needs no copy.
-                Some(only) if rest.is_finished() && buffer.as_ref().is_empty() => {
-                    *self = RequestBody::from(only.clone());
-                    return Ok(());
-                }
-                Some(data) if buffer.push(data) => {}
-                _ => {
-                    rest.next = Some(frame);
-                    break;
-                }
+        let fits =
+            |length| length <= MEMORY_MAX as u64 || account.buffers.request_files.has_room(&account.namespace, length);
+        if !length.is_none_or(fits) {
+            return Ok(());
+        }
+        let (mut writer, read_timeout) = (BodyWriter::new(account), rest.unread.read_timeout);
+        loop {
+            let frame = timeout(read_timeout, std::future::poll_fn(|cx| rest.poll_next(cx))).await;
+            let frame = frame.map_err(|_| BodyError::TimedOut)?.transpose()?;
+            let Some(Ok(data)) = frame.map(Frame::into_data) else { break };
+            // Most bodies arrive in one frame, which needs no copy.
+            if rest.is_finished() && writer.is_empty() {
+                (self.buffered, self.rest) = (data.into(), None);
+                return Ok(());
+            }
+            let appended;
+            (writer, appended) = writer.append(&data).await?;
+            if !appended {
+                length.ok_or(BodyError::NoBufferSpace)?;
+                rest.next = Some(data);
+                break;
             }
         }
-        self.buffered = buffer.freeze();
+        self.buffered = writer.finish();
         self.rest.take_if(|rest| rest.is_finished());
         Ok(())
     }
@@ -177,14 +184,14 @@ impl RequestBody {
 
 impl Remaining {
     fn is_finished(&self) -> bool {
-        self.next.is_none() && self.incoming.is_none()
+        self.next.is_none() && self.unread.incoming.is_none()
     }
 
     fn poll_next(&mut self, cx: &mut Context<'_>) -> Polled {
-        if let Some(frame) = self.next.take() {
-            return Poll::Ready(Some(Ok(frame)));
-        }
-        let polled = self.poll_client(cx);
+        let polled = match self.next.take() {
+            Some(data) => Poll::Ready(Some(Ok(Frame::data(data)))),
+            None => self.poll_client(cx),
+        };
         self.progress.enter(match &polled {
             Poll::Pending => Stage::Receiving,
             Poll::Ready(Some(Err(BodyError::TooLarge))) => Stage::TooLarge,
@@ -196,8 +203,8 @@ impl Remaining {
     }
 
     fn poll_client(&mut self, cx: &mut Context<'_>) -> Polled {
-        let Some(incoming) = &mut self.incoming else { return Poll::Ready(None) };
-        self.awaits_continue = false;
+        let Some(incoming) = &mut self.unread.incoming else { return Poll::Ready(None) };
+        self.unread.awaits_continue = false;
         let mut frame = ready!(Pin::new(&mut *incoming).poll_frame(cx)).transpose()?;
         if let Some(trailers) = frame.as_mut().and_then(Frame::trailers_mut) {
             headers::clean_trailers(trailers);
@@ -212,11 +219,7 @@ impl Remaining {
             self.tap.take_if(|tap| !tap.buffer.push(data));
         }
         if data.is_none() || incoming.is_end_stream() {
-            // An HTTP/2 stream reset with NO_ERROR looks like a normal end.
-            if incoming.size_hint().lower() > 0 {
-                return Poll::Ready(Some(Err(BodyError::Short)));
-            }
-            self.incoming = None;
+            self.unread.incoming = None;
             if let Some(Tap { buffer, then }) = self.tap.take() {
                 then(buffer.freeze());
             }
@@ -225,42 +228,33 @@ impl Remaining {
     }
 }
 
-impl Drop for Remaining {
-    fn drop(&mut self) {
-        linger(self.incoming.take(), self.awaits_continue);
-    }
-}
-
-/// A request body that has not been polled. Dropping it drains it.
+/// The part of a request body that has not been read. Dropping it drains it.
 #[derive(Debug)]
 pub struct UnreadBody {
-    /// `None` if the request has no body.
-    incoming: Option<Incoming>,
+    /// `None` if nothing is left.
+    incoming: Option<ReceivedBody>,
     awaits_continue: bool,
+    read_timeout: Duration,
 }
 
 impl UnreadBody {
-    /// Wraps the body of a request with these headers.
-    pub fn new(incoming: Incoming, headers: &http::HeaderMap) -> UnreadBody {
-        let incoming = Some(incoming).filter(|incoming| !incoming.is_end_stream());
-        UnreadBody { awaits_continue: incoming.is_some() && headers.contains_key(http::header::EXPECT), incoming }
+    /// Wraps the body of a request. `read_timeout` applies between two reads while the body is being buffered.
+    pub fn new(incoming: Incoming, head: &Parts, read_timeout: Duration) -> UnreadBody {
+        let incoming = Some(ReceivedBody::new(incoming, head.version)).filter(|incoming| !incoming.is_end_stream());
+        let awaits_continue = incoming.is_some() && head.headers.contains_key(http::header::EXPECT);
+        UnreadBody { incoming, awaits_continue, read_timeout }
     }
 }
 
 impl Drop for UnreadBody {
+    /// Closing while the client is sending would reset the connection and discard the response (RFC 9112 section 9.6).
     fn drop(&mut self) {
-        linger(self.incoming.take(), self.awaits_continue);
-    }
-}
-
-/// Drains an unused body. Closing while the client is sending would reset the connection and discard the response (RFC
-/// 9112 section 9.6).
-fn linger(incoming: Option<Incoming>, awaits_continue: bool) {
-    // Reading would send 100 Continue and start the upload.
-    let Some(mut incoming) = incoming.filter(|_| !awaits_continue) else { return };
-    let reading = async move { while let Ok(Some(Ok(_))) = timeout(LINGER.0, incoming.frame()).await {} };
-    if let Ok(runtime) = Handle::try_current() {
-        runtime.spawn(async { timeout(LINGER.1, reading).await });
+        // Reading would send 100 Continue and start the upload.
+        let Some(mut incoming) = self.incoming.take().filter(|_| !self.awaits_continue) else { return };
+        let reading = async move { while let Ok(Some(Ok(_))) = timeout(LINGER.0, incoming.frame()).await {} };
+        if let Ok(runtime) = Handle::try_current() {
+            runtime.spawn(async { timeout(LINGER.1, reading).await });
+        }
     }
 }
 
@@ -269,23 +263,25 @@ impl Body for RequestBody {
     type Error = BodyError;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Polled {
-        if !self.buffered.is_empty() {
-            return Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut self.buffered)))));
+        if self.buffered.remaining() == 0 {
+            return self.rest.as_mut().map_or(Poll::Ready(None), |rest| rest.poll_next(cx));
         }
-        self.rest.as_mut().map_or(Poll::Ready(None), |rest| rest.poll_next(cx))
+        let data = ready!(self.buffered.poll_read(cx))?;
+        if let Some(progress) = &self.progress {
+            progress.enter(if self.is_end_stream() { Stage::Done } else { Stage::Sending });
+        }
+        Poll::Ready(Some(Ok(Frame::data(data))))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.buffered.is_empty() && self.rest.as_ref().is_none_or(|rest| rest.is_finished())
+        self.buffered.remaining() == 0 && self.rest.as_ref().is_none_or(|rest| rest.is_finished())
     }
 
     fn size_hint(&self) -> SizeHint {
         let rest = self.rest.as_ref().map_or(Some(0), |rest| {
-            // Trailers need a body without a length.
-            let next = rest.next.as_ref().map_or(Some(0), |frame| frame.data_ref().map(Bytes::len))?;
-            let unread = rest.incoming.as_ref().map_or(Some(0), |incoming| incoming.size_hint().exact())?;
-            Some(unread.saturating_add(next as u64))
+            let unread = rest.unread.incoming.as_ref().map_or(Some(0), |incoming| incoming.size_hint().exact())?;
+            Some(unread.saturating_add(rest.next.as_ref().map_or(0, Bytes::len) as u64))
         });
-        rest.map_or_else(SizeHint::new, |rest| SizeHint::with_exact(rest.saturating_add(self.buffered.len() as u64)))
+        rest.map_or_else(SizeHint::new, |rest| SizeHint::with_exact(rest.saturating_add(self.buffered.remaining())))
     }
 }

@@ -7,6 +7,7 @@ use http::header::{
     AUTHORIZATION, CACHE_CONTROL, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, EXPECT, FORWARDED, HOST, HeaderMap,
     HeaderName, HeaderValue, PROXY_AUTHENTICATE, PROXY_AUTHORIZATION, SET_COOKIE, TE, TRANSFER_ENCODING, UPGRADE,
 };
+use http::{Response, Version};
 pub use origin::{CertificateHeaders, ForwardingOptions, Origin};
 
 const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
@@ -59,6 +60,15 @@ pub fn remove_hop_by_hop(headers: &mut HeaderMap) {
     for name in HOP_BY_HOP.iter().chain(&named) {
         headers.remove(name);
     }
+}
+
+/// Prepares an upstream response for the client. Its extensions keep the reason phrase and the case of header names.
+pub fn for_client<B>(mut response: Response<B>) -> Response<B> {
+    *response.version_mut() = Version::default();
+    remove_hop_by_hop(response.headers_mut());
+    // These are instructions for nginx, and may name internal locations.
+    remove_where(response.headers_mut(), |name| name.starts_with("x-accel-"));
+    response
 }
 
 /// Returns whether any value of a comma-separated header contains `token`, ignoring case.

@@ -11,6 +11,7 @@ use proxy_api::admin::codes;
 use router::Fragment;
 
 use super::{Batch, State};
+use crate::protocol::body::{Account, Buffers};
 use crate::resource::{Fault, Keys};
 use crate::snapshot::{Handshake, Host, Listener, ListenerOptions, Passthrough, Protocol, route};
 use crate::tls::Tls;
@@ -32,6 +33,8 @@ pub struct Builder {
     pub resolver: Arc<Resolver>,
     /// Secrets.
     pub keys: Keys,
+    /// The budgets for buffering bodies.
+    pub buffers: Arc<Buffers>,
 }
 
 impl Builder {
@@ -64,9 +67,9 @@ impl Builder {
                 state.certificates.remove(&name);
                 Ok(())
             }
-            (TypedName::Pool(_), Some(Body::Pool(body))) => {
+            (TypedName::Pool(name), Some(Body::Pool(body))) => {
                 state.pools.remove(&id.name);
-                self.pool(&body, state).map(|pool| {
+                self.pool(&name.namespace, &body, state).map(|pool| {
                     state.pools.insert(id.name, Arc::new(pool));
                 })
             }
@@ -164,7 +167,7 @@ impl Builder {
         ClientAuth::build(auth, Arc::clone(ca_bundle)).map(Arc::new).map_err(Fault::invalid)
     }
 
-    fn pool(&self, body: &PoolBody, state: &State) -> Result<Pool, Fault> {
+    fn pool(&self, namespace: &str, body: &PoolBody, state: &State) -> Result<Pool, Fault> {
         let live = |name: &config::CertificateName| {
             let missing = || Fault::missing(format!("client certificate {} is not live", name.to_name()));
             state.certificates.get(name).map(Arc::clone).ok_or_else(missing)
@@ -178,7 +181,8 @@ impl Builder {
             MemberSource::Set(name) => self.members.targets(name.to_name().as_str()),
             MemberSource::Dns { host, port } => self.resolver.targets(host, *port),
         };
-        Ok(Pool { protocol: body.protocol, targets, tls })
+        let account = Account { buffers: Arc::clone(&self.buffers), namespace: namespace.into() };
+        Ok(Pool { protocol: body.protocol, targets, tls, account })
     }
 }
 

@@ -25,9 +25,10 @@ async fn the_subrequest_has_no_spoofed_headers() {
     let forged = "X-Original-URL X_Original_Method X-Original-Host X-Forwarded-Uri X-Forwarded-Proto X-Real-IP \
                   X-Auth-Request-Redirect X_From X-Empty Ssl-Client-Verify";
     let forged = forged.replace(' ', ": forged\r\n") + ": forged";
-    let headers = [&forged, "Cookie: s=1", "Connection: x-original-url", "Content-Length: 4"];
+    let headers = [&forged, "Cookie: s=1", "Connection: x-original-url", "Content-Length: 4", "Proxy-Authorization: x"];
     let reply = send(&mut guarded.connect(2).await, &(request("PUT /public/../admin?q=1", &headers) + "body")).await;
     assert_eq!(reply.echo()["body"], "body");
+    assert!(reply.upstream_header("proxy-authorization").is_empty());
     let head = guarded.requested.try_recv().unwrap();
     assert!(head.starts_with("GET /check ") && !head.contains("forged") && !head.contains("content-length"), "{head}");
     for (name, expected) in [
@@ -36,6 +37,8 @@ async fn the_subrequest_has_no_spoofed_headers() {
         ("x-original-method", "PUT"),
         ("x-auth-request-redirect", "/admin?q=1"),
         ("x-forwarded-for", "127.0.0.2"),
+        ("x-forwarded-proto", "http"),
+        ("proxy-authorization", "x"),
         ("x-from", "127.0.0.2"),
         ("cookie", "s=1"),
         ("x-request-id", &reply.upstream_header("x-request-id")[0]),

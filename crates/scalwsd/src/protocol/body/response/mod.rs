@@ -6,11 +6,13 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use http::Response;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio::time::{Instant, Sleep};
 
 use super::BodyError;
+use super::received::ReceivedBody;
 use crate::clock;
 use read_ahead::ReadAhead;
 
@@ -21,6 +23,11 @@ const DISCARD_MAX: usize = 64 * 1024;
 pub trait BodyObserver: Send {
     /// Called once. `complete` is `false` if the body was aborted.
     fn on_end(self: Box<Self>, bytes: u64, complete: bool);
+
+    /// Returns the [`clock::now_ms`] time at which the request body last made progress, or 0.
+    fn request_progress_ms(&self) -> u64 {
+        0
+    }
 }
 
 /// The body of a response to a client.
@@ -35,14 +42,15 @@ pub enum ResponseBody {
 
 /// A body that comes from an upstream.
 pub struct UpstreamBody {
-    incoming: Incoming,
+    incoming: ReceivedBody,
     bytes: u64,
-    /// The timeout between frames; 0 disables it.
+    /// How long both the response and the request may make no progress; 0 disables the timeout.
     idle_ms: u64,
     /// The deadline for the whole body.
     deadline: Option<Instant>,
     timer: Option<Pin<Box<Sleep>>>,
-    last_ms: u64,
+    /// When the wait for the next frame began. Time spent waiting for the client does not count.
+    waiting_since_ms: Option<u64>,
     observer: Option<Box<dyn BodyObserver>>,
 }
 
@@ -66,26 +74,29 @@ impl ResponseBody {
         }
     }
 
-    /// Wraps an upstream body. An `idle_ms` of 0 disables the idle timeout.
+    /// Wraps the body of an upstream response. An `idle_ms` of 0 disables the idle timeout.
     pub fn upstream(
-        incoming: Incoming,
+        response: Response<Incoming>,
         idle_ms: u64,
         deadline: Option<Instant>,
         observer: Box<dyn BodyObserver>,
-    ) -> ResponseBody {
-        if incoming.is_end_stream() {
-            observer.on_end(0, true);
-            return ResponseBody::Fixed(None);
-        }
-        ResponseBody::Upstream(Box::new(UpstreamBody {
-            incoming,
-            bytes: 0,
-            idle_ms,
-            deadline,
-            timer: None,
-            last_ms: clock::now_ms(),
-            observer: Some(observer),
-        }))
+    ) -> Response<ResponseBody> {
+        let version = response.version();
+        response.map(|incoming| {
+            if incoming.is_end_stream() {
+                observer.on_end(0, true);
+                return ResponseBody::Fixed(None);
+            }
+            ResponseBody::Upstream(Box::new(UpstreamBody {
+                incoming: ReceivedBody::new(incoming, version),
+                bytes: 0,
+                idle_ms,
+                deadline,
+                timer: None,
+                waiting_since_ms: None,
+                observer: Some(observer),
+            }))
+        })
     }
 }
 
@@ -96,9 +107,7 @@ impl UpstreamBody {
                 if let Some(data) = frame.data_ref() {
                     self.bytes += data.len() as u64;
                 }
-                if self.idle_ms > 0 {
-                    self.last_ms = clock::now_ms();
-                }
+                self.waiting_since_ms = None;
                 if self.incoming.is_end_stream() {
                     self.end(true);
                 }
@@ -106,7 +115,7 @@ impl UpstreamBody {
             }
             Poll::Ready(Some(Err(error))) => {
                 self.end(false);
-                Poll::Ready(Some(Err(error.into())))
+                Poll::Ready(Some(Err(error)))
             }
             Poll::Ready(None) => {
                 self.end(true);
@@ -123,20 +132,17 @@ impl UpstreamBody {
     }
 
     fn is_timed_out(&mut self, cx: &mut Context<'_>) -> bool {
-        loop {
-            let idle = (self.idle_ms > 0).then(|| clock::instant_of(self.last_ms.saturating_add(self.idle_ms)));
-            let Some(end) = [idle, self.deadline].into_iter().flatten().min() else { return false };
-            let timer = self.timer.get_or_insert_with(|| Box::pin(tokio::time::sleep_until(end)));
-            if timer.deadline() != end {
-                timer.as_mut().reset(end);
-            }
-            if timer.as_mut().poll(cx).is_pending() {
-                return false;
-            }
-            if Instant::now() >= end {
-                return true;
-            }
+        let waiting_since_ms = *self.waiting_since_ms.get_or_insert_with(clock::now_ms);
+        // A member may stay silent for as long as it receives a stream of messages.
+        let since_ms =
+            waiting_since_ms.max(self.observer.as_ref().map_or(0, |observer| observer.request_progress_ms()));
+        let idle = (self.idle_ms > 0).then(|| clock::instant_of(since_ms.saturating_add(self.idle_ms)));
+        let Some(end) = [idle, self.deadline].into_iter().flatten().min() else { return false };
+        let timer = self.timer.get_or_insert_with(|| Box::pin(tokio::time::sleep_until(end)));
+        if timer.deadline() != end {
+            timer.as_mut().reset(end);
         }
+        timer.as_mut().poll(cx).is_ready()
     }
 
     fn end(&mut self, complete: bool) {

@@ -10,8 +10,8 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
 use super::{BodyObserver, ResponseBody};
-use crate::protocol::body::budget::{self, Reservation};
-use crate::protocol::body::{BodyError, Polled};
+use crate::protocol::body::budget::Reservation;
+use crate::protocol::body::{Account, BodyError, Polled};
 
 /// The maximum buffered bytes per response.
 const AHEAD_MAX: u32 = 1 << 20;
@@ -27,7 +27,7 @@ pub struct ReadAhead {
     bytes: u64,
     complete: bool,
     observer: Option<Box<dyn BodyObserver>>,
-    _reservation: Option<Reservation>,
+    _reservation: Reservation,
 }
 
 /// The remaining buffer space in bytes.
@@ -46,11 +46,11 @@ impl Window {
 
 impl ResponseBody {
     /// Buffers up to 1 MiB if the budget allows. `observer` is notified of what the client consumed.
-    pub fn read_ahead(self, observer: Box<dyn BodyObserver>) -> ResponseBody {
+    pub fn read_ahead(self, account: &Account, observer: Box<dyn BodyObserver>) -> ResponseBody {
         let (length, complete) = (self.size_hint().exact(), self.is_end_stream());
         let wanted = length.and_then(|length| u32::try_from(length).ok()).unwrap_or(AHEAD_MAX).min(AHEAD_MAX);
-        let reservation = budget::RESPONSES.reserve(wanted as usize);
-        let size = if reservation.is_some() { wanted } else { 1 };
+        let mut reservation = account.buffers.responses.reservation(&account.namespace);
+        let size = if reservation.grow_to(wanted.into()) { wanted } else { 1 };
         let window = Window { left: Arc::new(Semaphore::new(size as usize)), size };
         let (sender, frames) = mpsc::channel(FRAMES_MAX);
         let reader = tokio::spawn(read(self, window.clone(), sender)).abort_handle();

@@ -1,4 +1,4 @@
-//! Tests WebSocket handshakes and tunnels.
+//! Tests the handshakes and tunnels of WebSocket and other upgrades.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -45,6 +45,32 @@ async fn bytes_go_both_ways_after_the_handshake() {
     }
     drop(stream);
     within(fixture.worker.proxy.connections.all_closed()).await;
+}
+
+#[tokio::test]
+async fn another_protocol_is_tunneled_only_after_a_matching_101() {
+    let mut fixture = Fixture::new().await;
+    for (accepted, status) in [("spdy/3.1", 101), ("SPDY/2", 502), ("h2c", 502), ("SPDY/3.1, h2c", 502), ("", 502)] {
+        let script = move |_, mut stream: TcpStream| async move {
+            assert!(read_head(&mut stream).await.contains("\r\nUpgrade: SPDY/3.1, x\r\n"));
+            stream.read_exact(&mut [0; 2]).await.unwrap();
+            let response = format!("HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: {accepted}\r\n\r\n");
+            stream.write_all(response.as_bytes()).await.unwrap();
+            let (mut reading, mut writing) = stream.split();
+            let _closed = tokio::io::copy(&mut reading, &mut writing).await;
+        };
+        fixture.serve("a.example", &[&scripted(script).await.0], |f| f.options.stream_request = false).await;
+        let head = "POST / HTTP/1.1\r\nHost: a.example\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1, x\r\n";
+        // Bytes that are sent early are not escaped like a request target.
+        let (early, mut stream) = ("GET /<", connect(fixture.http).await);
+        let reply = send(&mut stream, &format!("{head}Content-Length: 2\r\n\r\n{{}}{early}")).await;
+        assert_eq!(reply.status, status, "{accepted}");
+        if status == 101 {
+            let mut back = vec![0; early.len()];
+            within(stream.read_exact(&mut back)).await.unwrap();
+            assert_eq!(back, early.as_bytes());
+        }
+    }
 }
 
 #[tokio::test]
