@@ -13,7 +13,7 @@ use pki::{AgentIdentity, Ca, FleetId};
 use proxy_api::{Digest, Key};
 use push::fleet::{Fleet, FleetChange, Item};
 use push::grpc::accept::Limits;
-use push::grpc::enroll::{Authenticator, Rate};
+use push::grpc::enroll::Authenticator;
 use push::grpc::server::{SessionHandler, Welcome};
 use push::grpc::{SharedFleet, enroll, server, tls};
 use push::server_session::{Event, Role};
@@ -146,9 +146,8 @@ impl Controller {
         });
         runtime.spawn(async move {
             let enroll = TcpListener::from_std(enroll).unwrap();
-            let (limits, rate) = (Limits::default(), Rate::default());
             let tokens = Tokens(JoinKey::of(&ca.load()), counted);
-            enroll::serve(enroll, enroll_tls, limits, rate, ca, tokens, std::future::pending()).await.unwrap();
+            enroll::serve(enroll, enroll_tls, Limits::default(), ca, tokens, std::future::pending()).await.unwrap();
         });
         Controller { handler, addresses: here, enrolled, ca: current, slots, silenced: None, runtime: Some(runtime) }
     }

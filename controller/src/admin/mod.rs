@@ -9,24 +9,24 @@ mod wait;
 
 use std::fs::Permissions;
 use std::io;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use push::grpc::unauthenticated::Pool;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, UnixListener};
-use tokio::sync::Semaphore;
+use tokio::net::{TcpListener, TcpStream, UnixListener};
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::{TcpListenerStream, UnixListenerStream};
 
 use access::Access;
 pub use routes::Api;
 
-/// The connection limit per listener. Further clients wait in the backlog.
+/// The connection limit per listener. A further connection evicts one, so idle clients cannot block the kubelet's probes.
 const MAX_CONNECTIONS: usize = 256;
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The path prefix of the per-host configuration.
@@ -50,7 +50,7 @@ pub fn bind(path: &Path) -> io::Result<UnixListener> {
 
 /// Serves the whole API.
 pub async fn serve(listener: UnixListener, api: Api) {
-    accept_all(UnixListenerStream::new(listener), Access::Owner, api).await;
+    accept_all(UnixListenerStream::new(listener), |_| None, Access::Owner, api).await;
 }
 
 /// Serves the status. On loopback, serves the whole API unless the machine is `shared` with other users.
@@ -61,33 +61,40 @@ pub async fn serve_status(listener: TcpListener, shared: bool, api: Api) {
         (true, true) => Access::SharedLoopback,
         (false, _) => Access::Network,
     };
-    accept_all(TcpListenerStream::new(listener), access, api).await;
+    accept_all(TcpListenerStream::new(listener), source, access, api).await;
 }
 
 /// Serves only health and metrics.
 pub async fn serve_probes(listener: TcpListener, api: Api) {
-    accept_all(TcpListenerStream::new(listener), Access::Probes, api).await;
+    accept_all(TcpListenerStream::new(listener), source, Access::Probes, api).await;
 }
 
-async fn accept_all<S>(mut accepted: impl tokio_stream::Stream<Item = io::Result<S>> + Unpin, access: Access, api: Api)
-where
+fn source(stream: &TcpStream) -> Option<IpAddr> {
+    stream.peer_addr().ok().map(|address| address.ip())
+}
+
+async fn accept_all<S>(
+    mut accepted: impl tokio_stream::Stream<Item = io::Result<S>> + Unpin,
+    source: fn(&S) -> Option<IpAddr>,
+    access: Access,
+    api: Api,
+) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let service = TowerToHyperService::new(routes::router(api, access));
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
-    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let mut pool = Pool::new(MAX_CONNECTIONS);
     loop {
-        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         match accepted.next().await {
             None => return,
             Some(Ok(stream)) => {
+                let slot = pool.admit(source(&stream).unwrap_or(Ipv4Addr::UNSPECIFIED.into())).await;
                 let connection = http.serve_connection(TokioIo::new(stream), service.clone());
                 tokio::spawn(async move {
-                    if let Err(error) = connection.await {
+                    if let Some(Err(error)) = slot.unless_evicted(connection).await {
                         tracing::debug!(%error, "admin connection failed");
                     }
-                    drop(permit);
                 });
             }
             Some(Err(error)) => {

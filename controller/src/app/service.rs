@@ -9,7 +9,8 @@ use arc_swap::ArcSwap;
 use futures_util::future::OptionFuture;
 use pki::Ca;
 use push::grpc::{accept, enroll, server};
-use tokio::net::{TcpListener, UnixListener};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::net::{TcpListener, TcpSocket, UnixListener};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -67,11 +68,11 @@ impl Service {
         })?;
         let socket =
             admin::bind(&args.socket).with_context(|| format!("failed to listen on {}", args.socket.display()))?;
-        let probes = listen("--metrics-listen", args.metrics_listen).await?;
+        let probes = listen("--metrics-listen", args.metrics_listen)?;
         if let Some(listener) = &probes {
             tracing::info!(address = %listener.local_addr()?, "serving health and metrics");
         }
-        let status = listen("--status-listen", args.status_listen).await?;
+        let status = listen("--status-listen", args.status_listen)?;
         if let Some(listener) = &status {
             tracing::info!(address = %listener.local_addr()?, "serving the status");
         }
@@ -117,23 +118,18 @@ impl Service {
         let status_server =
             OptionFuture::from(status.map(|listener| admin::serve_status(listener, args.supervised, api.clone())));
         let stop = CancellationToken::new();
+        let limits = accept::Limits::for_open_files(raise_open_file_limit());
         let enrollment = enroll::serve(
             enroll_listener,
             Arc::clone(&enroll_tls),
-            accept::Limits::default(),
-            enroll::Rate::default(),
+            limits.clone(),
             Arc::clone(&ca),
             authenticator,
             stop.clone().cancelled_owned(),
         );
         let sessions = Arc::new(Sessions::new(publisher.clone(), lead, membership, metrics.sent));
-        let push = server::serve(
-            push_listener,
-            Arc::clone(&push_tls),
-            accept::Limits::default(),
-            sessions,
-            stop.clone().cancelled_owned(),
-        );
+        let push =
+            server::serve(push_listener, Arc::clone(&push_tls), limits, sessions, stop.clone().cancelled_owned());
         let status_file = args.supervised.then(|| args.state.join("status").join("objects.json"));
         let statuses =
             status_writer::state_files::run(publisher.status(), status_file, saved_counts, metrics.state_failures);
@@ -161,9 +157,25 @@ impl Service {
     }
 }
 
-async fn listen(flag: &str, address: Option<SocketAddr>) -> anyhow::Result<Option<TcpListener>> {
+/// Raises the soft RLIMIT_NOFILE, which container runtimes often set to 1,024, to the hard limit and returns it.
+fn raise_open_file_limit() -> usize {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    // If this is denied, the soft limit still applies.
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    getrlimit(Resource::Nofile).current.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
+}
+
+/// Listens with a long backlog. With the default of 128, a burst of connections makes the kernel drop the SYNs of agents.
+pub(super) fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(4_096)
+}
+
+fn listen(flag: &str, address: Option<SocketAddr>) -> anyhow::Result<Option<TcpListener>> {
     let Some(address) = address else { return Ok(None) };
-    TcpListener::bind(address).await.map(Some).with_context(|| format!("{flag} {address}: failed to listen"))
+    bind(address).map(Some).with_context(|| format!("{flag} {address}: failed to listen"))
 }
 
 async fn open_source(args: &Args, states: &Arc<WatchStates>) -> anyhow::Result<Source> {

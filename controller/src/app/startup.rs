@@ -81,8 +81,7 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     // With an election, the Lease provides the epoch.
     let epoch = if replica.leader_elect { 0 } else { counter.raise(0).context("failed to advance the epoch")? };
     // Bound before the admin socket appears, which `scalwsctl up` waits for.
-    let (enroll, push) =
-        (bind(replica.listen, replica.enroll_port).await?, bind(replica.listen, replica.push_port).await?);
+    let (enroll, push) = (bind(replica.listen, replica.enroll_port)?, bind(replica.listen, replica.push_port)?);
     let service = Service::start(args, epoch).await?;
     tracing::info!(identity, enroll = %enroll.local_addr()?, push = %push.local_addr()?, "controller started");
 
@@ -212,9 +211,9 @@ async fn campaign<S: Future<Output = &'static str>>(
     Ok((Leadership { role, term, epochs: Epochs::Lease(reported), heartbeat_ms: Some(heartbeat_ms) }, shutdown))
 }
 
-async fn bind(address: IpAddr, port: u16) -> anyhow::Result<TcpListener> {
+fn bind(address: IpAddr, port: u16) -> anyhow::Result<TcpListener> {
     let address = SocketAddr::new(address, port);
-    TcpListener::bind(address).await.with_context(|| format!("failed to listen on {address}"))
+    super::service::bind(address).with_context(|| format!("failed to listen on {address}"))
 }
 
 /// Stops pushing, releases the Lease and redirects agents to other replicas.

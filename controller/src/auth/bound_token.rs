@@ -2,6 +2,8 @@
 //!
 //! The checks do no I/O and reject incomplete or ambiguous input (KEP-1205, KEP-4193; TokenReview v1).
 
+use std::time::SystemTime;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use k8s_openapi::api::authentication::v1::TokenReviewStatus;
@@ -97,10 +99,13 @@ pub struct BoundToken {
     pub node: Option<String>,
 }
 
-/// Returns the namespace and pod UID that a token claims, without verifying them.
-pub fn claimed(token: &str) -> Option<(String, String)> {
+/// Returns the namespace and pod UID that a token claims, without verifying them. Returns `None` if it has expired.
+pub fn claimed(token: &str, now: SystemTime) -> Option<(String, String)> {
     let claims = BASE64_URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
     let claims: Value = serde_json::from_slice(&claims).ok()?;
+    if claims.get("exp")?.as_u64()? <= now.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs() {
+        return None;
+    }
     let of = claims.get("kubernetes.io")?;
     Some((of.get("namespace")?.as_str()?.to_owned(), of.get("pod")?.get("uid")?.as_str()?.to_owned()))
 }

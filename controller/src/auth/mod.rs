@@ -7,6 +7,8 @@ pub(crate) mod metrics;
 pub(crate) mod pod_authenticator;
 pub mod pod_index;
 pub(crate) mod pod_watch;
+mod review_limiter;
 pub mod running_pod;
+mod signing_keys;
 
 pub use membership::Membership;

@@ -1,8 +1,7 @@
 //! Checks bound ServiceAccount tokens against the API server: one TokenReview, the pod, and its owners.
 
-use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
@@ -12,24 +11,20 @@ use kube::api::PostParams;
 use kube::{Api, Client};
 use parking_lot::Mutex;
 use pki::{AgentIdentity, FleetId};
-use push::grpc::enroll::{self, Bucket, Rate};
+use push::grpc::enroll;
 use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
 use zeroize::Zeroizing;
 
 use super::bound_token::{self, AUDIENCE, BoundToken, Rejection};
 use super::metrics::Enrollments;
 use super::pod_index::PodIndex;
+use super::review_limiter::ReviewLimiter;
+use super::signing_keys::SigningKeys;
 use crate::fleets::declared::{Declared, Workload, WorkloadKind};
 
 /// The timeout for all API requests of one enrollment.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The TokenReview rate limit per namespace. Anyone who can read a namespace's pods can claim to be any of them.
-const REVIEWS: Rate = Rate { burst: 200, per_second: 100 };
-/// The shared rate limit for tokens that do not claim an existing pod.
-const UNKNOWN_POD_REVIEWS: Rate = Rate { burst: 40, per_second: 20 };
-/// How long a permanent rejection is cached.
-const REJECTION_TTL: Duration = Duration::from_secs(60);
-const MAX_CACHED_REJECTIONS: usize = 4_096;
 
 /// Resolves bound tokens to agent identities.
 pub(crate) struct PodAuthenticator {
@@ -38,6 +33,8 @@ pub(crate) struct PodAuthenticator {
     pod_index: Arc<PodIndex>,
     enrollments: Enrollments,
     limiter: Mutex<ReviewLimiter>,
+    keys: Arc<SigningKeys>,
+    _key_refresh: AbortOnDropHandle<()>,
 }
 
 impl PodAuthenticator {
@@ -48,7 +45,10 @@ impl PodAuthenticator {
         declared: watch::Receiver<Arc<Declared>>,
         enrollments: Enrollments,
     ) -> PodAuthenticator {
+        let keys = Arc::new(SigningKeys::default());
         PodAuthenticator {
+            _key_refresh: AbortOnDropHandle::new(tokio::spawn(Arc::clone(&keys).run(client.clone()))),
+            keys,
             client,
             declared,
             pod_index,
@@ -60,9 +60,10 @@ impl PodAuthenticator {
     async fn check(&self, token: &Zeroizing<String>) -> Result<AgentIdentity, Rejection> {
         let digest = blake3::hash(token.as_bytes());
         let now = Instant::now();
-        let claimed = bound_token::claimed(token);
-        let known = claimed.filter(|(namespace, uid)| self.pod_index.contains(namespace, uid, now));
-        self.limiter.lock().admit(&digest, known.map(|(namespace, _)| namespace), now)?;
+        // Anyone can claim to be a pod, so only a token with a valid signature may spend that pod's budget.
+        let pod = bound_token::claimed(token, SystemTime::now())
+            .filter(|(namespace, uid)| self.pod_index.contains(namespace, uid, now) && self.keys.signed(token));
+        self.limiter.lock().admit(&digest, pod, now)?;
         let bound = self.review(token).await.inspect_err(|rejection| {
             if rejection.is_permanent() {
                 self.limiter.lock().rejected(digest, *rejection, Instant::now());
@@ -142,89 +143,5 @@ impl enroll::Authenticator for PodAuthenticator {
                 None
             }
         }
-    }
-}
-
-/// Protects the API server with rate limits and a cache of rejections.
-struct ReviewLimiter {
-    /// Keyed by fleet namespace.
-    reviews: HashMap<String, Bucket>,
-    unknown_pods: Bucket,
-    rejected: HashMap<blake3::Hash, (Rejection, Instant)>,
-}
-
-impl ReviewLimiter {
-    fn new(now: Instant) -> ReviewLimiter {
-        ReviewLimiter {
-            reviews: HashMap::new(),
-            unknown_pods: Bucket::new(UNKNOWN_POD_REVIEWS, now),
-            rejected: HashMap::new(),
-        }
-    }
-
-    /// Decides whether to review a token. `known` is the namespace of the claimed pod, if that pod exists.
-    fn admit(&mut self, token: &blake3::Hash, known: Option<String>, now: Instant) -> Result<(), Rejection> {
-        if let Some((rejection, until)) = self.rejected.get(token)
-            && now < *until
-        {
-            return Err(*rejection);
-        }
-        let permitted = match known {
-            Some(namespace) => {
-                self.reviews.entry(namespace).or_insert_with(|| Bucket::new(REVIEWS, now)).take(REVIEWS, now)
-            }
-            None => self.unknown_pods.take(UNKNOWN_POD_REVIEWS, now),
-        };
-        if permitted { Ok(()) } else { Err(Rejection::Throttled) }
-    }
-
-    fn rejected(&mut self, token: blake3::Hash, rejection: Rejection, now: Instant) {
-        if self.rejected.len() >= MAX_CACHED_REJECTIONS {
-            self.rejected.retain(|_, (_, until)| now < *until);
-        }
-        if self.rejected.len() < MAX_CACHED_REJECTIONS {
-            self.rejected.insert(token, (rejection, now + REJECTION_TTL));
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rejections_are_cached_and_reviews_are_rate_limited() {
-        let start = Instant::now();
-        let mut limiter = ReviewLimiter::new(start);
-        let token = |n: usize| blake3::hash(&n.to_le_bytes());
-        let of = |namespace: &str| Some(namespace.to_owned());
-        assert_eq!(limiter.admit(&token(0), of("proxies"), start), Ok(()));
-        limiter.rejected(token(0), Rejection::Audience, start);
-        assert_eq!(limiter.admit(&token(0), of("proxies"), start + REJECTION_TTL / 2), Err(Rejection::Audience));
-        assert_eq!(
-            limiter.admit(&token(0), of("proxies"), start + REJECTION_TTL),
-            Ok(()),
-            "the clock of the API server may have been wrong"
-        );
-        let later = start + REJECTION_TTL * 2;
-        let mut passed = |known: Option<String>| {
-            (0..1_000).filter(|n| limiter.admit(&token(*n), known.clone(), later).is_ok()).count()
-        };
-        let all = [passed(None), passed(of("tenant")), passed(of("proxies"))];
-        assert_eq!(all, [40, 200, 200], "unknown pods and each namespace have separate limits");
-        assert_eq!(limiter.admit(&token(0), of("proxies"), later), Err(Rejection::Throttled));
-        assert_eq!(limiter.admit(&token(0), of("proxies"), later + Duration::from_millis(11)), Ok(()));
-    }
-
-    #[test]
-    fn the_rejection_cache_is_bounded() {
-        let start = Instant::now();
-        let mut limiter = ReviewLimiter::new(start);
-        for n in 0..2 * MAX_CACHED_REJECTIONS {
-            limiter.rejected(blake3::hash(&n.to_le_bytes()), Rejection::NotAuthenticated, start);
-        }
-        assert_eq!(limiter.rejected.len(), MAX_CACHED_REJECTIONS);
-        limiter.rejected(blake3::hash(b"later"), Rejection::NotAuthenticated, start + REJECTION_TTL);
-        assert_eq!(limiter.rejected.len(), 1);
     }
 }

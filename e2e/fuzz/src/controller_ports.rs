@@ -109,17 +109,8 @@ impl Fixture {
         let hub = Arc::new(OneFleet(SharedFleet::new(Fleet::new(1)), watch::Sender::new(Role::Leading)));
         tokio::spawn(server::serve(push, slots.1, Limits::default(), hub, std::future::pending()));
         let authenticator = Authenticator(JoinKey::of(&ca));
-        let rate = enroll::Rate { burst: u32::MAX, per_second: u32::MAX };
         let ca = Arc::new(ArcSwap::from_pointee(ca));
-        tokio::spawn(enroll::serve(
-            enroll,
-            slots.0,
-            Limits::default(),
-            rate,
-            ca,
-            authenticator,
-            std::future::pending(),
-        ));
+        tokio::spawn(enroll::serve(enroll, slots.0, Limits::default(), ca, authenticator, std::future::pending()));
         let mut hello = Vec::new();
         ClientConnection::new(Arc::new(to_enroll.clone()), name())?.write_tls(&mut hello)?;
         let listener = async |at: SocketAddr, config: ClientConfig| {

@@ -89,15 +89,7 @@ async fn listen(ca: Ca, addresses: [SocketAddr; 2], serving: Naive) -> Result<()
     let pushing = TcpListener::bind(addresses[1]).await?;
     let tokens = JoinTokens(JoinKey::of(&ca));
     let ca = Arc::new(ArcSwap::from_pointee(ca));
-    let enrolled = enroll::serve(
-        enrolling,
-        enrollment,
-        Limits::default(),
-        enroll::Rate::default(),
-        ca,
-        tokens,
-        std::future::pending(),
-    );
+    let enrolled = enroll::serve(enrolling, enrollment, Limits::default(), ca, tokens, std::future::pending());
     let (ready, connections) = mpsc::channel(64);
     let accepting = async move {
         let acceptor = TlsAcceptor::from(push);

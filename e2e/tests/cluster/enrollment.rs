@@ -10,6 +10,7 @@ use e2e::cluster::{API_RELAY, API_SERVER, CONTROLLER_RBAC, ControlPlane, DISCOVE
 use e2e::http_client::connected_agents;
 use e2e::replicas::proxy::Proxy;
 use e2e::replicas::relay::{Relay, RelayMode};
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use pki::{AgentIdentity, Ca, bundle_from_pem};
 use prost::Message as _;
 use proto::codec::SmallBuffers;
@@ -331,6 +332,38 @@ fn only_a_live_pod_of_a_fleet_that_is_declared_and_served_gets_a_certificate() -
     ensure!(agent.spiffe_id() == expected, "{} instead of {expected}", agent.spiffe_id());
     let log = fixture.pod.log();
     ensure!(!log.contains(&good) && !log.contains(head), "a token is in the log");
+    Ok(())
+}
+
+#[test]
+fn forged_and_expired_tokens_that_name_a_pod_do_not_spend_its_token_reviews() -> Result<()> {
+    let Some(fixture) = start("a flood of forged tokens at a real API server", &[])? else { return Ok(()) };
+    let plane = &fixture.plane;
+    plane.create(&pod("proxies", "edge-1-a", deploy(plane, "proxies", "edge")?))?;
+    let good = plane.pod_token("proxies", "edge", "edge-1-a")?;
+    fixture.enroll(&good)?.with_context(|| fixture.pod.log())?;
+    let claims = good.rsplit_once('.').context("a token has a signature")?.0;
+    // Every token differs, so that none is a cached rejection.
+    let forged = |n: u8| Ok(format!("{claims}.{}", BASE64_URL_SAFE_NO_PAD.encode([n; 64])));
+    let expired = |n: u8| aged(plane, &good, Duration::from_secs(3_600 + u64::from(n)));
+    let kinds: [&dyn Fn(u8) -> Result<String>; 2] = [&forged, &expired];
+    let (address, ca_bundle) = (format!("{CONTROLLER}:{ENROLL}"), bundle_from_pem(&fixture.pod.ca_bundle()?)?);
+    let began = Instant::now();
+    for kind in kinds {
+        let throttled = fixture.results("throttled")?;
+        let tokens = (0..=u8::MAX).map(kind).collect::<Result<Vec<_>>>()?;
+        // The flood comes from the pod's own address, and every 16th attempt is the pod's.
+        let attempts = tokens.chunks(16).flat_map(|tokens| tokens.iter().chain([&good])).map(async |token| {
+            let result = client::enroll(&address, &ca_bundle, Zeroizing::new(token.clone())).await;
+            ensure!(result.is_ok() == (*token == good), "valid token: {}, result: {result:?}", *token == good);
+            Ok(())
+        });
+        let attempts = futures_util::stream::iter(attempts).buffer_unordered(32);
+        fixture.runtime.block_on(attempts.try_collect::<()>()).with_context(|| fixture.pod.log())?;
+        ensure!(fixture.results("throttled")? > throttled, "the flood did not exhaust any budget");
+    }
+    let (reviewed, budget) = (fixture.results("not_authenticated")?, 40.0 + 20.0 * began.elapsed().as_secs_f64());
+    ensure!(reviewed <= budget, "{reviewed} invalid tokens were reviewed, but their budget is {budget}");
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 mod benches;
 mod cli;
 mod compatibility;
+mod connection_flood;
 mod controller_crash;
 mod hostile_manifests;
 mod poison;

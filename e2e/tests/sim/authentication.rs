@@ -119,9 +119,8 @@ impl Controller {
         let (push, enroll) = (TcpListener::bind("127.0.0.1:0").await?, TcpListener::bind("127.0.0.1:0").await?);
         let (push_at, enroll_at) = (push.local_addr()?, enroll.local_addr()?);
         tokio::spawn(server::serve(push, push_tls, Limits::default(), hub, std::future::pending()));
-        let (limits, rate) = (Limits::default(), enroll::Rate::default());
         let signs = Arc::clone(&ca);
-        tokio::spawn(enroll::serve(enroll, enroll_tls, limits, rate, signs, OneToken, std::future::pending()));
+        tokio::spawn(enroll::serve(enroll, enroll_tls, Limits::default(), signs, OneToken, std::future::pending()));
         Ok(Controller { ca, push: push_at, enroll: enroll_at })
     }
 

@@ -50,14 +50,22 @@ fn pod(change: impl FnOnce(&mut Value)) -> Pod {
 }
 
 #[test]
-fn unverified_claims_are_parsed_if_present() {
+fn unverified_claims_are_parsed_if_present_and_unexpired() {
     let token = |claims: &str| format!("e30.{}.c2ln", BASE64_URL_SAFE_NO_PAD.encode(claims));
-    let good = r#"{"aud":["x"],"kubernetes.io":{"namespace":"proxies","pod":{"name":"edge-7f-x","uid":"u-1"}}}"#;
-    assert_eq!(claimed(&token(good)), Some(("proxies".to_owned(), "u-1".to_owned())));
-    let others =
-        ["", "[]", "{}", r#"{"kubernetes.io":{"namespace":"proxies"}}"#, r#"{"kubernetes.io":{"pod":{"uid":1}}}"#];
+    let at = |seconds| SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(seconds);
+    let good =
+        r#"{"aud":["x"],"exp":9,"kubernetes.io":{"namespace":"proxies","pod":{"name":"edge-7f-x","uid":"u-1"}}}"#;
+    assert_eq!(claimed(&token(good), at(8)), Some(("proxies".to_owned(), "u-1".to_owned())));
+    assert_eq!(claimed(&token(good), at(9)), None);
+    let others = [
+        "",
+        "[]",
+        "{}",
+        r#"{"exp":9,"kubernetes.io":{"namespace":"proxies"}}"#,
+        r#"{"exp":9,"kubernetes.io":{"pod":{"uid":1}}}"#,
+    ];
     for wrong in others.map(token).into_iter().chain(["", "..", "let me in", "a.b.c"].map(str::to_owned)) {
-        assert_eq!(claimed(&wrong), None, "{wrong}");
+        assert_eq!(claimed(&wrong, at(8)), None, "{wrong}");
     }
 }
 

@@ -6,7 +6,7 @@ pub mod server;
 pub mod tls;
 
 #[cfg(feature = "server")]
-pub use server::{Method, SharedFleet, accept, enroll};
+pub use server::{Method, SharedFleet, accept, enroll, unauthenticated};
 
 use std::time::Duration;
 

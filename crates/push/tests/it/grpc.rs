@@ -23,7 +23,8 @@ use push::grpc::tls::{self, CONTROLLER_NAME, TlsSlot};
 use push::grpc::{SharedFleet, enroll};
 use push::server_session::{Event, Role};
 use rustls_pki_types::CertificateDer;
-use tokio::net::TcpListener;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
@@ -97,10 +98,10 @@ struct Controller {
 
 impl Controller {
     async fn start(tokens: &[&str]) -> Controller {
-        Controller::start_with(tokens, Limits::default(), enroll::Rate::default()).await
+        Controller::start_with(tokens, Limits::default()).await
     }
 
-    async fn start_with(tokens: &[&str], limits: Limits, rate: enroll::Rate) -> Controller {
+    async fn start_with(tokens: &[&str], limits: Limits) -> Controller {
         let (ca, ..) = generate();
         let own = ca.server_identity(CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(3600)).unwrap();
         let push_tls = tls::slot(tls::push_server(&own, ca.bundle()).unwrap());
@@ -124,7 +125,7 @@ impl Controller {
             std::future::pending(),
         ));
         let tokens = Tokens(Mutex::new(tokens.iter().map(|token| (*token).to_owned()).collect()));
-        tokio::spawn(enroll::serve(enroll, enroll_tls, limits, rate, Arc::clone(&ca), tokens, std::future::pending()));
+        tokio::spawn(enroll::serve(enroll, enroll_tls, limits, Arc::clone(&ca), tokens, std::future::pending()));
         Controller { handler, ca, push: push_at, enroll: enroll_at, push_tls }
     }
 
@@ -483,36 +484,123 @@ async fn the_enrollment_listener_allows_one_method_and_checks_the_token() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn enrollment_is_limited_by_source() {
-    let rate = enroll::Rate { burst: 3, per_second: 0 };
-    let controller = Controller::start_with(&[], Limits::default(), rate).await;
-    let mut replies = Vec::new();
-    for _ in 0..5 {
-        let token = Zeroizing::new("x".to_owned());
-        let attempt = client::enroll(&controller.enroll.to_string(), &controller.ca_bundle(), token).await;
-        replies.push(attempt.unwrap_err().to_string());
+async fn failed_enrollments_from_an_agents_address_do_not_lock_it_out() {
+    let controller = Controller::start(&["good"]).await;
+    let (address, ca_bundle) = (controller.enroll.to_string(), controller.ca_bundle());
+    let channel = client::channel(&address, tls::client(&ca_bundle, None).unwrap()).await.unwrap();
+    for _ in 0..200 {
+        let status = call(channel.clone(), push::grpc::Method::Enroll.path()).await.unwrap_err();
+        assert_eq!(status.message(), "enrollment refused");
     }
-    let (refused, limited) = (
-        "the controller rejected the request: enrollment refused",
-        "the controller rejected the request: too many attempts",
-    );
-    assert_eq!(replies, [refused, refused, refused, limited, limited]);
+    client::enroll(&address, &ca_bundle, Zeroizing::new("good".to_owned())).await.unwrap();
+}
+
+/// The point at which an unauthenticated client stops.
+#[derive(Clone, Copy, Debug)]
+enum Stall {
+    Silent,
+    InClientHello,
+    AfterClientHello,
+    AfterHandshake,
+    AfterPreface,
+    /// Sends PING frames and never reads, until the server's writes block.
+    BlockingWrites,
+}
+
+/// The HTTP/2 client preface with empty SETTINGS (RFC 9113, section 3.4).
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+const PING: &[u8] = b"\0\0\x08\x06\0\0\0\0\0\0\0\0\0\0\0\0\0";
+
+/// Opens a connection from `127.0.0.SOURCE` and stalls it. The server may close it at any point.
+async fn stalled(
+    controller: &Controller,
+    to: SocketAddr,
+    source: u8,
+    stall: Stall,
+) -> std::io::Result<tokio::net::TcpStream> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_recv_buffer_size(4096)?;
+    socket.bind(([127, 0, 0, source], 0).into())?;
+    let mut tcp = socket.connect(to).await?;
+    let config = Arc::new(tls::client(&controller.ca_bundle(), None).unwrap());
+    let (name, mut hello) = (rustls_pki_types::ServerName::try_from(CONTROLLER_NAME).unwrap(), Vec::new());
+    rustls::ClientConnection::new(Arc::clone(&config), name.clone()).unwrap().write_tls(&mut hello)?;
+    match stall {
+        Stall::Silent => {}
+        Stall::InClientHello => tcp.write_all(&hello[..hello.len() / 2]).await?,
+        Stall::AfterClientHello => tcp.write_all(&hello).await?,
+        Stall::AfterHandshake | Stall::AfterPreface | Stall::BlockingWrites => {
+            let mut tls = tokio_rustls::TlsConnector::from(config).connect(name, &mut tcp).await?;
+            if !matches!(stall, Stall::AfterHandshake) {
+                tls.write_all(PREFACE).await?;
+            }
+            if matches!(stall, Stall::BlockingWrites) {
+                let pings = PING.repeat(1_000);
+                while let Ok(written) = tokio::time::timeout(Duration::from_millis(200), tls.write_all(&pings)).await {
+                    written?;
+                }
+            }
+        }
+    }
+    Ok(tcp)
+}
+
+/// Floods both ports with four times the limit, then checks that agents enroll, connect and stay connected.
+async fn agents_are_served_during(stall: Stall, source: fn(u8) -> u8) {
+    let (unauthenticated, handshake) = (8, Duration::from_secs(3600));
+    let limits = Limits { connections: 2, per_source: 2, unauthenticated, handshake };
+    let controller = Controller::start_with(&["token"], limits).await;
+    let mut connected = TestAgent::connect(&controller, &controller.good("uid-0")).await;
+    let mut flood = Vec::new();
+    for n in 0..32 {
+        for port in [controller.enroll, controller.push] {
+            flood.push(within("a handshake", stalled(&controller, port, source(n), stall)).await);
+        }
+    }
+    let token = Zeroizing::new("token".to_owned());
+    let enrolled = client::enroll(&controller.enroll.to_string(), &controller.ca_bundle(), token).await;
+    let mut new = TestAgent::connect(&controller, &enrolled.unwrap_or_else(|error| panic!("{stall:?}: {error}"))).await;
+    let published = controller.publish("a", "1");
+    for agent in [&mut connected, &mut new] {
+        agent.until("the state", |volume| volume.applied == Some(published.version)).await;
+    }
+    // The first connection to each port was evicted.
+    for mut tcp in flood.into_iter().take(2).flatten() {
+        let _ = within("eviction", tcp.read_to_end(&mut Vec::new())).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stalled_connections_from_the_agents_address_or_many_others_do_not_lock_agents_out() {
+    use Stall::{AfterClientHello, AfterHandshake, AfterPreface, InClientHello, Silent};
+    for stall in [Silent, InClientHello, AfterClientHello, AfterHandshake, AfterPreface] {
+        agents_are_served_during(stall, |_| 1).await;
+        agents_are_served_during(stall, |n| n + 2).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_blocks_writes_is_evicted() {
+    let controller = Controller::start_with(&["token"], Limits { unauthenticated: 1, ..Limits::default() }).await;
+    let _blocking = stalled(&controller, controller.enroll, 1, Stall::BlockingWrites).await.unwrap();
+    let token = Zeroizing::new("token".to_owned());
+    client::enroll(&controller.enroll.to_string(), &controller.ca_bundle(), token).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unfinished_handshake_times_out() {
     let limits = Limits { handshake: Duration::from_millis(50), ..Limits::default() };
-    let controller = Controller::start_with(&[], limits, enroll::Rate::default()).await;
+    let controller = Controller::start_with(&[], limits).await;
     let mut silent = tokio::net::TcpStream::connect(controller.push).await.unwrap();
     let mut byte = [0];
-    let read = within("cut", tokio::io::AsyncReadExt::read(&mut silent, &mut byte)).await;
+    let read = within("cut", silent.read(&mut byte)).await;
     assert!(matches!(read, Ok(0) | Err(_)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn connections_of_one_source_are_bounded() {
+async fn authenticated_connections_of_one_source_are_bounded() {
     let limits = Limits { per_source: 2, ..Limits::default() };
-    let controller = Controller::start_with(&[], limits, enroll::Rate::default()).await;
+    let controller = Controller::start_with(&[], limits).await;
     controller.publish("a", "1");
     let _first = TestAgent::connect(&controller, &controller.good("uid-1")).await;
     let second = TestAgent::connect(&controller, &controller.good("uid-2")).await;

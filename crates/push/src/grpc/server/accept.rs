@@ -15,29 +15,40 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::transport::server::Connected;
 
-use super::signal::Signal;
+pub use super::signal::AbortHandle;
+use super::unauthenticated::{Entry, Pool, Slot, Stage};
 use crate::grpc::tls::{self, TlsSlot};
 use pki::AgentIdentity;
 
 /// Connection limits of a listener.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Maximum concurrent connections. Further ones are closed immediately.
+    /// Maximum concurrent connections with an agent's certificate. Further ones are closed after the handshake.
     pub connections: usize,
-    /// Maximum concurrent connections per source IP address.
+    /// The same limit per source IP address.
     pub per_source: usize,
+    /// Maximum concurrent connections without an agent's certificate. A further one evicts one of them.
+    pub unauthenticated: usize,
     /// Timeout for the TLS handshake.
     pub handshake: Duration,
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { connections: 16_384, per_source: 1_024, handshake: Duration::from_secs(10) }
+        Limits { connections: 16_384, per_source: 1_024, unauthenticated: 2_048, handshake: Duration::from_secs(10) }
+    }
+}
+
+impl Limits {
+    /// Returns the default limits, with unauthenticated connections restricted to an eighth of `open_files` (RLIMIT_NOFILE).
+    pub fn for_open_files(open_files: usize) -> Limits {
+        let default = Limits::default();
+        Limits { unauthenticated: default.unauthenticated.min(open_files / 8), ..default }
     }
 }
 
@@ -61,31 +72,25 @@ pub struct Peer {
     pub abort: AbortHandle,
     /// Canceled when either side closes the connection.
     pub gone: CancellationToken,
+    pub(super) entry: Entry,
 }
 
-/// A cloneable handle that aborts a connection.
-#[derive(Clone, Debug, Default)]
-pub struct AbortHandle(Arc<Signal>);
+/// A busy connection checks for an abort after this many reads and writes.
+const ABORT_CHECK_INTERVAL: u32 = 16;
 
-impl AbortHandle {
-    /// Makes the pending or next read on the connection fail.
-    pub fn abort(&self) {
-        self.0.notify(ABORT);
-    }
+/// The limit that a connection counts against until it is dropped.
+enum Permit {
+    Unauthenticated { _slot: Slot },
+    Agent { _total: OwnedSemaphorePermit, _source: SourcePermit },
 }
-
-const ABORT: u8 = 1;
-
-/// A busy connection checks for an abort after this many reads.
-const ABORT_CHECK_READS: u32 = 16;
 
 /// An established TLS connection.
 pub struct Connection {
     io: TlsStream<TcpStream>,
     peer: Peer,
-    reads: u32,
+    polls: u32,
     _gone: DropGuard,
-    _permits: (OwnedSemaphorePermit, SourcePermit),
+    _permit: Permit,
 }
 
 impl Connected for Connection {
@@ -97,16 +102,18 @@ impl Connected for Connection {
 }
 
 impl Connection {
-    /// Returns `read` unless the connection was aborted. Checks whenever the read is pending, which registers the
-    /// waker, and periodically for a peer that never stops sending.
-    fn check_aborted(&mut self, context: &mut Context<'_>, read: Poll<io::Result<()>>) -> Poll<io::Result<()>> {
-        self.reads = self.reads.wrapping_add(1);
-        if (read.is_pending() || self.reads.is_multiple_of(ABORT_CHECK_READS))
-            && self.peer.abort.0.poll_is_set(context, ABORT)
-        {
-            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+    /// Returns `poll` unless the connection was aborted. Checks whenever `poll` is pending, which registers the waker,
+    /// and periodically for a peer that never stops sending. Writes check too, because HTTP/2 stops reading while a peer
+    /// blocks them.
+    fn check_aborted<T>(&mut self, context: &mut Context<'_>, poll: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+        self.polls += 1;
+        if poll.is_pending() || self.polls >= ABORT_CHECK_INTERVAL {
+            self.polls = 0;
+            if self.peer.abort.poll_aborted(context).is_ready() {
+                return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+            }
         }
-        read
+        poll
     }
 }
 
@@ -123,15 +130,18 @@ impl AsyncRead for Connection {
 
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.io).poll_write(context, bytes)
+        let poll = Pin::new(&mut self.io).poll_write(context, bytes);
+        self.check_aborted(context, poll)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_flush(context)
+        let poll = Pin::new(&mut self.io).poll_flush(context);
+        self.check_aborted(context, poll)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_shutdown(context)
+        let poll = Pin::new(&mut self.io).poll_shutdown(context);
+        self.check_aborted(context, poll)
     }
 
     fn poll_write_vectored(
@@ -139,7 +149,8 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         bytes: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.io).poll_write_vectored(context, bytes)
+        let poll = Pin::new(&mut self.io).poll_write_vectored(context, bytes);
+        self.check_aborted(context, poll)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -219,8 +230,10 @@ pub(super) async fn accept(
     limits: Limits,
     ready: mpsc::Sender<io::Result<Connection>>,
 ) {
+    let mut pool = Pool::new(limits.unauthenticated);
     let permits = Arc::new(Semaphore::new(limits.connections));
-    let (sources, last_warning) = (Sources::default(), Arc::new(LastWarning::default()));
+    let acceptor =
+        Arc::new(Acceptor { tls, limits, permits, sources: Sources::default(), last_warning: LastWarning::default() });
     let mut handshakes = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -237,31 +250,59 @@ pub(super) async fn accept(
                 continue;
             }
         };
-        let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
-        let Some(source) = sources.take(address.ip(), limits.per_source) else { continue };
-        let (acceptor, ready, limit) = (TlsAcceptor::from(tls.load_full()), ready.clone(), limits.handshake);
-        let last_warning = Arc::clone(&last_warning);
+        let slot = pool.admit(address.ip()).await;
+        let (acceptor, ready) = (Arc::clone(&acceptor), ready.clone());
         handshakes.spawn(async move {
-            if tcp.set_nodelay(true).is_err() {
-                return;
-            }
-            match tokio::time::timeout(limit, acceptor.accept(tcp)).await {
-                Ok(Ok(io)) => {
-                    let verified = io.get_ref().1.peer_certificates().and_then(|chain| verified(chain));
-                    let gone = CancellationToken::new();
-                    let peer = Peer { address, verified, abort: AbortHandle::default(), gone: gone.clone() };
-                    let connection =
-                        Connection { io, peer, reads: 0, _gone: gone.drop_guard(), _permits: (permit, source) };
-                    // If the server has stopped, this drops the connection.
-                    let _ = ready.send(Ok(connection)).await;
-                }
-                Ok(Err(error)) if is_validity_error(&error) && last_warning.should_warn(Instant::now()) => {
-                    tracing::warn!(%address, %error, "agent certificate is expired or not yet valid; check for clock skew");
-                }
-                Ok(Err(error)) => tracing::debug!(%address, %error, "a TLS handshake failed"),
-                Err(_) => tracing::debug!(%address, "a TLS handshake timed out"),
+            if let Some(connection) = acceptor.establish(tcp, address, slot).await {
+                // If the server has stopped, this drops the connection.
+                let _ = ready.send(Ok(connection)).await;
             }
         });
+    }
+}
+
+/// The state that the handshakes of a listener share.
+struct Acceptor {
+    tls: TlsSlot,
+    limits: Limits,
+    permits: Arc<Semaphore>,
+    sources: Sources,
+    last_warning: LastWarning,
+}
+
+impl Acceptor {
+    /// Completes the handshake. A connection with an agent's certificate gives up its `slot` and cannot be evicted.
+    async fn establish(&self, tcp: TcpStream, address: SocketAddr, slot: Slot) -> Option<Connection> {
+        let io = slot.unless_evicted(self.handshake(tcp, address, &slot.entry)).await??;
+        let verified = io.get_ref().1.peer_certificates().and_then(|chain| verified(chain));
+        let (gone, entry) = (CancellationToken::new(), slot.entry.clone());
+        let (abort, permit) = if verified.is_some() {
+            let total = Arc::clone(&self.permits).try_acquire_owned().ok()?;
+            let source = self.sources.take(address.ip(), self.limits.per_source)?;
+            (AbortHandle::default(), Permit::Agent { _total: total, _source: source })
+        } else {
+            (slot.abort.clone(), Permit::Unauthenticated { _slot: slot })
+        };
+        let peer = Peer { address, verified, abort, gone: gone.clone(), entry };
+        Some(Connection { io, peer, polls: 0, _gone: gone.drop_guard(), _permit: permit })
+    }
+
+    async fn handshake(&self, tcp: TcpStream, address: SocketAddr, entry: &Entry) -> Option<TlsStream<TcpStream>> {
+        let handshake = async {
+            tcp.set_nodelay(true)?;
+            let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), tcp).await?;
+            entry.set_stage(Stage::Tls);
+            hello.into_stream(self.tls.load_full()).await
+        };
+        match tokio::time::timeout(self.limits.handshake, handshake).await {
+            Ok(Ok(io)) => return Some(io),
+            Ok(Err(error)) if is_validity_error(&error) && self.last_warning.should_warn(Instant::now()) => {
+                tracing::warn!(%address, %error, "agent certificate is expired or not yet valid; check for clock skew");
+            }
+            Ok(Err(error)) => tracing::debug!(%address, %error, "a TLS handshake failed"),
+            Err(_) => tracing::debug!(%address, "a TLS handshake timed out"),
+        }
+        None
     }
 }
 

@@ -7,6 +7,7 @@ mod rate_limit;
 mod registry;
 mod shared_fleet;
 mod signal;
+pub mod unauthenticated;
 
 use std::future::Future;
 use std::pin::Pin;

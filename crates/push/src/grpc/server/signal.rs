@@ -1,5 +1,6 @@
 //! Notifies a single task through atomic flags and a waker.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::task::{Context, Poll};
 
@@ -36,12 +37,34 @@ impl Signal {
     }
 
     /// Returns whether these bits are set, without clearing them. Registers the waker if they are not.
-    pub(super) fn poll_is_set(&self, context: &mut Context<'_>, bits: u8) -> bool {
+    fn poll_is_set(&self, context: &mut Context<'_>, bits: u8) -> bool {
         if self.bits.load(Ordering::Acquire) & bits == bits {
             return true;
         }
         self.waker.register(context.waker());
         self.bits.load(Ordering::Acquire) & bits == bits
+    }
+}
+
+/// A cloneable handle that aborts a connection.
+#[derive(Clone, Debug, Default)]
+pub struct AbortHandle(Arc<Signal>);
+
+const ABORT: u8 = 1;
+
+impl AbortHandle {
+    /// Makes pending reads and writes on the connection fail.
+    pub fn abort(&self) {
+        self.0.notify(ABORT);
+    }
+
+    /// Only the task that drives the connection may call this.
+    pub(super) fn poll_aborted(&self, context: &mut Context<'_>) -> Poll<()> {
+        if self.0.poll_is_set(context, ABORT) { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    pub(super) async fn aborted(&self) {
+        std::future::poll_fn(|context| self.poll_aborted(context)).await;
     }
 }
 
@@ -51,12 +74,12 @@ mod tests {
 
     #[tokio::test]
     async fn each_notification_is_received_once() {
-        let signal = std::sync::Arc::new(Signal::default());
+        let signal = Arc::new(Signal::default());
         signal.notify(1);
         signal.notify(4);
         assert_eq!(signal.take().await, 5);
         let waiting = tokio::spawn({
-            let signal = std::sync::Arc::clone(&signal);
+            let signal = Arc::clone(&signal);
             async move { signal.take().await }
         });
         tokio::task::yield_now().await;

@@ -1,0 +1,184 @@
+//! Bounds the unauthenticated connections of a listener by evicting existing ones, never by refusing new ones.
+//!
+//! Any limit that refuses connections can be filled by an attacker, who may share an address with the agents or have many
+//! addresses. With eviction, holding connections open achieves nothing (decision 0067).
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::signal::AbortHandle;
+
+/// How far a connection has progressed. A flood at one stage evicts only connections at that stage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// Accepted, without a complete ClientHello.
+    Accepted,
+    /// In or after the TLS handshake.
+    Tls,
+    /// Waiting for the controller to verify a token.
+    Verifying,
+}
+
+/// The connections at one stage, by source address and order of arrival.
+type Sources = HashMap<IpAddr, BTreeMap<u64, AbortHandle>>;
+
+#[derive(Debug, Default)]
+struct Table {
+    stages: [Sources; 3],
+    next: u64,
+}
+
+impl Table {
+    fn insert(&mut self, stage: Stage, source: IpAddr, number: u64, abort: AbortHandle) {
+        self.stages[stage as usize].entry(source).or_default().insert(number, abort);
+    }
+
+    /// Returns `None` if the connection has already left the pool.
+    fn remove(&mut self, source: IpAddr, number: u64) -> Option<AbortHandle> {
+        self.stages.iter_mut().find_map(|sources| {
+            let connections = sources.get_mut(&source)?;
+            let abort = connections.remove(&number)?;
+            if connections.is_empty() {
+                sources.remove(&source);
+            }
+            Some(abort)
+        })
+    }
+
+    /// Aborts the oldest connection of the source that has the most at the fullest stage.
+    fn evict(&mut self) -> Option<()> {
+        let sources = self.stages.iter().max_by_key(|sources| sources.values().map(BTreeMap::len).sum::<usize>())?;
+        let oldest =
+            sources.iter().filter_map(|(source, all)| Some((all.len(), Reverse(*all.keys().next()?), *source)));
+        let (_, Reverse(number), source) = oldest.max()?;
+        self.remove(source, number).map(|abort| abort.abort())
+    }
+}
+
+/// The unauthenticated connections of one listener.
+#[derive(Debug)]
+pub struct Pool {
+    table: Arc<Mutex<Table>>,
+    permits: Arc<Semaphore>,
+}
+
+impl Pool {
+    /// Creates a pool for `capacity` connections, at least one.
+    pub fn new(capacity: usize) -> Pool {
+        Pool { table: Arc::default(), permits: Arc::new(Semaphore::new(capacity.max(1))) }
+    }
+
+    /// Admits a connection. If the pool is full, evicts another and waits until its [`Slot`] is dropped, so the capacity
+    /// also bounds file descriptors.
+    pub async fn admit(&mut self, source: IpAddr) -> Slot {
+        if self.permits.available_permits() == 0 {
+            self.table.lock().evict();
+        }
+        // The semaphore is never closed.
+        let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
+        let (abort, mut table) = (AbortHandle::default(), self.table.lock());
+        let number = table.next;
+        table.next += 1;
+        table.insert(Stage::Accepted, source, number, abort.clone());
+        Slot { entry: Entry { table: Arc::clone(&self.table), source, number }, abort, _permit: permit }
+    }
+}
+
+/// A connection's place in a [`Pool`], released on drop.
+#[derive(Debug)]
+pub struct Slot {
+    pub(super) entry: Entry,
+    /// Triggered by eviction.
+    pub(super) abort: AbortHandle,
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+impl Slot {
+    /// Runs `future` until it completes, or returns `None` when the connection is evicted. The caller must then close the
+    /// connection and drop the slot.
+    pub async fn unless_evicted<F: Future>(&self, future: F) -> Option<F::Output> {
+        tokio::select! {
+            biased;
+            () = self.abort.aborted() => None,
+            output = future => Some(output),
+        }
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.entry.table.lock().remove(self.entry.source, self.entry.number);
+    }
+}
+
+/// Refers to a [`Slot`] without keeping it.
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    table: Arc<Mutex<Table>>,
+    source: IpAddr,
+    number: u64,
+}
+
+impl Entry {
+    /// Moves the connection to `stage`, unless it has left the pool.
+    pub(super) fn set_stage(&self, stage: Stage) {
+        let mut table = self.table.lock();
+        if let Some(abort) = table.remove(self.source, self.number) {
+            table.insert(stage, self.source, self.number, abort);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    const CAPACITY: usize = 16;
+    const AGENT: u32 = 0;
+
+    /// Returns how many connections of a flood arrive before an agent's connection at `stage` is evicted, up to 1,000.
+    async fn survives(stage: Stage, flood: Stage, source: fn(u32) -> u32) -> usize {
+        let (mut pool, mut slots) = (Pool::new(CAPACITY), Vec::<Slot>::new());
+        let agent = 2 * CAPACITY as u64;
+        for number in 0..=agent + 1_000 {
+            let (source, stage) = if number == agent { (AGENT, stage) } else { (source(number as u32), flood) };
+            let mut admit = std::pin::pin!(pool.admit(IpAddr::from(source.to_be_bytes())));
+            let slot = match admit.as_mut().now_or_never() {
+                Some(slot) => slot,
+                None => {
+                    assert_eq!(slots.len(), CAPACITY);
+                    let evicted = slots.iter().position(|slot| slot.abort.aborted().now_or_never().is_some());
+                    if slots.remove(evicted.expect("a connection is evicted")).entry.number == agent {
+                        return (number - agent) as usize;
+                    }
+                    admit.await
+                }
+            };
+            slot.entry.set_stage(stage);
+            slots.push(slot);
+            assert!(slots.len() <= CAPACITY);
+            tokio::task::yield_now().await;
+        }
+        slots.clear();
+        assert!(pool.table.lock().stages.iter().all(HashMap::is_empty), "closed connections left entries");
+        1_000
+    }
+
+    #[tokio::test]
+    async fn a_flood_evicts_an_agent_only_if_indistinguishable_and_only_after_replacing_the_pool() {
+        let stages = [Stage::Accepted, Stage::Tls, Stage::Verifying];
+        for (stage, flood) in stages.into_iter().flat_map(|stage| stages.map(|flood| (stage, flood))) {
+            let expected = if stage == flood { CAPACITY } else { 1_000 };
+            assert_eq!(survives(stage, flood, |_| AGENT).await, expected, "{stage:?}, {flood:?}, the same address");
+            assert_eq!(survives(stage, flood, |n| n + 1).await, expected, "{stage:?}, {flood:?}, many addresses");
+            assert_eq!(survives(stage, flood, |n| n % 4 + 1).await, 1_000, "{stage:?}, {flood:?}, a few addresses");
+        }
+    }
+}
