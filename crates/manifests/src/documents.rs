@@ -81,7 +81,7 @@ pub fn documents(bytes: &[u8]) -> Vec<Document> {
     for (index, (line, chunk)) in chunks.into_iter().enumerate() {
         let number = index + 1;
         // The closure shares no mutable state.
-        let outcomes = catch_unwind(AssertUnwindSafe(|| outcomes(chunk, line)))
+        let outcomes = catch_unwind(AssertUnwindSafe(|| outcomes(chunk, line, bytes.len())))
             .unwrap_or_else(|_| vec![Outcome::Refused { object: None, message: PANIC_MESSAGE.to_owned() }]);
         documents.extend(outcomes.into_iter().map(|outcome| Document { number, line, outcome }));
         if documents.len() > MAX_FILE_OBJECTS {
@@ -93,7 +93,7 @@ pub fn documents(bytes: &[u8]) -> Vec<Document> {
 
 /// Parses a file into undecoded objects of any kind, with one error per invalid document.
 pub fn values(bytes: &[u8]) -> Vec<Result<Value, ManifestError>> {
-    let read = |(line, chunk)| match yaml::values(chunk) {
+    let read = |(line, chunk)| match yaml::values(chunk, bytes.len()) {
         Ok(values) => values.into_iter().map(Ok).collect(),
         Err(error) => vec![Err(offset_line(error, line))],
     };
@@ -103,10 +103,10 @@ pub fn values(bytes: &[u8]) -> Vec<Result<Value, ManifestError>> {
     }
 }
 
-fn outcomes(chunk: &str, line: usize) -> Vec<Outcome> {
+fn outcomes(chunk: &str, line: usize, file_len: usize) -> Vec<Outcome> {
     #[cfg(test)]
     assert!(!chunk.contains(tests::PANICS), "injected panic");
-    match yaml::values(chunk) {
+    match yaml::values(chunk, file_len) {
         Ok(values) => values.into_iter().map(decode).collect(),
         Err(error) => {
             vec![Outcome::Refused { object: None, message: offset_line(error, line).to_string() }]

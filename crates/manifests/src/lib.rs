@@ -45,6 +45,9 @@ pub enum ManifestError {
         /// The number of objects.
         objects: usize,
     },
+    /// More nodes or text than the limits allow, once aliases are expanded.
+    #[error("the document is too large with its aliases expanded; split it or move it to a file of its own")]
+    TooLargeExpanded,
     /// Not UTF-8.
     #[error("the file is not UTF-8 text (byte {offset}); save it as UTF-8")]
     NotUtf8 {

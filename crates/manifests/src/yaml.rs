@@ -1,30 +1,40 @@
 //! Parses YAML or JSON text into untyped values, with limits on alias expansion.
 
 use serde_json::Value;
+use serde_saphyr::budget::BudgetBreach::{Nodes, RecordedAnchorEvents, ScalarBytes};
 
-use crate::{MAX_FILE_OBJECTS, ManifestError};
+use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError};
 
-/// The maximum alias expansion, as a multiple of the document's length. This also bounds the whole file.
-const ALIAS_FACTOR: usize = 4;
+/// The number of nodes to which aliases may expand a file. Its scalars may expand to [`MAX_FILE_BYTES`].
+const MAX_EXPANDED_NODES: usize = 500_000;
+/// Nodes per byte of text, which keeps small alias bombs cheap. kubectl allows at most 100 per written node.
+const MAX_NODES_PER_BYTE: usize = 100;
+/// Nodes and scalar bytes per byte of text that are allowed however large the file is.
+const MIN_PER_BYTE: usize = 4;
 
-/// Parses the objects in `text`. Like `kubectl apply`, skips empty documents and flattens lists.
+/// Parses the objects in `text`, which is part of a file of `file_len` bytes. Like `kubectl apply`, skips empty documents
+/// and flattens lists.
 ///
 /// # Errors
-/// Fails on invalid YAML, a duplicate key, or more than [`MAX_FILE_OBJECTS`] objects.
-pub(crate) fn values(text: &str) -> Result<Vec<Value>, ManifestError> {
-    let replayed = text.len().saturating_mul(ALIAS_FACTOR);
+/// Fails on invalid YAML, a duplicate key, more than [`MAX_FILE_OBJECTS`] objects, or if aliases expand `text` beyond its
+/// share of the file's limits. Shares are proportional to length, so an alias bomb cannot spend that of another document.
+pub(crate) fn values(text: &str, file_len: usize) -> Result<Vec<Value>, ManifestError> {
+    let per_byte = |limit: usize| (limit / file_len.max(1)).max(MIN_PER_BYTE);
+    let nodes = text.len().saturating_mul(per_byte(MAX_EXPANDED_NODES).min(MAX_NODES_PER_BYTE)).min(2_000_000);
     let options = serde_saphyr::options! {
-        // The length of the text bounds the work; these stop aliases from multiplying it.
+        // Expanded aliases count as nodes and scalar bytes, so the number of aliases needs no limit.
         budget: serde_saphyr::budget! {
+            max_nodes: nodes,
+            max_total_scalar_bytes: text.len().saturating_mul(per_byte(MAX_FILE_BYTES)),
+            max_recorded_anchor_events: 2 * nodes,
             max_events: 4_000_000,
-            max_nodes: 2_000_000,
             max_documents: MAX_FILE_OBJECTS,
-            max_aliases: 1_000,
-            max_anchors: 1_000,
-            max_recorded_anchor_events: replayed,
-            max_total_scalar_bytes: replayed,
+            max_aliases: usize::MAX,
+            max_anchors: usize::MAX,
+            max_merge_keys: usize::MAX,
+            enforce_alias_anchor_ratio: false,
         },
-        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: replayed },
+        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: usize::MAX },
         with_snippet: false,
     };
     let documents: Vec<Value> =
@@ -57,7 +67,16 @@ fn push_flat(document: Value, out: &mut Vec<Value>) {
 
 fn syntax_error(error: &serde_saphyr::Error) -> ManifestError {
     let (line, column) = error.location().map_or((0, 0), |l| (l.line(), l.column()));
-    let cause = match error.without_snippet() {
+    let mut error = error.without_snippet();
+    while let serde_saphyr::Error::AliasError { error: inner, .. } = error {
+        error = inner.without_snippet();
+    }
+    let cause = match error {
+        serde_saphyr::Error::Budget {
+            breach: Nodes { .. } | ScalarBytes { .. } | RecordedAnchorEvents { .. }, ..
+        } => {
+            return ManifestError::TooLargeExpanded;
+        }
         // These quote the file.
         serde_saphyr::Error::DuplicateMappingKey { .. } => "duplicate key in a mapping; remove one".to_owned(),
         serde_saphyr::Error::UnsupportedTag { .. } => "unsupported tag outside the YAML core schema".to_owned(),
@@ -68,8 +87,7 @@ fn syntax_error(error: &serde_saphyr::Error) -> ManifestError {
             // Later lines quote the file, and `ManifestError` adds the location itself.
             let text = other.to_string();
             let text = text.lines().next().unwrap_or("unreadable");
-            let location = format!(" at line {line}, column {column}");
-            text.split_once(&location).map_or(text, |(cause, _)| cause).to_owned()
+            text.split_once(" at line ").map_or(text, |(cause, _)| cause).to_owned()
         }
     };
     ManifestError::Syntax { line, column, cause }
@@ -79,6 +97,10 @@ fn syntax_error(error: &serde_saphyr::Error) -> ManifestError {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    fn values(file: &str) -> Result<Vec<Value>, ManifestError> {
+        super::values(file, file.len())
+    }
 
     #[test]
     fn documents_are_split_and_empty_ones_skipped() {
@@ -144,13 +166,14 @@ mod tests {
             let one = format!("*a{},", i - 1);
             file.push_str(&format!("a{i}: &a{i} [{}]\n", one.repeat(10)));
         }
-        assert!(values(&file).is_err());
+        assert_eq!(values(&file), Err(ManifestError::TooLargeExpanded));
         // Small expansions matter too, because a file can contain many.
         let short = "a: &a [x,x,x,x,x,x,x,x,x]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a]\nc: [*b,*b,*b,*b,*b,*b,*b,*b,*b]\n";
-        assert!(values(short).is_err());
+        assert!(values(short).is_ok());
+        assert_eq!(super::values(short, 1_000 * short.len()), Err(ManifestError::TooLargeExpanded));
         // One long scalar with many aliases.
         let long = format!("a: &a {}\nb: [{}]\n", "x".repeat(100_000), "*a,".repeat(900));
-        assert!(values(&long).is_err());
+        assert_eq!(values(&long), Err(ManifestError::TooLargeExpanded));
     }
 
     #[test]
@@ -159,6 +182,20 @@ mod tests {
         let value = values(file).unwrap().remove(0);
         assert_eq!(value["d"], json!([{"app": "web", "tier": "front"}, {"app": "web", "tier": "front"}]));
         assert_eq!(value["c"]["app"], "web");
+    }
+
+    #[test]
+    fn only_the_expanded_size_limits_aliases() {
+        let paths: Vec<_> = (0..10).map(|n| json!({"path": format!("/{n}"), "backend": {"name": "web"}})).collect();
+        let (small, large, long) = (json!({"a": 1}), json!({"paths": paths}), json!({"ca.crt": "x".repeat(4_000)}));
+        for (anchor, alias, uses) in
+            [(&small, "*a", 500), (&large, "*a", 500), (&long, "*a", 500), (&small, "{<<: *a}", 10_001)]
+        {
+            let file = format!("anchor: &a {anchor}\nuses:\n{}", format!("- {alias}\n").repeat(uses));
+            assert_eq!(values(&file).unwrap()[0]["uses"], json!(vec![anchor; uses]));
+        }
+        let anchors: String = (0..2_000).map(|n| format!("- [&a{n} {n}, *a{n}]\n")).collect();
+        assert_eq!(values(&anchors).unwrap()[0][1_999], json!([1_999, 1_999]));
     }
 
     #[test]

@@ -63,7 +63,17 @@ impl ConfigFile {
     pub fn read(&self) -> Result<Parsed, Vec<String>> {
         let of_file = |error: String| format!("{}: {error}", self.path.display());
         let text = read_text(&self.path).map_err(|e| vec![of_file(e)])?;
-        let file: StandaloneFile = serde_saphyr::from_str(&text).map_err(|e| vec![of_file(e.to_string())])?;
+        // The default limits on nodes and scalar bytes include expanded aliases, so the number of aliases needs none.
+        let options = serde_saphyr::options! {
+            budget: serde_saphyr::budget! {
+                max_aliases: usize::MAX,
+                max_anchors: usize::MAX,
+                max_merge_keys: usize::MAX,
+                enforce_alias_anchor_ratio: false,
+            },
+        };
+        let file: StandaloneFile =
+            serde_saphyr::from_str_with_options(&text, options).map_err(|e| vec![of_file(e.to_string())])?;
         let dir = self.path.parent().unwrap_or(Path::new("."));
         let mut files = RelativeFiles { dir, keys: BTreeMap::new() };
         let Standalone { resources, members } =
