@@ -22,6 +22,7 @@ pub(super) fn redact(body: &mut Body) {
             if let Some(external) = &mut policy.external {
                 external.target = Template::text("/");
                 external.request_headers.clear();
+                external.secret_headers.iter_mut().for_each(blank);
             }
         }
     }

@@ -95,7 +95,8 @@ pub(super) const PER_INGRESS: [PerIngress; 9] = [
     PerIngress {
         name: "default-backend-beside-rules",
         text: "spec.defaultBackend in an Ingress with rules also serves unknown hosts unless another Ingress claims \
-         them, and its own hosts even if an older Ingress has them; use a path / to cover only one host",
+         them or its hosts have access control, and its own hosts even if an older Ingress has them; use a path / to \
+         cover only one host",
         applies: |ingress, _| ingress.object.spec.default_backend.is_some() && !ingress.object.spec.rules.is_empty(),
     },
     PerIngress {

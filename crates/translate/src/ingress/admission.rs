@@ -3,10 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use config::Domain;
-
 use super::annotations::{Annotations, Rejection};
-use super::hosts::AliasKind;
 use super::parse::Parsed;
 use super::rules::FleetView;
 use crate::collections::SmallMap;
@@ -38,26 +35,16 @@ pub(crate) fn admit(view: &dyn FleetView, tenant: &Tenant, admission: &Admission
     let caps =
         view.rules(&tenant.fleet).map(|rules| caps::of(&rules.settings.tenancy, &tenant.namespace)).unwrap_or_default();
     let mut quota = Quota::default();
-    let results: Vec<_> = admission.values().map(|parsed| (parsed, charge(&mut quota, view, parsed, caps))).collect();
-    let admitted = results.iter().filter(|(_, result)| result.is_ok());
-    let served: BTreeSet<&Domain> =
-        admitted.flat_map(|(parsed, _)| parsed.domains.keys()).chain(quota.used.hosts).collect();
-    let seen = results.iter().map(|(parsed, result)| match result {
+    let admitted = admission.values().map(|parsed| match charge(&mut quota, view, parsed, caps) {
         Ok(()) => Arc::clone(parsed),
-        Err(why) => Arc::new(reject(parsed, why, &served)),
+        Err(why) => Arc::new(reject(parsed, &why)),
     });
-    seen.collect()
+    admitted.collect()
 }
 
-/// Rejects an Ingress. It keeps only the claims whose requests would otherwise reach another Ingress of the tenant.
-fn reject(requested: &Parsed, why: &str, served: &BTreeSet<&Domain>) -> Parsed {
+/// Rejects an Ingress. It keeps all its claims, or its requests would reach another route or namespace.
+fn reject(requested: &Parsed, why: &str) -> Parsed {
     let mut parsed = requested.clone();
-    for host in requested.hosts() {
-        if !served.contains(&host.domain) && !host.parent().is_some_and(|wildcard| served.contains(&wildcard.domain)) {
-            parsed.domains.remove(&host.domain);
-        }
-    }
-    parsed.domains.iter_mut().for_each(|(_, claim)| claim.names = Box::default());
     let message = format!(
         "{why}, and older Ingresses take precedence; remove some, or ask the fleet owner to raise the cap in spec.ingress.tenancy"
     );
@@ -89,8 +76,8 @@ fn pools(parsed: &Parsed) -> BTreeSet<String> {
 fn charge<'a>(quota: &mut Quota<'a>, view: &dyn FleetView, parsed: &'a Parsed, caps: Caps) -> Result<(), String> {
     let (mut hosts, mut routes) = (BTreeSet::new(), parsed.canary_routes.len());
     for (domain, claim) in parsed.domains.iter().filter(|(_, claim)| !claim.weak) {
-        hosts.extend(claim.names.iter().map(|(name, _)| name).chain([domain]));
-        routes += claim.routes.len() * (1 + claim.names.iter().filter(|(_, kind)| *kind == AliasKind::Alias).count());
+        hosts.insert(domain);
+        routes += claim.routes.len() * (1 + claim.copies());
     }
     let pools = if caps.pools == 0 { BTreeSet::new() } else { pools(parsed) };
     let usage = Usage { hosts, routes, pools, config_maps: config_maps(parsed).collect() };

@@ -135,7 +135,7 @@ impl Canaries {
 }
 
 /// Resolves the backend of a route without reporting findings.
-fn target(view: &dyn ReferenceView, route: &Route) -> Option<Target> {
+pub(crate) fn target(view: &dyn ReferenceView, route: &Route) -> Option<Target> {
     let (service, wanted) = route.service.as_ref()?;
     let info =
         view.backend(service).filter(|info| info.external.as_deref().and_then(address::refused_name).is_none())?;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use config::Domain;
 
-use super::hosts::{Mode, ModeRequest};
-use super::parse::{DomainClaim, Parsed, Route};
+use super::hosts::{Mode, ModeRequest, ProtectedPath};
+use super::parse::{DomainClaim, Parsed};
 use super::path_claims::{Contender, PathKind, PathSlot};
 use super::regex;
 use super::tls::TlsChoices;
@@ -30,7 +30,11 @@ impl Registration {
                 .filter(|_| has_rule && !claim.weak)
                 .map(|choices| mode_request(parsed, choices, &key.domain, claim));
             let request = request.filter(|request| !request.modes.is_empty()).map(Arc::new);
-            Some((key, (HostClaim { claimant: parsed.claimant(claim), has_rule, certificates }, request)))
+            let has_root = claim.routes.iter().any(|route| route.kind == PathKind::Prefix && &*route.path == "/");
+            // Each copy also costs a fragment.
+            let size = 1 + claim.size();
+            let claim = HostClaim { claimant: parsed.claimant(claim), has_rule, has_root, size, certificates };
+            Some((key, (claim, request)))
         });
         let mut slots: Vec<_> = parsed.slots().collect();
         slots.sort_unstable();
@@ -39,41 +43,41 @@ impl Registration {
     }
 }
 
-/// A rejected Ingress keeps the modes that affect matching or protect it, and loses those that serve traffic.
+/// A rejected Ingress keeps the modes that affect matching or protect the host, and loses those that serve traffic.
 fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &DomainClaim) -> ModeRequest {
     let (annotations, resolved) = (&parsed.annotations, choices.resolved());
-    let served = annotations.rejections.is_empty() && resolved.rejections.is_empty();
-    let protected = !served || annotations.access.restricts_clients();
+    let rejected = !annotations.rejections.is_empty() || !resolved.rejections.is_empty();
+    let is_invalid = |name: &str| annotations.rejections.iter().any(|rejection| rejection.annotation.contains(name));
+    let protected = rejected || annotations.access.restricts_clients();
+    let protected_paths = claim.routes.iter().filter(|_| protected).map(|route| ProtectedPath {
+        prefix: route.literal_prefix(),
+        exact: route.kind == PathKind::Exact,
+        pattern: match &route.expression {
+            _ if route.merged => Some((route.literal_prefix(), usize::MAX)),
+            Some(expression) => Some((expression.literal_prefix.clone(), route.path.len())),
+            None => regex::looks_like_regex(route.written())
+                .then(|| (regex::literal_prefix(route.written()), route.written().len())),
+        },
+        literal: route.expression.is_none() && !route.merged,
+    });
     let mut request = ModeRequest {
-        app_root: annotations.routing.app_root.clone().filter(|_| served),
-        client_auth: resolved.client_auth.clone(),
+        modes: Vec::new(),
+        rejected,
+        app_root: annotations.routing.app_root.clone().filter(|_| !rejected),
+        // Without its subject pattern, the setting would admit more clients.
+        client_auth: resolved.client_auth.clone().filter(|_| !is_invalid("/auth-tls-match-cn")),
+        lacks_passthrough_backend: resolved.hosts_without_passthrough_backend.binary_search(domain).is_ok(),
         names: claim.names.to_vec(),
-        ..ModeRequest::default()
+        protected: protected_paths.collect(),
+        auth_path: annotations.access.external.as_ref().and_then(|external| external.path_on_host()),
     };
-    for route in &claim.routes {
-        match route.expression.as_deref() {
-            Some(one) if one.text.is_err() => request.invalid_regexes.push(one.literal_prefix.clone()),
-            Some(one) if !one.is_plain => request.expressions.push((one.literal_prefix.clone(), route.path.len())),
-            None if protected && regex::looks_like_regex(route.written()) => {
-                request.invalid_regexes.push(regex::literal_prefix(route.written()))
-            }
-            _ => {}
-        }
-    }
-    // An exact path has nothing below it.
-    let wide = claim.routes.iter().filter(|route| protected && route.kind != PathKind::Exact);
-    request.protected = wide.map(Route::literal_prefix).collect();
-    let requires_certificates = annotations.access.client_certificates.is_some()
-        || annotations.rejections.iter().any(|rejection| rejection.annotation.contains("/auth-tls-"));
     let can_pass = !domain.is_any() && claim.root().is_some();
     let modes = [
         (Mode::Regex, claim.routes.iter().any(|route| route.expression.is_some())),
-        (Mode::InvalidRegex, !request.invalid_regexes.is_empty()),
         (Mode::AppRoot, request.app_root.is_some()),
-        (Mode::RouteVariables, !request.names.is_empty()),
-        (Mode::ClientAuth, request.client_auth.is_some()),
-        (Mode::InvalidClientAuth, requires_certificates && request.client_auth.is_none()),
-        (Mode::Passthrough, served && annotations.routing.passthrough && can_pass),
+        (Mode::Aliases, !request.names.is_empty()),
+        (Mode::ClientAuth, annotations.access.client_certificates.is_some() || is_invalid("/auth-tls-")),
+        (Mode::Passthrough, can_pass && (annotations.routing.passthrough || is_invalid("/ssl-passthrough"))),
         (Mode::Protected, protected),
     ];
     request.modes = modes.into_iter().filter_map(|(mode, holds)| holds.then_some(mode)).collect();

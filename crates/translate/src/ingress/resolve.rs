@@ -2,12 +2,12 @@
 //!
 //! A missing or invalid object rejects the whole Ingress until it is fixed.
 
-use config::{BasicAuth, CertificateName, ClientAuth, ExternalAuth, PolicyBody};
+use config::{BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, PolicyBody};
 
 use super::annotations::{Annotations, Basic, ClientCertificates, External, Rejection, header_template};
 use super::parse::Parsed;
 use super::rules::FleetView;
-use super::{object_ref, policies};
+use super::{canary, object_ref, policies};
 use crate::model::{Finding, SecretFile, SharedResources, reasons};
 use crate::objects::{IngressSettings, NamespacedName, StringMap};
 use crate::references::address;
@@ -24,6 +24,8 @@ pub(crate) struct ResolvedAnnotations {
     pub(crate) findings: Vec<Finding>,
     /// Set whenever it is valid, even on a rejected Ingress, because it protects the whole host.
     pub(crate) client_auth: Option<(ClientAuth, SecretFile)>,
+    /// The hosts on which `ssl-passthrough` has no Service port to forward to, sorted.
+    pub(crate) hosts_without_passthrough_backend: Vec<Domain>,
     pub(crate) response_headers: Vec<(String, String)>,
     pub(crate) backend_ca_bundle: Option<SecretFile>,
     pub(crate) backend_certificate: Option<CertificateName>,
@@ -38,6 +40,7 @@ pub(crate) static NONE: ResolvedAnnotations = ResolvedAnnotations {
     rejections: Vec::new(),
     findings: Vec::new(),
     client_auth: None,
+    hosts_without_passthrough_backend: Vec::new(),
     response_headers: Vec::new(),
     backend_ca_bundle: None,
     backend_certificate: None,
@@ -71,6 +74,12 @@ impl<'a> Resolver<'a> {
         self.of("proxy-ssl-secret", upstream.tls.as_ref().and_then(|tls| tls.secret.as_ref()), Self::backend_tls);
         self.of("mirror-target", &upstream.mirror, |_, mirror| reachable(&mirror.server));
         self.policies();
+        if routing.passthrough && self.parsed.annotations.rejections.is_empty() {
+            let hosts = self.parsed.domains.iter();
+            let hosts =
+                hosts.filter(|(_, claim)| claim.root().is_some_and(|root| canary::target(self.view, root).is_none()));
+            self.found.hosts_without_passthrough_backend = hosts.map(|(domain, _)| domain.clone()).collect();
+        }
         if routing.passthrough && access.global_auth && self.settings.global_auth.is_some() {
             let why = "the fleet's external authentication cannot be enforced on passthrough connections; remove \
                        this annotation, or see enable-global-auth";
@@ -207,11 +216,16 @@ impl<'a> Resolver<'a> {
         external.server.iter().try_for_each(reachable)?;
         let unverified = self.parsed.annotations.upstream.unverified;
         let mut auth = policies::external(shared, &self.parsed.key.namespace, external, unverified);
-        self.of("auth-proxy-set-headers", &external.headers, |resolver, map| resolver.auth_headers(map, &mut auth));
+        if let Some(file) = self.of("auth-proxy-set-headers", &external.headers, Self::auth_headers) {
+            shared.file(&file);
+            auth.secret_headers = Some(file.digest);
+        }
         Ok(auth)
     }
 
-    fn auth_headers(&mut self, map: &NamespacedName, auth: &mut ExternalAuth) -> Result<(), String> {
+    /// Returns the headers as a secret file, because their values are often credentials.
+    fn auth_headers(&mut self, map: &NamespacedName) -> Result<SecretFile, String> {
+        let mut headers = Vec::new();
         for (key, value) in self.headers(map)?.iter() {
             let name = key.to_ascii_lowercase();
             let fault = |why| format!("the key {key} of ConfigMap {map} is invalid: {why}");
@@ -221,10 +235,11 @@ impl<'a> Resolver<'a> {
             // The parse error may quote the value, which is often a credential.
             let unread = |_| fault("its value is too long or contains an unknown variable".to_owned());
             let value = (!value.is_empty()).then(|| header_template(value)).transpose().map_err(unread)?;
-            auth.request_headers.retain(|(other, _)| *other != name);
-            auth.request_headers.push((name, value.unwrap_or_default()));
+            headers.push((name, value.unwrap_or_default()));
         }
-        Ok(())
+        let bytes = serde_json::to_vec(&headers).unwrap_or_default();
+        config::read_secret_headers(&bytes).map_err(|why| format!("ConfigMap {map} is invalid: {why}"))?;
+        Ok(SecretFile::new(bytes))
     }
 }
 

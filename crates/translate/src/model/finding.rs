@@ -27,7 +27,7 @@ impl std::fmt::Display for Finding {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Finding { field, message, .. } = self;
         match self.annotation().and_then(|key| key.split_once('/')) {
-            Some((prefix, name)) if self.reason == reasons::ANNOTATION_UNKNOWN => {
+            Some((prefix, name)) if self.reason == reasons::ANNOTATION_UNKNOWN || prefix == "scalws.io" => {
                 write!(f, "annotation {prefix}/{name}: {message}")
             }
             Some((_, name)) => write!(f, "annotation {name}: {message}"),
@@ -99,6 +99,8 @@ reasons! {
     PATH_REPLACED = "PathReplaced";
     /// A path of a canary gets no requests.
     CANARY_UNUSED = "CanaryUnused";
+    /// A default backend does not serve unknown hosts.
+    DEFAULT_BACKEND_NOT_SERVED = "DefaultBackendNotServed";
     /// The routes of an Ingress exceed a size limit.
     TOO_LARGE = "TooLarge";
     /// The Service does not exist.

@@ -26,8 +26,12 @@ pub(crate) struct Claimant {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HostClaim {
     pub(crate) claimant: Claimant,
-    /// Whether the object has a rule for the host. Listing it in `spec.tls` or solving an ACME challenge does not count.
+    /// Whether the object has a rule for the host. An alias, a name in `spec.tls` and an ACME solver do not count.
     pub(crate) has_rule: bool,
+    /// Whether the object has the prefix path `/` on the host.
+    pub(crate) has_root: bool,
+    /// The size of the object's routes, which each alias of the host copies.
+    pub(crate) size: usize,
     /// `None` without TLS; empty if TLS is requested but no certificate is usable.
     pub(crate) certificates: Option<Vec<CertificateName>>,
 }

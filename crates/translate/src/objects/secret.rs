@@ -55,8 +55,8 @@ impl Secret {
     pub const VALUES: [&str; 5] = ["auth", "ca.crl", "ca.crt", "tls.crt", "tls.key"];
 }
 
-/// A ConfigMap.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+/// A ConfigMap. `Debug` omits the values, because header values are often credentials.
+#[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(from = "RawConfigMap")]
 pub struct ConfigMap {
     /// The metadata.
@@ -67,6 +67,15 @@ pub struct ConfigMap {
     pub headers: Result<StringMap, Box<str>>,
     /// The total size of all keys and values.
     pub bytes: usize,
+}
+
+impl fmt::Debug for ConfigMap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ConfigMap")
+            .field("metadata", &self.metadata)
+            .field("bytes", &self.bytes)
+            .finish_non_exhaustive()
+    }
 }
 
 impl ConfigMap {

@@ -128,7 +128,7 @@ impl Unit {
                     keys.extend(parsed.secrets().map(Key::Certificate));
                     keys.extend(parsed.fleet.clone().map(Key::Fleet));
                     keys.extend(annotation_reads(&parsed.annotations));
-                    if !parsed.canary_routes.is_empty() {
+                    if !parsed.canary_routes.is_empty() || parsed.annotations.routing.passthrough {
                         keys.extend(parsed.services().map(Key::Backend));
                     }
                 }
@@ -140,7 +140,6 @@ impl Unit {
             }
             Unit::Alias(key) => {
                 keys.extend([Key::AliasClaims(key.clone()), Key::Host(key.clone())]);
-                keys.extend(key.parent().map(Key::Host));
                 for AliasClaim { host, .. } in stages.alias_claims.get(key).into_iter().flat_map(SmallMap::keys) {
                     let tls = stages.hosts.get(host).into_iter().flat_map(|host| &host.tls);
                     keys.extend(tls.flat_map(|tls| &tls.certificates).map(certificate::secret_of).map(Key::Coverage));

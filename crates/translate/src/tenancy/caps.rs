@@ -33,7 +33,7 @@ pub(crate) struct Usage<'a> {
 /// The running total of one tenant.
 #[derive(Default)]
 pub(crate) struct Quota<'a> {
-    pub(crate) used: Usage<'a>,
+    used: Usage<'a>,
     config_map_bytes: usize,
 }
 

@@ -15,17 +15,26 @@ pub(crate) struct HostClaims {
 /// The claims of one namespace for one host.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NamespaceClaims {
-    all: SmallSet<Claimant>,
+    /// Every claim, and whether it has a rule.
+    all: SmallMap<Claimant, bool>,
     /// The number of claims with a rule.
     rules: usize,
+    /// The number of claims with the prefix path `/`.
+    roots: usize,
+    /// The sum of [`HostClaim::size`].
+    pub(crate) size: usize,
     /// The claims with TLS. Those with a rule sort first, and among them those with a certificate.
     tls: SmallMap<(bool, bool, Claimant), Vec<CertificateName>>,
 }
 
 impl NamespaceClaims {
-    /// Returns the best claim.
+    /// Returns the best claim with a rule, or else the best claim.
     pub(crate) fn first(&self) -> Option<&Claimant> {
-        self.all.keys().next()
+        self.all.iter().find(|(_, has_rule)| **has_rule == self.has_rule()).map(|(claimant, _)| claimant)
+    }
+
+    pub(crate) fn has_root(&self) -> bool {
+        self.roots > 0
     }
 
     pub(crate) fn has_rule(&self) -> bool {
@@ -40,8 +49,10 @@ impl NamespaceClaims {
 
     fn add(&mut self, claim: &HostClaim) {
         let claimant = &claim.claimant;
-        self.all.insert(claimant.clone(), ());
+        self.all.insert(claimant.clone(), claim.has_rule);
         self.rules += usize::from(claim.has_rule);
+        self.roots += usize::from(claim.has_root);
+        self.size += claim.size;
         if let Some(certificates) = &claim.certificates {
             self.tls.insert((!claim.has_rule, certificates.is_empty(), claimant.clone()), certificates.clone());
         }
@@ -51,6 +62,8 @@ impl NamespaceClaims {
         let claimant = &claim.claimant;
         self.all.remove(claimant);
         self.rules -= usize::from(claim.has_rule);
+        self.roots -= usize::from(claim.has_root);
+        self.size -= claim.size;
         if let Some(certificates) = &claim.certificates {
             self.tls.remove(&(!claim.has_rule, certificates.is_empty(), claimant.clone()));
         }
@@ -71,6 +84,11 @@ impl HostClaims {
     /// Returns whether more than one namespace claims the host.
     pub(crate) fn is_shared(&self) -> bool {
         self.by_namespace.keys().nth(1).is_some()
+    }
+
+    /// Returns the sum of [`HostClaim::size`] over all namespaces.
+    pub(crate) fn size(&self) -> usize {
+        self.by_namespace.values().map(|namespace| namespace.size).sum()
     }
 
     pub(crate) fn of(&self, namespace: &str) -> Option<&NamespaceClaims> {

@@ -15,7 +15,7 @@ pub(crate) struct Ownership {
     pub(crate) owner: Claimant,
     /// Set if the winning claim is for a wildcard that covers this host.
     pub(crate) covered_by: Option<Domain>,
-    /// The owning namespace's best claim for this exact host. If `None`, the host is not served.
+    /// The owning namespace's best claim for this exact host, preferring a rule. If `None`, the host is not served.
     pub(crate) first: Option<NamespacedName>,
     /// `None` if the host has no TLS configuration and uses the default certificate.
     pub(crate) tls: Option<HostTlsChoice>,

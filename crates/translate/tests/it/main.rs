@@ -4,6 +4,8 @@
 mod annotations;
 mod decode;
 mod equality;
+mod expansion;
+mod fail_closed;
 mod fleets;
 mod scale;
 mod stories;

@@ -115,12 +115,12 @@ fn a_canary_or_a_password_costs_the_same_among_many_and_sends_one_resource() {
 fn annotations_times_paths_do_not_multiply_without_bound() {
     let mut wide = ingress("wide", "h.x.io", "/", "s0", false);
     let http = with_paths(&(0..50).map(|i| format!("/{i}")).collect::<Vec<_>>())["spec"]["rules"][0]["http"].clone();
-    wide["spec"]["rules"] = (0..200).map(|i| json!({"host": format!("w{i}.x.io"), "http": http})).collect();
-    let redirect = json!({"permanent-redirect": format!("/{}", "a".repeat(2_000))});
+    wide["spec"]["rules"] = (0..90).map(|i| json!({"host": format!("w{i}.x.io"), "http": http})).collect();
+    let redirect = json!({"permanent-redirect": format!("/{}", "a".repeat(4_000))});
     let delta = engine(1, false).apply(vec![annotated(wide, &redirect)]);
     let bytes: usize = delta.fleets.values().flat_map(|fleet| &fleet.puts).map(|put| put.bytes.len()).sum();
     assert!(bytes < 12 << 20, "{bytes} bytes are sent");
-    assert_eq!(delta.drafts.values().flatten().next().unwrap().findings[0].reason, "TooLarge");
+    assert_eq!(delta.drafts.values().flatten().next().unwrap().findings[0].field, "spec.rules");
 }
 
 #[test]
@@ -148,9 +148,9 @@ fn with_paths(paths: &[String]) -> Value {
     })
 }
 
-fn big(paths: &[String]) -> (Translation, config::Loaded) {
+fn big(paths: &[String], annotations: &Value) -> (Translation, config::Loaded) {
     let mut engine = engine(1, false);
-    engine.apply(vec![put(with_paths(paths))]);
+    engine.apply(vec![annotated(with_paths(paths), annotations)]);
     let translation = engine.translation();
     let fleet = translation.fleets.values().next().unwrap();
     let id = fleet.resources.keys().find(|id| id.to_string() == "fragment/Ingress/demo/big/big.x.io").unwrap();
@@ -161,7 +161,7 @@ fn big(paths: &[String]) -> (Translation, config::Loaded) {
 #[test]
 fn an_oversized_path_claims_its_parent_and_returns_503() {
     let long = format!("/a/{}/{}", "b".repeat(3_000), "c".repeat(9_000));
-    let (translation, loaded) = big(&["/ok".to_owned(), long]);
+    let (translation, loaded) = big(&["/ok".to_owned(), long], &json!({}));
     let claims = loaded.claims.unwrap();
     assert_eq!(claims.matches[1].path, config::PathMatch::Prefix(format!("/a/{}", "b".repeat(3_000))));
     let State::Live(config::Body::Fragment(body)) = loaded.state else { panic!("{:?}", loaded.state) };
@@ -173,14 +173,12 @@ fn an_oversized_path_claims_its_parent_and_returns_503() {
 }
 
 #[test]
-fn an_ingress_with_too_many_paths_is_disabled_and_claims_its_host() {
-    let paths: Vec<String> = (0..10_001).map(|i| format!("/{i}")).collect();
-    let (_, loaded) = big(&paths[..10_000]);
-    assert!(matches!(loaded.state, State::Live(_)), "as many as travel are served");
-    let (translation, loaded) = big(&paths);
-    let State::Disabled(reason) = &loaded.state else { panic!("one too many is live") };
+fn a_fragment_that_is_too_large_to_load_is_disabled_and_keeps_its_paths() {
+    let paths: Vec<String> = (0..600).map(|i| format!("/{i}")).collect();
+    let (translation, loaded) = big(&paths, &json!({"permanent-redirect": format!("/{}", "a".repeat(2_000))}));
+    let State::Disabled(reason) = &loaded.state else { panic!("a body above the limit is live") };
     assert_eq!(reason.code, "TooLarge");
-    assert_eq!(loaded.claims.unwrap().matches[0].path, config::PathMatch::Prefix("/".to_owned()));
+    assert_eq!(loaded.claims.unwrap().matches.len(), paths.len());
     let draft = translation.drafts.iter().find(|(object, _)| &*object.key().name == "big").unwrap().1;
     assert!(draft.findings.iter().any(|finding| finding.reason == "TooLarge"));
 }
@@ -188,13 +186,13 @@ fn an_ingress_with_too_many_paths_is_disabled_and_claims_its_host() {
 #[test]
 fn the_findings_of_an_ingress_are_bounded() {
     let host = |i: usize| format!("h{i}.x.io");
-    let rules: Vec<Value> = (0..4_000)
+    let rules: Vec<Value> = (0..800)
         .map(|i| {
             let backend = json!({"service": {"name": "gone", "port": {"number": 80}}});
             json!({"host": host(i), "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": backend}]}})
         })
         .collect();
-    let tls: Vec<Value> = (0..4_000).map(|i| json!({"hosts": [host(i)], "secretName": format!("gone{i}")})).collect();
+    let tls: Vec<Value> = (0..800).map(|i| json!({"hosts": [host(i)], "secretName": format!("gone{i}")})).collect();
     let mut engine = engine(1, false);
     engine.apply(vec![put(json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"namespace": "demo", "name": "bad"},
@@ -205,23 +203,6 @@ fn the_findings_of_an_ingress_are_bounded() {
     assert!(draft.findings.len() < 250, "{}", draft.findings.len());
     assert!(draft.findings.iter().any(|finding| finding.reason == "MoreFindings"));
     assert!(draft.findings.iter().any(|finding| finding.reason == "SecretMissing"));
-}
-
-#[test]
-fn rules_without_host_do_not_multiply_without_bound() {
-    let backend = json!({"service": {"name": "s0", "port": {"number": 80}}});
-    let paths: Vec<Value> =
-        (0..2_000).map(|i| json!({"path": format!("/{i}"), "pathType": "Prefix", "backend": backend})).collect();
-    let hosts: Vec<String> = (0..2_000).map(|i| format!("only{i}.x.io")).collect();
-    let mut engine = engine(1, false);
-    engine.apply(vec![put(json!({
-        "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"namespace": "demo", "name": "bad"},
-        "spec": {"ingressClassName": "nginx", "rules": [{"http": {"paths": paths}}], "tls": [{"hosts": hosts}]},
-    }))]);
-    let translation = engine.translation();
-    let draft = translation.drafts.iter().find(|(object, _)| &*object.key().name == "bad").unwrap().1;
-    assert_eq!(draft.findings[0].reason, "TooLarge");
-    assert_eq!(draft.findings[0].field, "spec.tls[0].hosts[10]");
 }
 
 #[test]

@@ -20,15 +20,17 @@ stories:
         one.x.io: *secure
         two.x.io: {owner: demo, certificates: [], routes: [prefix / -> demo/a:80]}
       findings: ["Ingress/demo/a Note CertificateDefault: ... two.x.io"]
-  An alias yields to a rule, to an older wildcard and to an older alias:
+  An alias yields to an older rule, wildcard or alias, but not to a newer rule:
     ingresses:
     - {name: other/old, created: 1, annotations: {server-alias: two.x.io}, rules: ["*.y.io"]}
-    - {name: demo/a, created: 2, annotations: {server-alias: "one.x.io,two.x.io,a.y.io"}, rules: [h.x.io]}
-    - {name: other/new, created: 3, rules: [one.x.io]}
+    - {name: demo/a, created: 2, annotations: {server-alias: "one.x.io,two.x.io,a.y.io,kept.x.io"}, rules: [h.x.io]}
+    - {name: other/rule, created: 1, rules: [one.x.io]}
+    - {name: other/new, created: 3, rules: [kept.x.io]}
     expect:
-      hosts: {h.x.io: {owner: demo, certificates: []}, one.x.io: &theirs {owner: other, certificates: []}, two.x.io: *theirs, "*.y.io": *theirs}
+      hosts: {h.x.io: &ours {owner: demo, certificates: []}, kept.x.io: *ours, one.x.io: &theirs {owner: other, certificates: []}, two.x.io: *theirs, "*.y.io": *theirs}
       findings:
-      - "Ingress/demo/a Warning HostConflict: ... one.x.io is not routed to h.x.io: Ingress other/new"
+      - "Ingress/demo/a Warning HostConflict: ... one.x.io is not routed to h.x.io: Ingress other/rule"
+      - "Ingress/other/new Warning HostConflict: ... kept.x.io belongs to namespace demo"
       - "Ingress/demo/a Warning HostConflict: ... two.x.io is not routed to h.x.io: Ingress other/old"
       - "Ingress/demo/a Warning HostConflict: ... a.y.io is not routed to h.x.io: Ingress other/old"
   A www variant in spec.tls redirects with its certificate, stays claimed, and outlives an ACME solver:

@@ -1,6 +1,6 @@
 services: {demo/a: [10.0.0.1], demo/b: [10.0.0.2], other/c: [10.0.0.3]}
 stories:
-  Above its cap an Ingress opens no hole and holds no further host, and what still fits is served:
+  An Ingress over its cap keeps its hosts and aliases, and what still fits is served:
     fleet: {tenancy: {caps: {hosts: 2}}}
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80, "*.y.io"]}
@@ -11,9 +11,10 @@ stories:
       hosts:
         "*.y.io": {owner: demo, certificates: []}
         in.y.io: {owner: demo, certificates: [], routes: [prefix / -> disabled]}
-        g.x.io: {owner: other, certificates: [], routes: [prefix / -> other/c:80]}
+        g.x.io: &closed {owner: demo, certificates: [], routes: [prefix / -> disabled]}
+        more.x.io: *closed
         h.x.io: {owner: demo, certificates: [], routes: [prefix /admin -> disabled, prefix /f -> demo/a:80, prefix / -> demo/a:80]}
-      findings: ["Ingress/demo/b Warning CapExceeded: ... hosts: 2", "Ingress/demo/b Warning Rejected: ... above its cap"]
+      findings: ["Ingress/demo/b Warning CapExceeded: ... hosts: 2", "Ingress/demo/b Warning Rejected: ... above its cap", Ingress/other/c Warning HostConflict]
   Routes count once for each alias, and a namespace may have caps of its own:
     fleet: {tenancy: {caps: {routes: 1}, namespaceCaps: {demo: {routes: 2}}}}
     ingresses:

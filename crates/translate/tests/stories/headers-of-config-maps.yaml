@@ -11,8 +11,9 @@ stories:
       actions:
         h.x.io prefix /a: {responseHeaders: {set: [[x-frame-options, $host]], remove: [server]}}
         h.x.io prefix /b: {responseHeaders: null}
+      users: ['[["server",[]],["x-frame-options",["host"]]]']
       resources:
-        policy/demo/auth/access: {external: {requestHeaders: [[server, []], [x-frame-options, [host]]]}}
+        policy/demo/auth/access: {external: {requestHeaders: null, secretHeaders: "..."}}
         pool/demo/auth.x.io/8080/dns: {members: {dns: {host: auth.x.io, port: 8080}}, tls: null}
   a name that is not allowed, a variable that is not known:
     configMaps: {demo/map: {X-Other: $nothing}}

@@ -14,7 +14,17 @@ stories:
     - {name: third/t, created: 4, rules: [h.x.io /admins/x Prefix t:80]}
     expect:
       hosts:
-        h.x.io: {owner: demo, certificates: [], routes: [prefix /admins -> hr/g:80, prefix /admin -> demo/a:80, prefix / -> demo/a:80]}
+        h.x.io:
+          owner: demo
+          certificates: []
+          routes:
+          - prefix /admins/x -> 503
+          - prefix /admins -> hr/g:80
+          - prefix /admin -> demo/a:80
+          - prefix /admin -> 503
+          - exact /%61dmin/login -> 503
+          - prefix / -> demo/a:80
+          - prefix /.well-known -> 503
       findings:
       - "Ingress/hr/g Warning PathConflict: spec.rules[1] ... taken by Ingress demo/admin"
       - "Ingress/hr/g Warning PathConflict: spec.rules[2] ... of Ingress demo/admin"
@@ -28,6 +38,7 @@ stories:
     - {name: hr/p, created: 2, annotations: {ssl-passthrough: "true"}, rules: [h.x.io / Prefix g:80]}
     expect:
       hosts:
+        g.x.io: {owner: hr, certificates: []}
         h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/ggg -> 503", prefix /a -> demo/a:80, prefix /m -> disabled, prefix / -> disabled]}
       resources: {host/tcp/443/h.x.io: {tls: {terminate: {clientAuth: null}}}}
       findings:
@@ -60,3 +71,12 @@ stories:
     expect:
       hosts: {"*.x.io": {owner: demo, certificates: [], routes: [prefix / -> demo/a:80]}}
       findings: [Ingress/hr/g Warning HostConflict]
+  A newer non-owner cannot take the path of an authentication service, and an older one keeps it:
+    ingresses:
+    - {name: demo/a, created: 1, rules: [h.x.io /a Prefix a:80]}
+    - {name: hr/g, created: 2, rules: [h.x.io /oauth2 Prefix g:80]}
+    - {name: demo/app, created: 3, annotations: {auth-url: "https://$host/oauth2/auth"}, rules: [h.x.io /app Prefix a:80]}
+    - {name: third/t, created: 4, rules: [h.x.io /oauth2/auth Exact t:80]}
+    expect:
+      actions: {h.x.io exact /oauth2/auth: {action: {respond: 503}}, h.x.io prefix /oauth2: {action: {forward: {}}}}
+      findings: ["Ingress/third/t Warning PathConflict: ... authentication requests of Ingress demo/app"]

@@ -27,7 +27,7 @@ stories:
       findings: ["Ingress/demo/a Warning AnnotationInvalid ... 4 of the users in Secret demo/users"]
   each key is a user:
     secrets: {demo/users: {ann: "{SHA}piGucRdTwGb7+i3S1svNik60+fw=\n", bob: open-sesame}}
-    ingresses: [{name: demo/a, annotations: {auth-type: basic, auth-secret: users, auth-secret-type: auth-map}, default: "web:80"}]
+    ingresses: [{name: demo/a, annotations: {auth-type: basic, auth-secret: users, auth-secret-type: auth-map}, rules: [h.x.io / Prefix web:80]}]
     expect:
       users: ["ann:{SHA}piGucRdTwGb7+i3S1svNik60+fw=\n"]
       findings: ["Ingress/demo/a Warning AnnotationInvalid ... 1 of the users"]

@@ -13,9 +13,10 @@ stories:
         h.x.io prefix /a: &own {policies: [demo/a/access]}
         h.x.io prefix /: *own
         i.x.io prefix /b: *own
-        "* prefix /": *own
+        "* prefix /": null
         h.x.io prefix /b: {policies: [demo/b/access]}
       resources: {policy/demo/a/access: {deny: [10.0.0.0/8], limits: {rates: [{requests: 2}]}, cors: {origins: ["*"]}}}
+      findings: [Ingress/demo/a Warning DefaultBackendNotServed]
   own lists replace the defaults of the fleet, but not what it blocks:
     fleet: {blockedSources: [192.0.2.0/24], defaults: {allowlistSourceRange: [10.0.0.0/8], denylistSourceRange: [10.9.0.0/16]}}
     ingresses:

@@ -36,21 +36,21 @@ stories:
           - regex (?i)/p -> demo/b:80
           - regex (?i)/ -> demo/b:80
       findings: [Ingress/demo/a Note RegexMode, Ingress/demo/late Note RegexMode, "Ingress/demo/late Warning PathConflict: ... demo/a"]
-  Unsupported lookaround rejects the Ingress, and its literal prefix does not shadow longer paths:
+  Unsupported lookaround rejects the Ingress, and its literal prefix takes the rank of the whole regex:
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80, h.x.io /app/api Prefix a:80]}
     - {name: demo/b, created: 2, annotations: {use-regex: "true"}, rules: ["h.x.io /App/(?=api|x)(.*) Prefix b:80"]}
     expect:
       hosts:
-        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/app/api -> demo/a:80", "regex (?i)/app/ -> disabled", "regex (?i)/ -> demo/a:80"]}
+        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/app/ -> disabled", "regex (?i)/app/api -> demo/a:80", "regex (?i)/ -> demo/a:80"]}
       findings: [Ingress/demo/a Note RegexMode, "Ingress/demo/b Warning Rejected: ... look-around"]
-  A broken expression does not fall through to a wider one that is longer than its beginning:
+  A broken expression does not fall through to a shorter one:
     ingresses:
     - {name: demo/a, created: 1, annotations: {use-regex: "true"}, rules: [h.x.io /(.*) Prefix a:80, h.x.io /x/y/.* Prefix a:80]}
     - {name: demo/b, created: 2, annotations: {rewrite-target: /$1}, rules: [h.x.io /x/(unclosed Prefix b:80]}
     expect:
       hosts:
-        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/x/y/.* -> demo/a:80", "regex (?i)/x/ -> disabled", "regex (?i)/(.*) -> demo/a:80"]}
+        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/x/ -> disabled", "regex (?i)/x/y/.* -> demo/a:80", "regex (?i)/(.*) -> demo/a:80"]}
       findings: ["Ingress/demo/b Warning Rejected: ... rewrite-target"]
   Another namespace cannot enable regex mode, and a literal that resembles a regex gets a warning:
     ingresses:

@@ -17,7 +17,7 @@ stories:
         g.x.io prefix /b: {tlsOnly: true}
         h.x.io exact /.well-known/acme-challenge/t: {tlsOnly: null}
         "* prefix /": null
-      findings: ["Ingress/demo/a Note ClientCertificates: ... demo/b"]
+      findings: ["Ingress/demo/a Note ClientCertificates: ... demo/b", Ingress/demo/a Note DefaultBackendNotServed]
   A newer Ingress with conflicting settings is rejected on that host:
     ingresses:
     - {name: demo/a, created: 1, annotations: {auth-tls-secret: demo/ca}, rules: [h.x.io / Prefix a:80]}
@@ -28,13 +28,13 @@ stories:
       actions: {g.x.io prefix /: {tlsOnly: null}}
       served: {Ingress/demo/a: Full, Ingress/demo/b: Refused, Ingress/demo/c: Partly}
       findings: ["Ingress/demo/b Warning Rejected: ... demo/a", "Ingress/demo/c Warning TlsModeConflict: ... demo/a"]
-  A missing CA bundle rejects one Ingress and warns the others:
+  Passthrough without its Service closes the host:
     ingresses:
-    - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80]}
-    - {name: demo/b, created: 2, annotations: {auth-tls-secret: demo/gone}, rules: [h.x.io /b Prefix b:80]}
+    - {name: demo/a, created: 1, annotations: {ssl-passthrough: "true"}, rules: [h.x.io / Prefix gone:80]}
+    - {name: demo/b, created: 2, rules: [h.x.io /b Prefix b:80]}
     expect:
-      hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix /b -> disabled, prefix / -> demo/a:80]}}
-      findings: ["Ingress/demo/a Warning ClientCertificates: ... demo/b", Ingress/demo/b Warning Rejected]
+      hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix /b -> disabled, prefix / -> 503]}}
+      findings: [Ingress/demo/a Warning ServiceNotFound, "Ingress/demo/b Warning Rejected: ... demo/a"]
   An Ingress that is refused for something else still protects its host, be it the catch-all:
     ingresses:
     - {name: demo/a, created: 1, default: a:80}

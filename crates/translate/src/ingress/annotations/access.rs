@@ -102,6 +102,20 @@ impl Access {
 }
 
 impl External {
+    /// Returns the lowercase path of a service on `$host`, and whether a variable continues it.
+    pub(crate) fn path_on_host(&self) -> Option<(String, bool)> {
+        let pieces = &self.auth.target.0;
+        let text = match pieces.first() {
+            Some(Piece::Text(text)) => text,
+            _ => "/",
+        };
+        let (path, is_open) = text
+            .split_once('?')
+            .map_or((text, pieces.iter().any(|piece| !matches!(piece, Piece::Text(_)))), |(path, _)| (path, false));
+        let path = config::normalize(path).unwrap_or_else(|_| "/".into());
+        self.server.is_none().then(|| (config::compared(&path).to_ascii_lowercase(), is_open))
+    }
+
     /// Parses `globalAuth` with the rules of the `auth-*` annotations.
     pub(crate) fn global(global: &GlobalAuth) -> Result<External, String> {
         let settings = IngressSettings::default();
@@ -152,6 +166,7 @@ fn external(reader: &mut Reader<'_>) -> Option<External> {
         target,
         method: reader.take(&a::AUTH_METHOD).unwrap_or_default(),
         request_headers: redirect.into_iter().collect(),
+        secret_headers: None,
         response_headers: reader.take(&a::AUTH_RESPONSE_HEADERS).unwrap_or_default(),
         signin: reader.take(&a::AUTH_SIGNIN).map(|url| with_return_url(url, &parameter)),
         always_set_cookie: reader.on(&a::AUTH_ALWAYS_SET_COOKIE),

@@ -19,7 +19,7 @@ listed, the behavior matches ingress-nginx. The fleet owner can change [the pref
 - An invalid value rejects the Ingress if it affects access control or routing. Otherwise the default applies, with a Warning.
 - An empty value is treated as unset, unless noted.
 - An annotation whose prerequisite is missing is ignored with a Warning. If it starts with `auth-`, the Ingress is rejected.
-- An unknown annotation is ignored with a Warning. If it resembles access control, the Ingress is rejected.
+- An unknown annotation is ignored with a Warning. If it resembles access control or starts with `scalws.io/`, the Ingress is rejected.
 ";
 
 /// Returns the contents of `docs/reference/annotations.md`.

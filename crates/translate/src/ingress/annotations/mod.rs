@@ -57,5 +57,9 @@ pub(crate) fn read(texts: &StringMap, namespace: &str, settings: &IngressSetting
 
 /// Returns whether any annotation is relevant to [`read`].
 pub(crate) fn any(texts: &StringMap, settings: &IngressSettings) -> bool {
-    texts.iter().any(|(name, _)| name.starts_with(&settings.annotations_prefix) || reader::is_foreign(name))
+    texts.iter().any(|(name, _)| {
+        name.starts_with(&settings.annotations_prefix)
+            || name.starts_with(reader::OWN_PREFIX)
+            || reader::is_foreign(name)
+    })
 }

@@ -15,6 +15,9 @@ const FOREIGN_PREFIXES: [&str; 2] = ["nginx.org/", "nginx.com/"];
 /// The prefix of ingress-nginx before 0.9.
 const OLD_PREFIX: &str = "ingress.kubernetes.io/";
 
+/// The prefix of this controller's own annotations.
+pub(super) const OWN_PREFIX: &str = "scalws.io/";
+
 /// Tracks which annotations have been read, and collects their findings.
 pub(super) struct Reader<'a> {
     pub(super) namespace: &'a str,
@@ -139,9 +142,11 @@ impl<'a> Reader<'a> {
         for name in left {
             match entry(name) {
                 Some(entry) => self.report_unused(entry),
+                None if self.uses_own_prefix() => {}
                 None => self.unknown(name),
             }
         }
+        self.refuse_unknown_own();
         self.report_foreign();
         (self.rejections, self.findings)
     }
@@ -191,6 +196,22 @@ impl<'a> Reader<'a> {
             self.refuse_name(name, format!("unknown name that resembles an access control annotation ({hint})"));
         } else {
             self.warn(reasons::ANNOTATION_UNKNOWN, name, &format!("unknown and ignored; {hint}"));
+        }
+    }
+
+    fn uses_own_prefix(&self) -> bool {
+        OWN_PREFIX.strip_suffix('/') == Some(&self.settings.annotations_prefix)
+    }
+
+    /// A newer release may define such an annotation as access control, so ignoring it could expose the backend.
+    fn refuse_unknown_own(&mut self) {
+        let is_configured = self.uses_own_prefix();
+        let is_unknown = |rest| !is_configured || entry(rest).is_none();
+        let names = self.texts.iter().map(|(name, _)| name);
+        for name in names.filter(|name| name.strip_prefix(OWN_PREFIX).is_some_and(is_unknown)).take(FINDINGS_MAX) {
+            let why =
+                format!("{OWN_PREFIX} defines no such annotation in this release; remove it or upgrade the controller");
+            self.rejections.push(Rejection { annotation: config::text::sanitize(name, SHOWN_MAX), why });
         }
     }
 

@@ -122,7 +122,7 @@ table! {
             difference: "the oldest Ingress of the host that sets it wins, and its access control runs first";
         SERVER_ALIAS = "server-alias": Hosts, Refuse,
             meaning: "additional names for the host",
-            difference: "aliases from all Ingresses of the host apply, up to 100, except names that another namespace owns; `~` regexes are rejected";
+            difference: "aliases from all Ingresses of the host apply, up to 100, except names that another namespace claimed first; `~` regexes are rejected";
         SSL_PASSTHROUGH = "ssl-passthrough": Bool, Refuse,
             meaning: "forwards the host's TLS connections to the backend without decrypting them", default: "false",
             difference: "needs no flag, connects to endpoints and enforces allow and deny lists; rejected in combination with `auth-*`";
@@ -170,7 +170,7 @@ table! {
     "Client certificates" {
         AUTH_TLS_SECRET = "auth-tls-secret": Reference, Guard,
             meaning: "the Secret with `ca.crt` and optionally `ca.crl`; applies to the whole host",
-            difference: "an invalid Secret rejects only this Ingress and newer ones on the host; plain HTTP is never \
+            difference: "an invalid Secret closes the host, so all its Ingresses return 503; plain HTTP is never \
                 forwarded; client certificates must be X.509 version 3";
         AUTH_TLS_VERIFY_CLIENT = "auth-tls-verify-client": Verify, Refuse,
             meaning: "the verification mode", default: "on", needs: "auth-tls-secret";
@@ -220,7 +220,7 @@ table! {
         AUTH_REQUEST_REDIRECT = "auth-request-redirect": Key, Refuse,
             meaning: "the `X-Auth-Request-Redirect` value; defaults to the path and query", needs: "auth-url";
         AUTH_PROXY_SET_HEADERS = "auth-proxy-set-headers": Reference, Refuse,
-            meaning: "a ConfigMap with additional headers for the authentication request", needs: "auth-url";
+            meaning: "a ConfigMap with additional headers for the authentication request, whose values are handled as secrets", needs: "auth-url";
         AUTH_ALWAYS_SET_COOKIE = "auth-always-set-cookie": Bool, Refuse,
             meaning: "returns the authentication service's cookies with every status", default: "false", needs: "auth-url";
         ENABLE_GLOBAL_AUTH = "enable-global-auth": Bool, Default,
@@ -257,7 +257,7 @@ table! {
             meaning: "the maximum request body size; larger requests get 413; 0 means unlimited", default: "1m";
         PROXY_REQUEST_BUFFERING = "proxy-request-buffering": Switch, Default,
             meaning: "buffers the request body before selecting an endpoint", default: "on",
-            difference: "only the first MiB is buffered, in memory";
+            difference: "buffer space is limited per namespace; without it, a chunked request gets 503";
         PROXY_BUFFERING = "proxy-buffering": Switch, Default,
             meaning: "buffers the response for a slow client", default: "off",
             difference: "at most 1 MiB is buffered, in memory";

@@ -23,7 +23,7 @@ pub(crate) struct AliasClaim {
 pub(crate) enum AliasState {
     /// The winning claim, and how the alias is served.
     Granted(AliasClaim, Arc<HostState>),
-    /// No claim wins, because this Ingress uses the name as a host.
+    /// No claim wins, because this Ingress has a rule for the name or gave it to another namespace.
     Taken(NamespacedName),
 }
 
@@ -36,38 +36,30 @@ impl HostState {
     }
 }
 
-/// Assigns an alias to the oldest eligible claim. A host with a rule always beats an alias. A name that is owned
-/// without a rule, or is below an older wildcard, is available only to the owning namespace.
+/// Assigns an alias to the oldest claim of the namespace that owns the name, unless that namespace has a rule for it.
 pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<AliasState> {
     let mut alias_claims = view.alias_claims(key)?.keys().peekable();
     alias_claims.peek()?;
-    let existing = view.host(key);
-    let wildcard = key.parent().and_then(|parent| view.host(&parent));
-    let is_eligible = |claim: &&AliasClaim| {
-        let is_own = |host: &HostState| host.namespace() == &*claim.claimant.source.namespace;
-        match existing {
-            Some(existing) => is_own(existing) && !existing.has_rule,
-            None => wildcard.is_none_or(|wildcard| is_own(wildcard) || claim.claimant < wildcard.owner),
-        }
-    };
-    let Some(claim) = alias_claims.find(is_eligible) else {
-        return existing.or(wildcard).map(|host| AliasState::Taken(host.owner.source.clone()));
+    let existing = view.host(key)?;
+    let is_own = |claim: &&AliasClaim| existing.namespace() == &*claim.claimant.source.namespace;
+    let Some(claim) = alias_claims.find(is_own).filter(|_| !existing.has_rule) else {
+        let with_rule = existing.first.as_ref().filter(|_| existing.has_rule);
+        return Some(AliasState::Taken(with_rule.unwrap_or(&existing.owner.source).clone()));
     };
     let host = view.host(&claim.host)?;
-    let own_tls = existing.and_then(|existing| existing.tls.clone());
-    let tls = own_tls.clone().filter(|tls| !tls.certificates.is_empty()).or_else(|| covering(view, host, &key.domain));
-    let above = wildcard.filter(|wildcard| wildcard.namespace() == host.namespace());
-    let modes = match claim.kind {
-        AliasKind::Alias => Modes { names: BTreeMap::new(), ..host.modes().clone() }.boxed(),
-        AliasKind::WwwRedirect => None,
-    };
+    let listed = existing.tls.clone().filter(|tls| !tls.certificates.is_empty() && tls.inherited.is_none());
+    // If the Secret of the host is unusable, the alias must keep redirecting to HTTPS, as the host does.
+    let unusable = || host.tls.clone().filter(|tls| tls.certificates.is_empty());
+    let tls = listed.or_else(|| covering(view, host, &key.domain)).or_else(|| existing.tls.clone()).or_else(unusable);
+    let copied = claim.kind.copies_routes().then(|| Modes { names: BTreeMap::new(), ..host.modes().clone() });
+    let modes = copied.and_then(Modes::boxed);
     let ownership = Ownership {
         listeners: host.listeners,
         owner: claim.claimant.clone(),
         covered_by: None,
         first: Some(claim.claimant.source.clone()),
         has_rule: false,
-        tls: tls.or(own_tls).or_else(|| above?.tls.clone()),
+        tls,
     };
     Some(AliasState::Granted(claim.clone(), Arc::new(HostState { ownership, modes })))
 }

@@ -3,18 +3,20 @@
 pub(crate) mod alias;
 mod modes;
 mod requests;
+mod reservations;
 
 use config::{CertificateName, Domain};
 
 pub(crate) use alias::{AliasClaim, AliasState};
-pub(crate) use modes::{Modes, NAMES_MAX, RegexMode};
-pub(crate) use requests::{AliasKind, HostRequests, Mode, ModeRequest, RequestIndex};
+pub(crate) use modes::{Closure, Modes, NAMES_MAX, SIZE_MAX};
+pub(crate) use requests::{AliasKind, HostRequests, Mode, ModeRequest, ProtectedPath, RequestIndex};
+use reservations::Reservations;
 
 use super::rules::FleetView;
 use crate::collections::SmallSet;
 use crate::model::{HostKey, SharedResources};
 use crate::objects::NamespacedName;
-use crate::tenancy::claims::HostClaims;
+use crate::tenancy::claims::{HostClaims, NamespaceClaims};
 use crate::tenancy::owner::{self, Ownership};
 
 /// Read access to hosts and the claims for them.
@@ -67,12 +69,14 @@ pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<HostState> {
     let (claims, requests) = view.claims(key)?;
     let wildcard = key.parent().and_then(|parent| view.host(&parent));
     let ownership = owner::decide(key, listeners, claims, wildcard.map(|host| &host.ownership))?;
-    let mut modes = requests.and_then(|all| all.get(ownership.namespace())).map(Modes::of).unwrap_or_default();
-    if view.rules(&key.fleet)?.settings.tenancy.cross_namespace_paths
-        && claims.is_shared()
-        && let Some(requests) = requests
-    {
-        modes.reserve_protected_paths(requests, ownership.namespace());
+    let (namespace, none) = (ownership.namespace(), HostRequests::default());
+    let (of_owner, requests) = (claims.of(namespace), requests.unwrap_or(&none));
+    let shared = view.rules(&key.fleet)?.settings.tenancy.cross_namespace_paths && claims.is_shared();
+    let size = if shared { claims.size() } else { of_owner.map_or(0, |claims| claims.size) };
+    let mut modes = requests.get(namespace).map(|requests| Modes::of(requests, size)).unwrap_or_default();
+    if shared {
+        let has_root = of_owner.is_some_and(NamespaceClaims::has_root);
+        modes.reservations = Some(Box::new(Reservations::new(requests, namespace, has_root, modes.regex.is_some())));
     }
     Some(HostState { ownership, modes: modes.boxed() })
 }

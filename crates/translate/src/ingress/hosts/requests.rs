@@ -12,28 +12,38 @@ use crate::model::{Claimant, HostKey, SecretFile};
 pub(crate) struct ModeRequest {
     /// Sorted.
     pub(crate) modes: Vec<Mode>,
+    pub(crate) rejected: bool,
+    /// `None` if the settings are absent or invalid.
     pub(crate) client_auth: Option<(ClientAuth, SecretFile)>,
+    pub(crate) lacks_passthrough_backend: bool,
     pub(crate) app_root: Option<UrlTemplate>,
     pub(crate) names: Vec<(Domain, AliasKind)>,
-    /// The literal prefix and source length of each valid expression that is not plain text.
-    pub(crate) expressions: Vec<(String, usize)>,
-    /// The literal prefixes of invalid expressions, and of protected paths that only look like expressions.
-    pub(crate) invalid_regexes: Vec<String>,
-    /// The lowercase prefixes of paths with access control.
-    pub(crate) protected: Vec<String>,
+    pub(crate) protected: Vec<ProtectedPath>,
+    /// See [`crate::ingress::annotations::External::path_on_host`].
+    pub(crate) auth_path: Option<(String, bool)>,
+}
+
+/// A path of an Ingress that has access control or is rejected.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ProtectedPath {
+    /// The lowercase prefix of every path that it matches.
+    pub(crate) prefix: String,
+    pub(crate) exact: bool,
+    /// The literal prefix and the text length, if the path is a regex or looks like one.
+    pub(crate) pattern: Option<(String, usize)>,
+    /// Whether the path is matched as text.
+    pub(crate) literal: bool,
 }
 
 /// The key by which requests are indexed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Mode {
     Regex,
-    /// See [`ModeRequest::invalid_regexes`].
-    InvalidRegex,
     AppRoot,
-    RouteVariables,
+    Aliases,
+    /// The Ingress asks for client certificates, even if its settings are invalid.
     ClientAuth,
-    /// The client certificate settings are invalid.
-    InvalidClientAuth,
+    /// The Ingress asks for TLS passthrough, even if it is rejected.
     Passthrough,
     /// The Ingress has access control, or is rejected and might have.
     Protected,
@@ -45,6 +55,16 @@ pub(crate) enum AliasKind {
     WwwRedirect,
     /// Serves the routes of the host (`server-alias`).
     Alias,
+    /// Serves the routes of the catch-all (a name that appears only in `spec.tls`).
+    TlsHost,
+    /// Returns 503, because a copy of the routes would exceed the size limit.
+    Unavailable,
+}
+
+impl AliasKind {
+    pub(crate) fn copies_routes(self) -> bool {
+        matches!(self, AliasKind::Alias | AliasKind::TlsHost)
+    }
 }
 
 /// The requests of one namespace for one host.

@@ -4,6 +4,7 @@ use config::Domain;
 
 use super::Builder;
 use super::host::ServedHost;
+use super::order;
 use crate::ingress::hosts::HostState;
 use crate::ingress::parse::{ACME, DomainClaim, Route};
 use crate::ingress::path_claims::PathKind;
@@ -14,6 +15,15 @@ pub(super) struct PlacedRoute<'a> {
     pub(super) route: &'a Route,
     /// Whether another route wins the same path.
     pub(super) shadowed: bool,
+    /// Set if the route must rank below all paths of this length.
+    pub(super) yields_to: Option<usize>,
+}
+
+/// Why a route does not get its path.
+struct Conflict {
+    why: String,
+    /// The length of the path that must keep its requests, if there is one.
+    yields_to: Option<usize>,
 }
 
 impl Builder<'_> {
@@ -78,16 +88,21 @@ impl Builder<'_> {
             && settings.is_some_and(|s| s.forwarded.trusted_proxies.is_empty() || s.forwarded.address_only)
     }
 
-    /// Returns the routes that get a match. In the owning namespace all do: the router picks the winner by order key,
-    /// so a new winner changes no other fragment.
+    /// Returns the routes that get a match. In the owning namespace, the router picks the winner by order key, so a new
+    /// winner changes no other fragment. The losing route of a non-owner returns 503 for the requests that the winner
+    /// leaves, which would otherwise reach a wider route.
     pub(super) fn place_routes<'c>(&mut self, site: ServedHost<'c>, served: bool) -> Vec<PlacedRoute<'c>> {
         let mut placed = Vec::with_capacity(site.claim.routes.len());
         for route in &site.claim.routes {
-            let conflict = self.path_conflict(site, route).or_else(|| self.reserved_path_conflict(site, route));
-            if conflict.is_none() || !site.non_owner {
-                placed.push(PlacedRoute { route, shadowed: conflict.is_some() });
+            let mut conflicts = Vec::from_iter(self.path_conflict(site, route));
+            conflicts.extend(self.reserved_path_conflicts(site, route));
+            let shadowed = !conflicts.is_empty();
+            let yields_to = conflicts.iter().filter_map(|conflict| conflict.yields_to).min().filter(|_| site.non_owner);
+            // No route is wider than a default backend.
+            if !(shadowed && site.non_owner && route.kind == PathKind::Default) {
+                placed.push(PlacedRoute { route, shadowed, yields_to });
             }
-            let Some(why) = conflict.filter(|_| served) else { continue };
+            let Some(Conflict { why, .. }) = conflicts.first().filter(|_| served) else { continue };
             let what = match route.kind {
                 PathKind::Exact => format!("exact path {:?}", shorten(&route.path)),
                 PathKind::Prefix => format!("path {:?}", shorten(&route.path)),
@@ -105,39 +120,65 @@ impl Builder<'_> {
     }
 
     /// Returns why a route loses its path to another. A route with an invalid path does not compete.
-    fn path_conflict(&self, site: ServedHost<'_>, route: &Route) -> Option<String> {
+    fn path_conflict(&self, site: ServedHost<'_>, route: &Route) -> Option<Conflict> {
         let winner = self
             .view
             .path_winner(&route.slot(site.key.clone()), site.host.namespace())
             .filter(|_| route.fault.is_none())?;
         let other = &winner.claimant.source;
-        if *other == self.parsed.key {
-            (winner.number != route.number).then(|| "is defined twice; the first one is used".to_owned())
+        let why = if *other == self.parsed.key {
+            (winner.number != route.number).then(|| "is defined twice; the first one is used".to_owned())?
         } else if site.non_owner && *other.namespace == *site.host.namespace() {
-            Some(format!("is taken by Ingress {other}, whose namespace owns the host"))
+            format!("is taken by Ingress {other}, whose namespace owns the host")
         } else {
-            Some(format!("is taken by Ingress {other}, which is older or sorts first by name"))
-        }
+            format!("is taken by Ingress {other}, which is older or sorts first by name")
+        };
+        let length = order::length(route.literal_prefix().trim_end_matches('/'), site.host.modes().regex.is_some());
+        Some(Conflict { why, yields_to: Some(length) })
     }
 
-    /// Returns why a non-owner Ingress may not use an otherwise free path (ADR 0060).
-    fn reserved_path_conflict(&self, site: ServedHost<'_>, route: &Route) -> Option<String> {
-        if !site.non_owner {
-            return None;
-        }
+    /// Returns why a non-owner Ingress may not use an otherwise free path (ADR 0060, 0065).
+    fn reserved_path_conflicts(&self, site: ServedHost<'_>, route: &Route) -> Vec<Conflict> {
+        let (modes, mut conflicts) = (site.host.modes(), Vec::new());
+        let Some(reservations) = modes.reservations.as_ref().filter(|_| site.non_owner) else { return conflicts };
         let (path, own, owner) = (route.literal_prefix(), self.parsed.claimant(site.claim), &site.host.owner.source);
         let comes_first = |other: &Claimant| {
             other.source.namespace == owner.namespace
                 || (other.source.namespace != own.source.namespace && *other < own)
         };
-        if let Some((above, other)) = site.host.modes().protected_above(&path).find(|(_, other)| comes_first(other)) {
-            let (above, other) = (shorten(above), &other.source);
-            return Some(format!(
-                "is below {above:?} of Ingress {other}, which has access control or is rejected; use another path"
-            ));
+        for (above, reservation) in reservations.above(&path).filter(|(_, other)| comes_first(&other.claimant)) {
+            let why = format!(
+                "is below {:?} of Ingress {}, which has access control or is rejected; use another path",
+                shorten(above),
+                reservation.claimant.source
+            );
+            let yields_to = reservation.served_by_owner.then(|| order::length(above, modes.regex.is_some()));
+            conflicts.push(Conflict { why, yields_to });
         }
-        let takes_challenges = path.starts_with(ACME) || (path != "/" && ACME.starts_with(&path));
-        takes_challenges
-            .then(|| format!("would intercept the ACME challenges of its owner, Ingress {owner}; use another path"))
+        if route.kind != PathKind::Default
+            && let Some(other) = reservations.bypassed(&own, &path, route.kind == PathKind::Exact, route.path.len())
+        {
+            let why = format!(
+                "would bypass a regex of Ingress {}, which has access control or is rejected; use another path",
+                other.source
+            );
+            conflicts.push(Conflict { why, yields_to: None });
+        }
+        // Whoever serves the path of an authentication service decides which requests pass.
+        let serves = |(auth, is_open): &(String, bool)| auth.starts_with(&path) || (*is_open && path.starts_with(auth));
+        let mut users = reservations.auth_paths.iter().filter(|(auth, _)| serves(auth)).flat_map(|(_, users)| users);
+        let user = users.find(|user| **user < own && user.source.namespace != own.source.namespace);
+        let global = self.rules.and_then(|rules| rules.global_auth_path.as_ref());
+        let is_global = global.is_some_and(serves) && site.key.fleet.namespace != own.source.namespace;
+        if let Some(user) = user.map(|user| &user.source).or(is_global.then_some(owner)) {
+            let why = format!("would receive the authentication requests of Ingress {user}; use another path");
+            conflicts.push(Conflict { why, yields_to: None });
+        }
+        if path.starts_with(ACME) || (path != "/" && ACME.starts_with(&path)) {
+            let why = format!("would intercept the ACME challenges of its owner, Ingress {owner}; use another path");
+            // Every path of the owner keeps its requests, but the `/` of a non-owner does not.
+            conflicts.push(Conflict { why, yields_to: Some(if reservations.owner_has_root { 1 } else { 2 }) });
+        }
+        conflicts
     }
 }

@@ -11,7 +11,7 @@ use super::host::ServedHost;
 use super::order::{self, RankContext};
 use crate::ingress::parse::Route;
 use crate::ingress::{object_ref, regex};
-use crate::model::{Finding, reasons, shorten};
+use crate::model::{Claimant, Finding, reasons, shorten};
 
 /// Fragments of these sizes are test-loaded; smaller ones always load.
 const LARGE_BYTES: usize = 256 << 10;
@@ -34,22 +34,25 @@ impl Builder<'_> {
             self.passthrough_hosts.extend(tls.map(|tls| (site.name.clone(), tls)));
         }
         let (mut matches, mut actions) = (Vec::new(), Vec::new());
-        for &PlacedRoute { route, shadowed } in placed {
-            let at =
-                RankContext { claimant: &claimant, mode: modes.regex.as_ref(), non_owner: site.non_owner, shadowed };
-            let (own, valid) = self.matches(site, route, at);
-            let placeholder = self.report_regex_lookalike(route, at);
-            if disabled.is_none() {
+        for &PlacedRoute { route, shadowed, yields_to } in placed {
+            let at = RankContext { shadowed, ..rank_context(site, &claimant) };
+            let (mut own, valid) = self.matches(site, route, at);
+            let valid_matches = own.len();
+            own.extend(self.report_regex_lookalike(route, at));
+            yields_to.iter().for_each(|length| order::rank_below(&mut own, *length));
+            if disabled.is_none() && !(shadowed && site.non_owner) {
                 let mut action = self.route(site, route, valid && whole && !shadowed);
                 action.tls_only = needs_certificate(site) && !route.solves_acme();
                 if !valid || !whole {
                     self.partial = true;
                     action.action = Action::Respond(503);
                 }
-                actions.extend(std::iter::repeat_n(action, own.len()));
-                actions.extend(placeholder.iter().map(|_| RouteAction::of(Action::Respond(503))));
+                actions.extend(std::iter::repeat_n(action, valid_matches));
             }
-            matches.extend(own.into_iter().chain(placeholder));
+            matches.extend(own);
+            if disabled.is_none() {
+                actions.resize_with(matches.len(), || RouteAction::of(Action::Respond(503)));
+            }
         }
         if let Some((_, url)) =
             modes.app_root.as_ref().filter(|(source, _)| *source == self.parsed.key && disabled.is_none())
@@ -76,6 +79,13 @@ impl Builder<'_> {
         self.put(site, vec![order::whole_host(&self.parsed.claimant(site.claim))], vec![action], disabled);
     }
 
+    /// Builds the fragment of an alias that gets no copy of the routes.
+    pub(super) fn unavailable_alias(&mut self, site: ServedHost<'_>) {
+        let message = "the routes of the host are too large to copy to this alias".to_owned();
+        let disabled = Disabled { code: reasons::TOO_LARGE.to_owned(), message };
+        self.put(site, vec![order::whole_host(&self.parsed.claimant(site.claim))], Vec::new(), Some(&disabled));
+    }
+
     /// Returns the matches of a route, and `false` if they are placeholders for a path that cannot be served.
     fn matches(&mut self, site: ServedHost<'_>, route: &Route, at: RankContext<'_>) -> (Vec<Match>, bool) {
         let mut matches = order::matches(route, at);
@@ -94,16 +104,17 @@ impl Builder<'_> {
             }
         }
         let (reason, message) = match fault {
-            // A placeholder is wider than the path, which a non-owner Ingress is not allowed to claim.
+            // A placeholder is wider than the path, so that of a non-owner must not outrank an equal path.
             Some(_) if site.non_owner => {
-                matches.clear();
+                let prefix = if route.fault.is_some() { route.path.to_string() } else { claimable(&route.path) };
+                order::rank_below(&mut matches, order::length(&prefix, at.regex_mode));
                 (
                     reasons::PATH_INVALID,
                     format!("{:?} is too long, or no request can match it; use another path", shorten(route.written())),
                 )
             }
             Some(message) => (reasons::PATH_INVALID, message),
-            None if route.expression.is_some() && at.mode.is_none() => {
+            None if route.expression.is_some() && !at.regex_mode && !route.merged => {
                 let (host, owner) = (&site.key.domain, site.host.namespace());
                 let message = format!(
                     "the path returns 503: only namespace {owner} can enable regex mode on host {host}; remove use-regex and rewrite-target"
@@ -119,11 +130,11 @@ impl Builder<'_> {
     /// Reports a literal path that looks like a regex. In regex mode ingress-nginx treats it as one, so if it is
     /// protected, this returns a match for a 503 that keeps its requests from reaching a wider path.
     fn report_regex_lookalike(&mut self, route: &Route, at: RankContext<'_>) -> Option<Match> {
-        if route.expression.is_some() || !regex::looks_like_regex(route.written()) {
+        if route.expression.is_some() || route.merged || !regex::looks_like_regex(route.written()) {
             return None;
         }
         let protected = self.parsed.annotations.access.restricts_clients() || self.rejections().next().is_some();
-        let blocked = protected && at.mode.is_some() && !at.non_owner;
+        let blocked = protected && at.regex_mode;
         let message = format!(
             "{:?} is matched literally{}; set the annotation use-regex to \"true\" if it is a regular expression, or use a plain prefix",
             shorten(route.written()),
@@ -175,11 +186,15 @@ impl Builder<'_> {
             shorten(&why)
         );
         self.report(Finding::warning(reasons::TOO_LARGE, site.claim.field.to_string(), message.clone()));
-        let everything = (!site.non_owner).then(|| order::whole_host(&self.parsed.claimant(site.claim)));
-        let claims = loadable.unwrap_or_else(|| claims(site, everything.into_iter().collect()));
+        let claimant = self.parsed.claimant(site.claim);
+        let claims = loadable.unwrap_or_else(|| claims(site, vec![order::merged("/", rank_context(site, &claimant))]));
         let reason = Disabled { code: "TooLarge".to_owned(), message };
         Envelope::without_body(resource.id, vec![object_ref(&self.parsed.key)], Some(claims), reason)
     }
+}
+
+fn rank_context<'a>(site: ServedHost<'_>, claimant: &'a Claimant) -> RankContext<'a> {
+    RankContext { claimant, regex_mode: site.host.modes().regex.is_some(), non_owner: site.non_owner, shadowed: false }
 }
 
 fn claims(site: ServedHost<'_>, matches: Vec<Match>) -> Claims {

@@ -3,8 +3,8 @@
 use config::{Domain, Kind, ResourceId};
 
 use super::Builder;
-use crate::ingress::hosts::{AliasKind, AliasState, HostState, NAMES_MAX};
-use crate::ingress::parse::DomainClaim;
+use crate::ingress::hosts::{AliasKind, AliasState, HostState, NAMES_MAX, SIZE_MAX};
+use crate::ingress::parse::{DomainClaim, Field};
 use crate::model::{Finding, HostKey, host_ids, reasons};
 
 /// A name under which the routes of a claim are served.
@@ -23,14 +23,20 @@ pub(super) struct ServedHost<'a> {
 
 impl Builder<'_> {
     pub(super) fn domain(&mut self, key: &HostKey, claim: &DomainClaim) {
-        let Some(host) = self.view.host(key) else { return };
+        // An alias is served and reported with its host.
+        let Some(host) = self.view.host(key).filter(|_| claim.field != Field::Alias) else { return };
         let non_owner = host.namespace() != &*self.parsed.key.namespace;
         let allows_sharing = self.rules.is_some_and(|rules| rules.settings.tenancy.cross_namespace_paths);
         if non_owner && !(allows_sharing && host.has_rule && !claim.weak) {
             self.host_conflict(&key.domain, host, claim);
             return;
         }
-        if claim.weak && self.relies_on_host_tls() {
+        if claim.weak && self.default_backend_would_bypass() {
+            if self.rejections().next().is_none() {
+                let message = "the default backend is not served for unknown hosts, where it could bypass the access \
+                               control or TLS mode of this Ingress's hosts; move it to an Ingress without rules";
+                self.report(Finding::note(reasons::DEFAULT_BACKEND_NOT_SERVED, claim.field.to_string(), message));
+            }
             return;
         }
         let site = ServedHost { key, claim, name: &key.domain, host, non_owner };
@@ -46,11 +52,10 @@ impl Builder<'_> {
             }
             let site = ServedHost { name, host, ..site };
             match granted.kind {
-                AliasKind::Alias => self.fragment(site, &placed, disabled.as_ref()),
-                AliasKind::WwwRedirect if granted.claimant.source == self.parsed.key => {
-                    self.www_redirect(site, disabled.as_ref())
-                }
-                AliasKind::WwwRedirect => continue,
+                AliasKind::Alias | AliasKind::TlsHost => self.fragment(site, &placed, disabled.as_ref()),
+                _ if granted.claimant.source != self.parsed.key => continue,
+                AliasKind::WwwRedirect => self.www_redirect(site, disabled.as_ref()),
+                AliasKind::Unavailable => self.unavailable_alias(site),
             }
             self.require_host(site);
         }
@@ -71,27 +76,42 @@ impl Builder<'_> {
 
     /// Reports an alias that was not granted or has no certificate.
     fn report_alias(&mut self, site: ServedHost<'_>, name: &Domain, kind: AliasKind) {
-        let annotation = if kind == AliasKind::WwwRedirect { "from-to-www-redirect" } else { "server-alias" };
         let requested = site.host.modes().names.contains_key(name);
         let why = match requested.then(|| self.view.alias(&site.key.with(name))).flatten() {
             Some(AliasState::Granted(granted, host)) if granted.host == *site.key && granted.kind == kind => {
                 if host.certificates().is_empty() && !site.host.certificates().is_empty() {
                     let what = format!("no certificate covers {name}; it is served with the default certificate");
-                    self.report_annotation(annotation, Finding::note, reasons::CERTIFICATE_DEFAULT, &what);
+                    self.report_name(kind, Finding::note, reasons::CERTIFICATE_DEFAULT, &what);
                 }
                 return;
+            }
+            Some(AliasState::Granted(granted, _))
+                if granted.host == *site.key && granted.kind == AliasKind::Unavailable =>
+            {
+                self.partial = true;
+                let what = format!(
+                    "{name} returns 503: the aliases of host {} would expand to more than {SIZE_MAX} routes; remove \
+                     aliases or paths",
+                    site.name
+                );
+                return self.report_name(kind, Finding::warning, reasons::TOO_LARGE, &what);
             }
             Some(AliasState::Granted(granted, _)) => {
                 format!("Ingress {} already uses it for host {}", granted.claimant.source, granted.host.domain)
             }
             // Charts often request the redirect even if the other name has its own rule.
-            Some(AliasState::Taken(by))
-                if kind == AliasKind::WwwRedirect && by.namespace == self.parsed.key.namespace =>
-            {
-                let what = format!("{name} is not redirected, because it is a host of Ingress {by}");
-                return self.report_annotation(annotation, Finding::note, reasons::HOST_CONFLICT, &what);
+            Some(AliasState::Taken(by)) if kind != AliasKind::Alias && by.namespace == self.parsed.key.namespace => {
+                let effect = if kind == AliasKind::TlsHost {
+                    "does not get the rules without a host"
+                } else {
+                    "is not redirected"
+                };
+                let what = format!("{name} {effect}, because it is a host of Ingress {by}");
+                return self.report_name(kind, Finding::note, reasons::HOST_CONFLICT, &what);
             }
-            Some(AliasState::Taken(by)) => format!("Ingress {by} claims it as a host"),
+            // The conflict is reported for the entry of `spec.tls`.
+            Some(AliasState::Taken(_)) if kind == AliasKind::TlsHost => return,
+            Some(AliasState::Taken(by)) => format!("Ingress {by} claims it"),
             None if site.non_owner => {
                 format!("only namespace {}, which owns the host, can add aliases", site.host.namespace())
             }
@@ -99,6 +119,21 @@ impl Builder<'_> {
         };
         self.partial = true;
         let what = format!("{name} is not routed to {}: {why}; remove it, or use another name", site.name);
-        self.report_annotation(annotation, Finding::warning, reasons::HOST_CONFLICT, &what);
+        self.report_name(kind, Finding::warning, reasons::HOST_CONFLICT, &what);
+    }
+
+    /// Reports a finding on the field that requests an alias.
+    fn report_name(
+        &mut self,
+        kind: AliasKind,
+        make: fn(&'static str, String, String) -> Finding,
+        reason: &'static str,
+        what: &str,
+    ) {
+        match kind {
+            AliasKind::TlsHost => self.report(make(reason, "spec.tls".to_owned(), what.to_owned())),
+            AliasKind::WwwRedirect => self.report_annotation("from-to-www-redirect", make, reason, what),
+            AliasKind::Alias | AliasKind::Unavailable => self.report_annotation("server-alias", make, reason, what),
+        }
     }
 }

@@ -5,6 +5,7 @@ use config::{Disabled, HostTls, UpstreamProtocol};
 use super::Builder;
 use super::host::ServedHost;
 use crate::ingress::annotations::Rejection;
+use crate::ingress::hosts::Closure;
 use crate::ingress::path_claims::PathKind;
 use crate::ingress::policies;
 use crate::model::{Finding, reasons, shorten};
@@ -12,13 +13,22 @@ use crate::objects::NamespacedName;
 use crate::references::pool;
 
 impl Builder<'_> {
-    /// Returns whether the Ingress relies on the TLS mode of its hosts. If so, it must not serve the catch-all.
-    pub(super) fn relies_on_host_tls(&self) -> bool {
-        let annotations = &self.parsed.annotations;
-        let mut hosts = self.parsed.hosts().filter_map(|key| self.view.host(&key));
-        annotations.routing.passthrough
-            || annotations.access.client_certificates.is_some()
-            || hosts.any(|host| host.namespace() == &*self.parsed.key.namespace && host.modes().client_auth.is_some())
+    /// Returns whether serving the default backend for unknown hosts would bypass what protects the Ingress's hosts.
+    pub(super) fn default_backend_would_bypass(&self) -> bool {
+        let mut hosts = self.parsed.hosts().filter(|key| !key.domain.is_any()).filter_map(|key| self.view.host(&key));
+        self.parsed.annotations.routing.passthrough
+            || self.rejections().next().is_some()
+            || hosts.any(|host| {
+                let modes = host.modes();
+                match &modes.reservations {
+                    _ if host.namespace() == &*self.parsed.key.namespace => modes.protected,
+                    Some(reservations) => {
+                        reservations.non_owner_protected || modes.client_auth.is_some() || modes.closed.is_some()
+                    }
+                    // The protected paths of a namespace that lost the host are not known here.
+                    None => true,
+                }
+            })
     }
 
     /// Returns why the Ingress is not served on a host.
@@ -27,12 +37,29 @@ impl Builder<'_> {
             let message = if annotation.is_empty() { why.clone() } else { format!("{annotation}: {why}") };
             return Some(Disabled { code: "AnnotationRefused".to_owned(), message });
         }
-        let why = self.passthrough_conflict(site).or_else(|| self.client_auth_conflict(site));
+        let why =
+            self.closure(site).or_else(|| self.passthrough_conflict(site)).or_else(|| self.client_auth_conflict(site));
         let why = why.filter(|_| self.parsed.has_rule(site.claim))?;
         let message = format!("the Ingress returns 503 on host {}: {why}", site.name);
         (self.partial, self.blocked) = (true, true);
         self.report(Finding::warning(reasons::TLS_MODE_CONFLICT, site.claim.field.to_string(), message.clone()));
         Some(Disabled { code: reasons::TLS_MODE_CONFLICT.to_owned(), message })
+    }
+
+    fn closure(&self, site: ServedHost<'_>) -> Option<String> {
+        let (cause, closure) = site.host.modes().closed.as_ref().filter(|(cause, _)| *cause != self.parsed.key)?;
+        Some(match closure {
+            Closure::ClientAuth => format!(
+                "Ingress {cause} requires client certificates for the whole host, but its settings cannot be applied; \
+                 fix its auth-tls-* annotations or their Secret"
+            ),
+            Closure::Passthrough => format!(
+                "Ingress {cause} sets ssl-passthrough for the whole host, but is rejected or has no backend; fix it"
+            ),
+            Closure::BlocksPassthrough => format!(
+                "ssl-passthrough for the host would bypass the older Ingress {cause}, which is rejected; fix or delete it"
+            ),
+        })
     }
 
     fn passthrough_conflict(&self, site: ServedHost<'_>) -> Option<String> {
@@ -51,7 +78,7 @@ impl Builder<'_> {
             ),
             (_, Some(protected)) if site.claim.root().is_some() => {
                 format!(
-                    "ssl-passthrough would bypass the older Ingress {protected}, which has access control or is rejected; use another host"
+                    "ssl-passthrough would bypass the older Ingress {protected}, which has access control; use another host"
                 )
             }
             _ => {
@@ -62,16 +89,6 @@ impl Builder<'_> {
     }
 
     fn client_auth_conflict(&self, site: ServedHost<'_>) -> Option<String> {
-        // A newer Ingress may rely on the client certificates, so it fails closed. An older one keeps working.
-        if let Some(older) =
-            site.host.modes().invalid_client_auth.as_ref().filter(|broken| broken.created < self.parsed.created)
-        {
-            return Some(format!(
-                "the older Ingress {} requires client certificates for the whole host, but its configuration is \
-                 invalid; fix its auth-tls-secret",
-                older.source
-            ));
-        }
         let (own, _) = self.resolved.client_auth.as_ref()?;
         let decides = match &site.host.modes().client_auth {
             Some((_, auth, _)) if auth == own => return None,
@@ -110,13 +127,12 @@ impl Builder<'_> {
             return;
         }
         let (modes, name, field) = (site.host.modes(), site.name, || site.claim.field.to_string());
-        if let Some(mode) = modes.regex.as_ref().filter(|mode| mode.cause != self.parsed.key)
+        if let Some(cause) = modes.regex.as_ref().filter(|cause| **cause != self.parsed.key)
             && site.claim.routes.iter().any(|route| route.expression.is_none() && route.kind != PathKind::Default)
         {
             let message = format!(
-                "Ingress {} has use-regex or rewrite-target, so all paths of host {name} are case-insensitive prefix \
-                 matches regardless of pathType, longest first",
-                mode.cause
+                "Ingress {cause} has use-regex or rewrite-target, so all paths of host {name} are case-insensitive prefix \
+                 matches regardless of pathType, longest first"
             );
             self.report(Finding::note(reasons::REGEX_MODE, field(), message));
         }
@@ -125,13 +141,6 @@ impl Builder<'_> {
                 "all paths of host {name} request client certificates because Ingress {source} sets auth-tls-secret"
             );
             self.report(Finding::note(reasons::CLIENT_CERTIFICATES, field(), message));
-        }
-        if let Some(source) = modes.invalid_client_auth.as_ref().map(|claimant| &claimant.source) {
-            let message = format!(
-                "host {name} is served without client certificates because auth-tls-secret of Ingress {source} \
-                 cannot be applied; fix it, and also set it here if these paths need it"
-            );
-            self.report(Finding::warning(reasons::CLIENT_CERTIFICATES, field(), message));
         }
         if let Some(passing) = &modes.passthrough {
             self.report_passthrough(site, passing);

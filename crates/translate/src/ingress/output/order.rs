@@ -3,7 +3,6 @@
 use config::limits::RANK_NUMBERS_MAX;
 use config::{Match, OrderKey, PathMatch};
 
-use crate::ingress::hosts::RegexMode;
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
 use crate::ingress::regex::{Expression, literal_prefix, pcre};
@@ -19,6 +18,8 @@ enum Tier {
 
 /// In regex mode, the order among matches with the same path; the greatest is tried first.
 enum TieBreak {
+    /// What a protected literal path would match as a regex.
+    Lookalike,
     /// The additional requests that an exact path matches in regex mode.
     Widened,
     /// The paths below a prefix with a trailing slash.
@@ -33,7 +34,7 @@ enum TieBreak {
 #[derive(Clone, Copy)]
 pub(crate) struct RankContext<'a> {
     pub(crate) claimant: &'a Claimant,
-    pub(crate) mode: Option<&'a RegexMode>,
+    pub(crate) regex_mode: bool,
     /// Whether another namespace owns the host.
     pub(crate) non_owner: bool,
     /// Whether another route wins the same path.
@@ -47,7 +48,8 @@ pub(crate) fn matches(route: &Route, at: RankContext<'_>) -> Vec<Match> {
     let place = |ranked| keyed(ranked, at.claimant, route.number);
     // By the text that the router compares: no spelling makes a path longer (Ingress API "multiple matches").
     let by_length = |tier: Tier| vec![tier as u32, number(config::compared(&route.path).len())];
-    match (route.kind, &route.expression, at.mode) {
+    match (route.kind, &route.expression, at.regex_mode) {
+        _ if route.merged => vec![merged(&route.path, at)],
         (PathKind::Default, ..) => {
             vec![place((
                 PathMatch::Prefix("/".to_owned()),
@@ -55,11 +57,11 @@ pub(crate) fn matches(route: &Route, at: RankContext<'_>) -> Vec<Match> {
             ))]
         }
         (_, Some(expression), _) => of_expression(route, expression, at).into_iter().map(place).collect(),
-        (_, None, Some(_)) => of_text(route, at).into_iter().map(place).collect(),
-        (PathKind::Exact, None, None) => {
+        (_, None, true) => of_text(route, at).into_iter().map(place).collect(),
+        (PathKind::Exact, None, false) => {
             vec![place((PathMatch::Exact(route.path.to_string()), by_length(Tier::Exact)))]
         }
-        (PathKind::Prefix, None, None) => {
+        (PathKind::Prefix, None, false) => {
             vec![place((PathMatch::Prefix(route.path.to_string()), by_length(Tier::Path)))]
         }
     }
@@ -72,7 +74,26 @@ pub(crate) fn exact_root(claimant: &Claimant) -> Match {
 
 /// Returns the placeholder that a literal path would get as an invalid expression.
 pub(crate) fn lookalike_placeholder(route: &Route, at: RankContext<'_>) -> Match {
-    keyed(placeholder(route, &literal_prefix(route.written()), at), at.claimant, route.number)
+    let written = route.written();
+    keyed(placeholder(written, &literal_prefix(written), TieBreak::Lookalike, at), at.claimant, route.number)
+}
+
+/// Returns the match that replaces all paths with a common prefix. It outranks every route that one of them could.
+pub(crate) fn merged(prefix: &str, at: RankContext<'_>) -> Match {
+    let (path, rank) = placeholder(prefix, prefix, TieBreak::Placeholder, at);
+    keyed((path, if at.non_owner { rank } else { vec![Tier::Exact as u32, u32::MAX] }), at.claimant, 0)
+}
+
+/// Returns the length by which a prefix is ranked.
+pub(crate) fn length(prefix: &str, regex_mode: bool) -> usize {
+    if regex_mode { config::decoded(prefix).len() } else { prefix.len() }
+}
+
+/// Ranks the matches of one route below all paths of `length` bytes and above all shorter ones.
+pub(crate) fn rank_below(matches: &mut [Match], length: usize) {
+    for (i, one) in matches.iter_mut().enumerate() {
+        one.key.rank = vec![Tier::Path as u32, number(length.saturating_sub(1)), u32::MAX, number(i)];
+    }
 }
 
 /// Returns a match for the prefix `/`.
@@ -113,29 +134,30 @@ fn exact(text: String, path: &[u8], at: RankContext<'_>) -> Vec<Ranked> {
 
 fn of_expression(route: &Route, expression: &Expression, at: RankContext<'_>) -> Vec<Ranked> {
     // A non-owner Ingress must not outrank the owner by padding its expression.
-    let path = if at.non_owner { expression.literal_prefix.as_bytes() } else { route.path.as_bytes() };
-    match (&expression.text, at.mode) {
-        (Ok(text), Some(_)) if route.kind == PathKind::Exact => exact(text.clone(), path, at),
-        (Ok(text), Some(_)) => {
+    let prefix = config::decoded(&expression.literal_prefix);
+    let path = if at.non_owner { &prefix[..] } else { route.path.as_bytes() };
+    match (&expression.text, at.regex_mode) {
+        (Ok(text), true) if route.kind == PathKind::Exact => exact(text.clone(), path, at),
+        (Ok(text), true) => {
             let mut rank = rank(path, TieBreak::Prefix, at);
             // Among non-owner expressions with the same literal prefix, the longer one still wins.
             rank.extend(at.non_owner.then(|| number(route.path.len())));
             vec![(PathMatch::Regex(text.clone()), rank)]
         }
-        _ => vec![placeholder(route, &expression.literal_prefix, at)],
+        _ => vec![placeholder(&route.path, &expression.literal_prefix, TieBreak::Placeholder, at)],
     }
 }
 
-/// Matches the literal prefix of an unserved expression. It ranks like that prefix, so longer paths keep their
-/// requests, but is raised above the wider expressions that the full expression would have outranked.
-fn placeholder(route: &Route, literal_prefix: &str, at: RankContext<'_>) -> Ranked {
+/// Matches the literal prefix of an unserved expression at the rank of the expression, so that no request that it might
+/// have taken reaches another route.
+fn placeholder(written: &str, literal_prefix: &str, tie_break: TieBreak, at: RankContext<'_>) -> Ranked {
     // The prefix may end inside a percent-escape.
     let text = literal_prefix.split('%').next().unwrap_or(literal_prefix);
-    let rank = match at.mode.map(|mode| mode.longest_above(literal_prefix).min(route.path.len())) {
+    let rank = if at.regex_mode {
+        rank(if at.non_owner { text } else { written }.as_bytes(), tie_break, at)
+    } else {
         // Only for a non-owner Ingress: rank just below an equal prefix, which may be the owner's.
-        None => vec![Tier::Path as u32, number(text.trim_end_matches('/').len().saturating_sub(1)), 1],
-        Some(length) if length >= text.len() && !at.non_owner => vec![Tier::Path as u32, number(length), u32::MAX],
-        Some(_) => rank(text.as_bytes(), TieBreak::Placeholder, at),
+        vec![Tier::Path as u32, number(text.trim_end_matches('/').len().saturating_sub(1)), 1]
     };
     (PathMatch::Regex(format!("(?i){}", pcre::literal(text))), rank)
 }

@@ -1,12 +1,13 @@
 //! Annotations add aliases to the claims of an Ingress, and turn its paths into regular expressions.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use config::Domain;
 
-use super::{Field, Parsed};
+use super::{DomainClaim, Field, Parsed};
 use crate::ingress::annotations::Rejection;
-use crate::ingress::hosts::{AliasKind, NAMES_MAX};
+use crate::ingress::hosts::AliasKind;
 use crate::model::{Finding, reasons, shorten};
 use crate::objects::StringMap;
 
@@ -46,12 +47,7 @@ impl Parsed {
         if !routing.aliases.is_empty() && hosts.is_empty() {
             self.ignore(prefix, "server-alias", "ignored: requires a rule with a host");
         }
-        // Keep one more than the limit, so that the excess is reported.
-        let mut aliases = routing
-            .aliases
-            .iter()
-            .filter(|alias| hosts.binary_search(alias).is_err() && !alias.is_any())
-            .take(NAMES_MAX + 1);
+        let mut aliases = routing.aliases.iter().filter(|alias| hosts.binary_search(alias).is_err() && !alias.is_any());
         for host in &hosts {
             let www_name =
                 www_name(host).filter(|_| routing.from_to_www).map(|www_name| (www_name, AliasKind::WwwRedirect));
@@ -59,16 +55,29 @@ impl Parsed {
                 aliases.by_ref().map(|alias| (alias.clone(), AliasKind::Alias)).chain(www_name).collect();
             names.sort();
             names.dedup_by(|(later, _), (first, _)| later == first);
+            // An alias competes for its name like a rule, whether or not it is granted.
             for (name, _) in &names {
-                // The alias is in `spec.tls` only for its certificate.
-                if let Some(claim) =
-                    self.domains.get_mut(name).filter(|claim| matches!(claim.field, Field::TlsHost(..)))
-                {
-                    claim.routes.clear();
-                }
+                let claim = || DomainClaim { field: Field::Alias, ..DomainClaim::default() };
+                self.domains.or_insert_with(name.clone(), claim);
             }
             self.domains.or_default(host.clone()).names = names.into();
         }
+    }
+
+    /// Makes the names that appear only in `spec.tls` aliases of an explicitly claimed catch-all. They then get the
+    /// rules without a host of all Ingresses, including the protected ones.
+    pub(super) fn add_tls_hosts(&mut self) {
+        if self.tls.is_empty() || self.domains.get(&Domain::any()).is_none_or(|claim| claim.weak) {
+            return;
+        }
+        let aliases: BTreeSet<_> = self.domains.values().flat_map(|claim| &claim.names).map(|(name, _)| name).collect();
+        let names = self
+            .domains
+            .iter()
+            .filter(|(name, claim)| matches!(claim.field, Field::TlsHost(..)) && !aliases.contains(name))
+            .map(|(name, _)| (name.clone(), AliasKind::TlsHost))
+            .collect();
+        self.domains.or_default(Domain::any()).names = names;
     }
 
     fn ignore(&mut self, prefix: &str, name: &str, why: &str) {

@@ -6,18 +6,15 @@ use config::Domain;
 
 use super::{DomainClaim, Field, Route};
 use crate::collections::SmallMap;
-use crate::ingress::annotations::Routing;
+use crate::ingress::annotations::{Annotations, Routing};
 use crate::ingress::path_claims::PathKind;
 use crate::ingress::regex::Expressions;
 use crate::model::{Finding, reasons};
 use crate::objects::{Backend, Ingress, NamespacedName};
 
-/// The maximum number of paths copied from hostless rules to hosts that appear only in `spec.tls`.
-const COPIES_MAX: usize = 20_000;
-
 pub(super) fn domains(
     ingress: &Ingress,
-    routing: &Routing,
+    Annotations { routing, access, .. }: &Annotations,
     findings: &mut Vec<Finding>,
 ) -> SmallMap<Domain, DomainClaim> {
     let spec = &ingress.spec;
@@ -64,7 +61,17 @@ pub(super) fn domains(
             let written = (*text != *written).then(|| written.into());
             let field = Field::Path(i, j);
             let service = service(&path.backend);
-            claim.routes.push(Route { kind, path: text, written, expression, fault, number, service, field });
+            claim.routes.push(Route {
+                kind,
+                path: text,
+                written,
+                expression,
+                fault,
+                merged: false,
+                number,
+                service,
+                field,
+            });
             number += 1;
         }
     }
@@ -75,60 +82,37 @@ pub(super) fn domains(
         route.number = number;
         number += 1;
     }
-    // A host that appears only in `spec.tls` is claimed too, or another namespace could take it. Hostless rules apply
-    // to all traffic of the Ingress, including such hosts.
-    let hostless = domains.get(&Domain::any()).map(|claim| claim.routes.clone());
-    let copied = hostless.as_deref().unwrap_or_default();
-    let mut room = COPIES_MAX;
-    let mut too_large = None;
+    // A host that appears only in `spec.tls` is claimed too, or another namespace could take it.
     for (i, entry) in spec.tls.iter().enumerate() {
         for (j, host) in entry.hosts.iter().enumerate() {
             let field = Field::TlsHost(i, j);
             let Some(domain) = read(host, field) else { continue };
-            if only_names_the_certificate(&domain, &domains, routing) {
-                continue;
+            if !only_names_the_certificate(&domain, &domains, routing) {
+                domains.or_insert_with(domain, || DomainClaim { field, ..DomainClaim::default() });
             }
-            domains.or_insert_with(domain, || {
-                let fits = copied.len() <= room;
-                if fits {
-                    room -= copied.len();
-                } else {
-                    too_large.get_or_insert(field);
-                }
-                let routes = if fits { copied.to_vec() } else { Vec::new() };
-                DomainClaim { field, routes, ..DomainClaim::default() }
-            });
         }
-    }
-    if let Some(field) = too_large {
-        let message = format!(
-            "applying the rules without a host to the hosts listed only in spec.tls exceeds {COPIES_MAX} paths; this \
-             host and later ones are not served; add rules for them"
-        );
-        findings.push(Finding::warning(reasons::TOO_LARGE, field.to_string(), message));
     }
     if let Some(backend) = &spec.default_backend {
         // The default backend handles unmatched paths of the Ingress's hosts, and unknown hosts. ingress-nginx does the
         // latter only for an Ingress without rules. Here it always does both, but with rules the claim on the catch-all
         // is weak, so that an Ingress cannot take it from an explicit claim by accident.
-        let explicit = spec.rules.is_empty() || hostless.is_some();
-        let any = domains.or_default(Domain::any());
-        if any.field == Field::None {
-            any.field = Field::DefaultBackend;
+        let weak = !spec.rules.is_empty() && !domains.contains(&Domain::any());
+        let protected = access.restricts_clients() && routing.canary.is_none();
+        let field = Field::DefaultBackend;
+        if !(weak && protected) {
+            domains.or_insert_with(Domain::any(), || DomainClaim { field, weak, ..DomainClaim::default() });
         }
-        any.weak = !explicit;
-        let service = service(backend);
-        for (_, claim) in domains.iter_mut() {
-            claim.routes.push(Route {
-                kind: PathKind::Default,
-                path: "/".into(),
-                written: None,
-                expression: None,
-                fault: None,
-                number,
-                service: service.clone(),
-                field: Field::DefaultBackend,
-            });
+        if protected {
+            let message = "the default backend is not served for unknown hosts, because the access control of this \
+                           Ingress would apply to all of them; use a rule with the path /";
+            findings.push(Finding::warning(reasons::DEFAULT_BACKEND_NOT_SERVED, field.to_string(), message));
+        }
+        let route = Route { kind: PathKind::Default, number, service: service(backend), field, ..Route::root() };
+        for (domain, claim) in domains.iter_mut() {
+            let serves = if domain.is_any() { !protected } else { matches!(claim.field, Field::Host(_)) };
+            if serves {
+                claim.routes.push(route.clone());
+            }
         }
     }
     for (domain, claim) in domains.iter_mut() {

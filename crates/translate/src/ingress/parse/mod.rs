@@ -2,6 +2,7 @@
 
 mod annotated;
 mod domains;
+mod size;
 
 use std::fmt;
 use std::sync::Arc;
@@ -52,7 +53,7 @@ pub(crate) struct DomainClaim {
 }
 
 /// The path of an Ingress field, which is formatted only when a finding needs it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Field {
     #[default]
     None,
@@ -60,6 +61,8 @@ pub(crate) enum Field {
     Path(usize, usize),
     TlsHost(usize, usize),
     DefaultBackend,
+    /// `server-alias` or `from-to-www-redirect`.
+    Alias,
 }
 
 impl fmt::Display for Field {
@@ -70,6 +73,7 @@ impl fmt::Display for Field {
             Field::Path(rule, path) => write!(f, "spec.rules[{rule}].http.paths[{path}]"),
             Field::TlsHost(entry, host) => write!(f, "spec.tls[{entry}].hosts[{host}]"),
             Field::DefaultBackend => f.write_str("spec.defaultBackend"),
+            Field::Alias => f.write_str("metadata.annotations"),
         }
     }
 }
@@ -86,6 +90,8 @@ pub(crate) struct Route {
     pub(crate) expression: Option<Arc<Expression>>,
     /// Why no request can match the path. The route returns 503.
     pub(crate) fault: Option<Box<str>>,
+    /// Whether the route replaces all paths of an oversized Ingress on its host. `path` is their common prefix.
+    pub(crate) merged: bool,
     /// The position in the Ingress. Invalid routes come last, so that they never win a path from a valid one.
     pub(crate) number: u32,
     /// `None` if the backend is not a Service.
@@ -112,7 +118,7 @@ impl Parsed {
 
     /// See [`crate::model::HostClaim::has_rule`].
     pub(crate) fn has_rule(&self, claim: &DomainClaim) -> bool {
-        !self.is_solver && (matches!(claim.field, Field::Host(_)) || !claim.routes.is_empty())
+        !self.is_solver && matches!(claim.field, Field::Host(_) | Field::DefaultBackend)
     }
 
     pub(crate) fn hosts(&self) -> impl Iterator<Item = HostKey> {
@@ -156,7 +162,17 @@ impl Route {
     /// Returns a route for exactly `/`, without a backend.
     pub(crate) fn root() -> Route {
         let (kind, path, field) = (PathKind::Exact, "/".into(), Field::None);
-        Route { kind, path, written: None, expression: None, fault: None, number: 0, service: None, field }
+        Route {
+            kind,
+            path,
+            written: None,
+            expression: None,
+            fault: None,
+            merged: false,
+            number: 0,
+            service: None,
+            field,
+        }
     }
 
     /// Returns the path as written in the manifest, or `/` if it is omitted.
@@ -179,6 +195,7 @@ impl Route {
     pub(crate) fn literal_prefix(&self) -> String {
         self.expression
             .as_ref()
+            .filter(|_| !self.merged)
             .map_or_else(|| config::compared(&self.path).to_ascii_lowercase(), |one| one.literal_prefix.clone())
     }
 
@@ -190,6 +207,11 @@ impl Route {
 }
 
 impl DomainClaim {
+    /// Returns the number of requested aliases that copy the routes.
+    pub(crate) fn copies(&self) -> usize {
+        self.names.iter().filter(|(_, kind)| kind.copies_routes()).count()
+    }
+
     /// Returns the route for `/`, or else the default backend.
     pub(crate) fn root(&self) -> Option<&Route> {
         self.routes.iter().find(|route| &*route.path == "/" && route.fault.is_none())
@@ -214,7 +236,7 @@ pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed
         Some(rules) => rules.annotations(texts, &key.namespace),
         None => Arc::new(annotations::read(texts, &key.namespace, &IngressSettings::default())),
     };
-    let mut domains = domains::domains(ingress, &annotations.routing, &mut findings);
+    let mut domains = domains::domains(ingress, &annotations, &mut findings);
     let mut canary_routes = Vec::new();
     if annotations.routing.canary.is_some() {
         for (domain, claim) in std::mem::take(&mut domains).iter().filter(|(_, claim)| !claim.weak) {
@@ -245,6 +267,8 @@ pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed
     if let Some(rules) = rules {
         parsed.reject_invalid_regex(texts, &rules.settings.annotations_prefix);
         parsed.add_aliases(&rules.settings.annotations_prefix);
+        parsed.add_tls_hosts();
+        parsed.reject_oversized();
     }
     Some(parsed)
 }

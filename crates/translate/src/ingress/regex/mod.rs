@@ -20,6 +20,8 @@ pub(crate) struct Expression {
     pub(crate) literal_prefix: String,
     /// Whether the expression is only literal text.
     pub(crate) is_plain: bool,
+    /// The memory of the compiled expression; 0 if it is plain or invalid.
+    pub(crate) bytes: usize,
 }
 
 /// Compiles the expressions of one Ingress within the proxy's memory limit.
@@ -34,7 +36,9 @@ impl Expressions {
         let text = format!("(?i){}", if too_long { written.to_owned() } else { pcre::convert(written) });
         let literal_prefix = literal_prefix(&text);
         let is_plain = literal_prefix.len() < PREFIX_BYTES_MAX && LiteralPrefix::of(&text).rest == Rest::Anything;
-        Expression { text: if is_plain { Ok(text) } else { self.check(text) }, literal_prefix, is_plain }
+        let before = self.bytes;
+        let text = if is_plain { Ok(text) } else { self.check(text) };
+        Expression { bytes: if text.is_ok() { self.bytes - before } else { 0 }, text, literal_prefix, is_plain }
     }
 
     fn check(&mut self, text: String) -> Result<String, String> {

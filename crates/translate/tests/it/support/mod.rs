@@ -1,10 +1,10 @@
 //! The tests share these generators of random objects and certificates.
 
+pub(crate) mod proxy;
 mod routes;
-
-use std::collections::BTreeSet;
 pub(crate) mod shared_hosts;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use base64::Engine as _;

@@ -35,7 +35,7 @@
   requests: /a /elsewhere a.test/ | user ann:open => 503
   findings: [other/a Rejected*another namespace]
 
-- story: A default backend is protected like the paths, with rules or without.
+- story: A default backend is protected like the paths, and then serves no unknown host.
   of: [bug 39 https://github.com/traefik/traefik/issues/13575]
   fleet: {tenancy: {allowedResponseHeaders: [X-Frame-Options]}}
   configMaps: {more: {X-Frame-Options: DENY}}
@@ -44,11 +44,13 @@
     b: {at: "", default: all, auth-type: basic, auth-secret: users}
     c: {at: c.test/c, default: rest, tls: true, auth-tls-secret: ca}
   requests: |
-    /elsewhere unknown.test/ => 401
+    /elsewhere => 401
+    unknown.test/ => 404
     /elsewhere | user ann:open => rest | x-frame-options: DENY
-    unknown.test/ | user ann:open => all
+    unknown.test/ | user ann:open => 404
     https://c.test/elsewhere => 400
     https://c.test/elsewhere | as bob => rest
+  findings: [a DefaultBackendNotServed, b DefaultBackendNotServed, c DefaultBackendNotServed]
 
 - story: Only trusted proxies can set the client address.
   of: [bug 43 https://github.com/kubernetes/ingress-nginx/issues/1000]

@@ -48,7 +48,7 @@
   configMaps: {more: {X-Tenant: one}}
   requests: "/ => a | auth got x-tenant: one | a got no x-tenant"
   then:
-  - {configMaps: {more: {X-Tenant: two}}, requests: "/ => a | auth got x-tenant: two"}
+  - {configMaps: {more: {X-Tenant: hunter2}}, requests: "/ => a | auth got x-tenant: hunter2", unsaid: [hunter2]}
   - {configMaps: {more: missing}, requests: / => 503, findings: [a Rejected*more]}
   - {configMaps: {more: {X-Tenant: three}}, requests: "/ => a | auth got x-tenant: three"}
 

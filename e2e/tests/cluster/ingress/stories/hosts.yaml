@@ -80,14 +80,16 @@
       alias.test/ => 404
     findings: [a Rejected*server-alias]
 
-- story: The aliases of all Ingresses of a host count, but none takes a host away.
+- story: The aliases of all Ingresses of a host count, but none takes an older host away.
   of: [bug 82 https://github.com/kubernetes/ingress-nginx/issues/3394]
-  ingresses: {a: {server-alias: one.test}, b: {at: h.test/b, server-alias: "two.test, c.test"}, other/c: {at: c.test/}}
+  ingresses: {a: {server-alias: one.test}, b: {at: h.test/b, server-alias: "two.test, c.test"}, other/c: {at: c.test/, created: 1}}
   requests: |
     one.test/ two.test/ => a
     one.test/b two.test/b => b
     c.test/b => c
   findings: [b HostConflict*c.test]
+  then:
+  - {ingresses: {other/c: {created: 50}}, requests: c.test/b => b, findings: [other/c HostConflict*shop/b]}
 
 - story: A duplicate path is admitted and the oldest Ingress of our class wins, so a path can move.
   of: [bug 83 https://github.com/kubernetes/ingress-nginx/issues/7759]
@@ -156,13 +158,12 @@
     https://h.test/ | sni b.test => 421
     https://b.test/ => b | @certificate: b
 
-- story: A namespace over its cap loses its newest Ingress, which claims no further host. Other namespaces are unaffected.
+- story: A namespace over its cap loses its newest Ingress, whose hosts return 503. Other namespaces are unaffected.
   fleet: {tenancy: {caps: {hosts: 1}}}
   ingresses: {a: {}, b: {at: h.test/b + b.test/}, other/c: {at: c.test/}}
   requests: |
     / => a
-    /b => 503
-    b.test/ => 404
+    /b b.test/ => 503
     c.test/ => c
   findings: [b CapExceeded*hosts, b Rejected]
   then:

@@ -33,8 +33,8 @@
 - story: An invalid Ingress in another namespace blocks no update.
   of: [bug 89 https://github.com/kubernetes/ingress-nginx/issues/9274]
   ingresses:
-    a: {}
-    other/b: {at: "~b.test/(((", created: 1, use-regex: true, auth-url: "::", server-alias: h.test, limit-rps: -1}
+    a: {created: 1}
+    other/b: {at: "~b.test/(((", created: 2, use-regex: true, auth-url: "::", server-alias: h.test, limit-rps: -1}
   requests: |
     / => a
     b.test/ => 503

@@ -1,0 +1,100 @@
+//! The size of an Ingress is checked before its routes are built, so that one object cannot delay the changes of others.
+
+use std::sync::Arc;
+
+use super::{DomainClaim, Parsed, Route};
+use crate::ingress::annotations::Rejection;
+use crate::ingress::hosts::{AliasKind, NAMES_MAX, SIZE_MAX};
+use crate::ingress::path_claims::PathKind;
+use crate::ingress::regex;
+use crate::model::{Finding, reasons};
+
+/// The size of a host without paths, which has three resources.
+const HOST_SIZE: usize = 4;
+
+/// The number of hosts and `spec.tls` entries that an oversized Ingress keeps. No accepted Ingress has more hosts.
+const HOSTS_MAX: usize = SIZE_MAX / HOST_SIZE;
+
+/// The bytes of path text, and of compiled regex, that count as one more path.
+const TEXT_BYTES: usize = 256;
+const REGEX_BYTES: usize = 1 << 10;
+
+impl Route {
+    /// Returns the most matches that the route can have, plus the cost of its text and regex.
+    fn size(&self) -> usize {
+        let written = self.written();
+        let has_two_matches = self.kind == PathKind::Exact || (written.len() > 1 && written.ends_with('/'));
+        let regex = match &self.expression {
+            Some(expression) => expression.bytes / REGEX_BYTES,
+            None => usize::from(regex::looks_like_regex(written)),
+        };
+        1 + usize::from(has_two_matches) + written.len() / TEXT_BYTES + regex
+    }
+}
+
+impl DomainClaim {
+    /// Returns the size of the routes, in the unit of [`SIZE_MAX`].
+    pub(crate) fn size(&self) -> usize {
+        self.routes.iter().map(Route::size).sum()
+    }
+
+    /// Replaces all paths with one route for their common literal prefix.
+    fn merge_paths(&mut self) {
+        let (defaults, paths): (Vec<_>, Vec<_>) =
+            self.routes.drain(..).partition(|route| route.kind == PathKind::Default);
+        let prefix = paths.iter().map(Route::literal_prefix).reduce(|common, other| {
+            common.chars().zip(other.chars()).take_while(|(a, b)| a == b).map(|(a, _)| a).collect()
+        });
+        let merged = prefix.map(|prefix| Route {
+            kind: PathKind::Prefix,
+            path: prefix.chars().take_while(|c| *c != '%').take(TEXT_BYTES).collect(),
+            // The host must stay in regex mode, in which the protected paths of other Ingresses match more.
+            expression: paths.iter().find_map(|route| route.expression.clone()),
+            merged: true,
+            field: self.field,
+            ..Route::root()
+        });
+        self.routes = merged.into_iter().chain(defaults).collect();
+    }
+}
+
+impl Parsed {
+    /// Returns the size of the Ingress, where `copies` gives the number of additional names of a host.
+    fn size(&self, copies: impl Fn(&DomainClaim) -> usize) -> usize {
+        let hosts = self.domains.values().map(|claim| HOST_SIZE + claim.size() * (1 + copies(claim)));
+        let canary = self.canary_routes.iter().map(|(_, route)| route.size());
+        hosts.chain(canary).sum::<usize>() + self.tls.len()
+    }
+
+    /// Rejects an Ingress above [`SIZE_MAX`], and reduces its claims to fewer, wider ones that return 503.
+    pub(super) fn reject_oversized(&mut self) {
+        let size = self.size(|claim| claim.copies().min(NAMES_MAX));
+        if size <= SIZE_MAX {
+            return;
+        }
+        let merges = self.size(|_| 0) > SIZE_MAX;
+        for (_, claim) in self.domains.iter_mut() {
+            let copies = claim.names.iter_mut().filter(|(_, kind)| kind.copies_routes());
+            copies.for_each(|(_, kind)| *kind = AliasKind::Unavailable);
+            if merges {
+                claim.merge_paths();
+            }
+        }
+        self.canary_routes = Box::default();
+        self.tls.truncate(HOSTS_MAX);
+        let mut hosts: Vec<_> = self.domains.iter().map(|(domain, claim)| (claim.field, domain.clone())).collect();
+        hosts.sort_unstable();
+        if let Some((field, _)) = hosts.get(HOSTS_MAX) {
+            let message = format!("only the first {HOSTS_MAX} hosts are claimed; move the others to another Ingress");
+            self.findings.push(Finding::warning(reasons::TOO_LARGE, field.to_string(), message));
+        }
+        hosts.iter().skip(HOSTS_MAX).for_each(|(_, domain)| drop(self.domains.remove(domain)));
+        let message = format!(
+            "its hosts, aliases and paths expand to {size} routes, and the limit is {SIZE_MAX}; remove aliases or \
+             split the Ingress"
+        );
+        self.findings.push(Finding::warning(reasons::TOO_LARGE, "spec", message));
+        let rejection = Rejection { annotation: String::new(), why: "the Ingress is too large".to_owned() };
+        Arc::make_mut(&mut self.annotations).rejections.push(rejection);
+    }
+}

@@ -1,0 +1,123 @@
+//! The work that one Ingress causes is bounded, and whatever exceeds the bound returns 503.
+
+use serde_json::{Value, json};
+use translate::{Change, Engine, Served, Settings};
+
+use crate::support::proxy::{Outcome, Proxy, Request};
+use crate::support::{self, object, shared_hosts};
+
+/// The limit in `docs/guides/tenancy.md`.
+const SIZE_MAX: usize = 5_000;
+
+fn ingress(name: &str, hosts: &[String], paths: &[String], annotations: &Value) -> Value {
+    let backend = json!({"service": {"name": "s0", "port": {"number": 80}}});
+    let paths: Vec<_> =
+        paths.iter().map(|path| json!({"path": path, "pathType": "Prefix", "backend": backend})).collect();
+    let rules: Vec<_> = hosts.iter().map(|host| json!({"host": host, "http": {"paths": paths}})).collect();
+    json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "spec": {"ingressClassName": "nginx", "rules": rules},
+        "metadata": {"namespace": "a", "name": name, "annotations": support::prefixed(annotations)},
+    })
+}
+
+/// Returns `count` copies of `pattern`, with `#` replaced by a number.
+fn numbered(pattern: &str, count: usize) -> Vec<String> {
+    (0..count).map(|i| pattern.replace('#', &i.to_string())).collect()
+}
+
+fn aliases(count: usize) -> Value {
+    json!({"server-alias": numbered("alias#.x.io", count).join(",")})
+}
+
+/// Returns an Ingress on `h0.x.io` with paths below `/big`.
+fn big(paths: usize, annotations: &Value) -> Value {
+    ingress("big", &numbered("h#.x.io", 1), &numbered("/big/#", paths), annotations)
+}
+
+/// Adds Ingresses next to open routes for `h0.x.io` and for unknown hosts, and checks the work of adding the last.
+fn add(ingresses: Vec<Value>) -> (Proxy, Served) {
+    let open =
+        ingress("open", &["h0.x.io".to_owned(), String::new()], &["/".to_owned(), "/big/0/x".to_owned()], &json!({}));
+    let mut changes: Vec<_> = [open].into_iter().chain(ingresses).map(|value| Change::Put(object(value))).collect();
+    let last = changes.split_off(changes.len() - 1);
+    let mut engine = Engine::new(Settings::local(80, 443));
+    engine.apply(shared_hosts::start().into_iter().chain(changes).collect());
+    let delta = engine.apply(last);
+    let puts = delta.fleets.values().flat_map(|fleet| &fleet.puts);
+    let claims = puts.map(|put| config::Envelope::decode(&put.id, &put.bytes).unwrap().claims);
+    let work: usize = claims.map(|claims| 1 + claims.map_or(0, |claims| claims.matches.len())).sum();
+    // The allowance is for the resources of 100 aliases that return 503.
+    assert!(work <= SIZE_MAX + 500, "{work} resources and matches are sent");
+    assert!(engine.units_run() <= SIZE_MAX, "{} units ran", engine.units_run());
+    let translation = engine.translation();
+    let draft = translation.drafts.iter().find(|(object, _)| &*object.key().name == "big").unwrap().1;
+    assert_eq!(draft.served == Served::Refused, draft.findings.iter().any(|finding| finding.reason == "TooLarge"));
+    (Proxy::new(&translation), draft.served)
+}
+
+fn get(proxy: &Proxy, host: &str, path: &str) -> Outcome {
+    proxy.send(Request { tls: true, host, path, ca: None }).outcome
+}
+
+fn forwarded() -> Outcome {
+    Outcome::Forwarded("a".to_owned())
+}
+
+#[test]
+fn the_largest_accepted_ingresses_are_served() {
+    let many_hosts = ingress("big", &numbered("h#.x.io", 1_000), &numbered("/big/#", 1), &json!({}));
+    for (ingress, host) in
+        [(big(4_996, &json!({})), "h0.x.io"), (big(45, &aliases(100)), "alias99.x.io"), (many_hosts, "h999.x.io")]
+    {
+        let (proxy, served) = add(vec![ingress]);
+        assert_eq!((served, get(&proxy, host, "/big/0")), (Served::Full, forwarded()), "{host}");
+    }
+}
+
+#[test]
+fn aliases_times_paths_reject_the_ingress_and_keep_its_names() {
+    let (proxy, served) = add(vec![big(2_000, &aliases(100))]);
+    assert_eq!(served, Served::Refused);
+    for (host, path) in [("h0.x.io", "/big/1999"), ("alias0.x.io", "/big/0"), ("alias99.x.io", "/")] {
+        assert_eq!(get(&proxy, host, path), Outcome::Status(503), "{host}{path}");
+    }
+    assert_eq!(get(&proxy, "h0.x.io", "/big/other"), forwarded());
+}
+
+#[test]
+fn aliases_do_not_multiply_the_paths_of_another_ingress() {
+    let small = ingress("small", &numbered("h#.x.io", 1), &numbered("/small/#", 1), &aliases(100));
+    for order in [vec![big(2_000, &json!({})), small.clone()], vec![small, big(2_000, &json!({}))]] {
+        let (proxy, served) = add(order);
+        assert_eq!(served, Served::Full);
+        assert_eq!(
+            [get(&proxy, "h0.x.io", "/big/1"), get(&proxy, "alias0.x.io", "/big/1")],
+            [forwarded(), forwarded()]
+        );
+        assert_eq!(get(&proxy, "alias99.x.io", "/big/1"), Outcome::Status(503));
+    }
+}
+
+#[test]
+fn names_in_tls_do_not_multiply_the_rules_without_a_host() {
+    let mut hostless = ingress("big", &[String::new()], &numbered("/big/#", 2_000), &json!({}));
+    hostless["spec"]["tls"] = json!([{"hosts": numbered("only#.x.io", 100)}]);
+    let (proxy, served) = add(vec![hostless]);
+    assert_eq!((served, get(&proxy, "only99.x.io", "/big/1")), (Served::Refused, Outcome::Status(503)));
+}
+
+#[test]
+fn too_many_paths_hosts_or_regexes_close_their_common_prefix() {
+    let one_host = numbered("h#.x.io", 1);
+    let ingresses = [
+        big(4_997, &json!({})),
+        ingress("big", &numbered("h#.x.io", 3_000), &numbered("/big/#", 1), &json!({})),
+        ingress("big", &one_host, &numbered(&format!("/big/#/{}", "x".repeat(8_000)), 160), &json!({})),
+        ingress("big", &one_host, &numbered("/big/#/[a-z]{1,999}/x", 150), &json!({"use-regex": true})),
+    ];
+    for (i, ingress) in ingresses.into_iter().enumerate() {
+        let (proxy, served) = add(vec![ingress]);
+        let outcomes = ["/big/0/x", "/other"].map(|path| get(&proxy, "h0.x.io", path));
+        assert_eq!((served, outcomes), (Served::Refused, [Outcome::Status(503), forwarded()]), "Ingress {i}");
+    }
+}

@@ -1,0 +1,297 @@
+//! The guarantees of `docs/guides/tenancy.md` hold for random clusters, through translation and the router together.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use serde_json::{Value, json};
+use testkit::Rng;
+use translate::{Change, ClusterState, Settings, translate};
+
+use crate::support::proxy::{INTRUDER, Outcome, Proxy, Request, Response};
+use crate::support::{self, object, shared_hosts};
+
+/// The hosts of rules. The empty one is a rule without a host.
+const HOSTS: [&str; 9] = ["h.x.io", "h.x.io", "h.x.io", "h.x.io", "g.x.io", "www.h.x.io", "*.x.io", "", ""];
+/// The names of aliases and in `spec.tls`.
+const NAMES: [&str; 4] = ["g.x.io", "alias.x.io", "*.x.io", "alias.y.io"];
+const PATHS: [&str; 9] = ["/", "/", "/p", "/p", "/p/", "/P", "/p/q", "/p/q/r", "/.well-known"];
+const REGEXES: [&str; 4] = ["/(.*)", "/p/.*", "/p/[a-z]+/r", "/p[0-9]"];
+
+const REQUEST_HOSTS: [&str; 7] =
+    ["h.x.io", "g.x.io", "www.h.x.io", "alias.x.io", "other.x.io", "alias.y.io", "unknown.io"];
+const REQUEST_PATHS: [&str; 8] = ["/", "/p", "/P", "/p1", "/p/x", "/p/q", "/p/q/r", "/.well-known/x"];
+
+/// Two certificates with their keys. Each is also a client CA.
+static PAIRS: LazyLock<[(String, String); 2]> =
+    LazyLock::new(|| [(); 2].map(|()| support::certificate(&["*.x.io", "www.h.x.io", "alias.y.io"])));
+
+#[derive(Clone)]
+struct Cluster {
+    tenancy: Value,
+    referenced: Vec<Value>,
+    ingresses: Vec<Value>,
+}
+
+impl Cluster {
+    fn random(rng: &mut Rng) -> Cluster {
+        let ingresses = (0..2 + rng.index(4)).map(|i| {
+            let (namespace, created) = (*rng.pick(&["a", "a", "a", "b", "b", "c"]), rng.index(5));
+            ingress(rng, namespace, &format!("i{i}"), created)
+        });
+        Cluster {
+            ingresses: ingresses.collect(),
+            tenancy: json!({"crossNamespacePaths": rng.one_in(2)}),
+            referenced: ["a", "b", "c", INTRUDER].into_iter().flat_map(referenced).collect(),
+        }
+    }
+
+    fn state(&self) -> ClusterState {
+        let mut state = ClusterState::new(Settings::local(80, 443));
+        let fleet = shared_hosts::fleet(&self.tenancy);
+        for value in self.referenced.iter().chain(&self.ingresses).chain([&fleet]) {
+            state.apply(&Change::Put(object(value.clone())));
+        }
+        state
+    }
+
+    fn proxy(&self) -> Proxy {
+        Proxy::new(&translate(&self.state()))
+    }
+
+    /// Makes one random change that the guarantee covers, and describes it.
+    fn disturb(&mut self, rng: &mut Rng) -> String {
+        let at = rng.index(self.ingresses.len());
+        let namespace = self.ingresses[at]["metadata"]["namespace"].as_str().unwrap().to_owned();
+        match rng.index(8) {
+            0..=2 => {
+                let kind = *rng.pick(&["Secret", "Secret", "Service", "ConfigMap"]);
+                let (name, deletes) = (*rng.pick(&["0", "0", "1"]), rng.one_in(2));
+                let is_hit = |value: &Value| {
+                    let metadata = &value["metadata"];
+                    value["kind"] == kind
+                        && metadata["namespace"] == *namespace
+                        && metadata["name"] == *format!("o{name}")
+                };
+                self.referenced.retain(|value| !(deletes && is_hit(value)));
+                for value in self.referenced.iter_mut().filter(|value| is_hit(value)) {
+                    value["stringData"] = json!({"tls.crt": "x", "tls.key": "x", "ca.crt": "x", "auth": "x"});
+                    value["data"] = if kind == "ConfigMap" { json!({"a b": "c"}) } else { Value::Null };
+                    value["spec"] = json!({"ports": [{"port": 81}]});
+                }
+                format!("{} {kind} {namespace}/o{name}", if deletes { "deleted" } else { "broke" })
+            }
+            3 | 4 => format!("refused Ingress {at}: {}", refuse(rng, &mut self.ingresses[at])),
+            5 => {
+                self.tenancy["namespaceCaps"][&namespace] = json!({*rng.pick(&["hosts", "routes", "pools"]): 1});
+                format!("capped {}", self.tenancy)
+            }
+            _ => {
+                let newer = ingress(rng, INTRUDER, &format!("new{}", self.ingresses.len()), 9);
+                self.ingresses.push(newer);
+                "added the last Ingress".to_owned()
+            }
+        }
+    }
+
+    fn describe(&self) -> String {
+        let lines = self.ingresses.iter().map(|ingress| format!("{} {}\n", ingress["metadata"], ingress["spec"]));
+        format!("{}\n{}", self.tenancy, lines.collect::<String>()).replace("nginx.ingress.kubernetes.io/", "")
+    }
+}
+
+/// Returns two each of Service, Secret and ConfigMap.
+fn referenced(namespace: &str) -> Vec<Value> {
+    let objects = PAIRS.iter().enumerate().flat_map(|(i, (chain, key))| {
+        let secret = json!({"tls.crt": chain, "tls.key": key, "ca.crt": chain, "auth": "ann:{SHA}piGucRdTwGb7+i3S1svNik60+fw="});
+        let parts = [
+            ("Service", "spec", json!({"ports": [{"port": 80}]})),
+            ("Secret", "stringData", secret),
+            ("ConfigMap", "data", json!({"x-token": "t"})),
+        ];
+        parts.map(|(kind, field, value)| {
+            json!({"apiVersion": "v1", "kind": kind, "metadata": {"namespace": namespace, "name": format!("o{i}")}, field: value})
+        })
+    });
+    objects.collect()
+}
+
+fn backend(name: &str) -> Value {
+    json!({"service": {"name": name, "port": {"number": 80}}})
+}
+
+fn rule(host: &str, path: &str, kind: &str, service: &str) -> Value {
+    json!({"host": host, "http": {"paths": [{"path": path, "pathType": kind, "backend": backend(service)}]}})
+}
+
+fn manifest(namespace: &str, name: &str, created: usize, annotations: &Value, mut spec: Value) -> Value {
+    spec["ingressClassName"] = json!("nginx");
+    let (time, annotations) = (format!("2024-01-01T00:00:0{created}Z"), support::prefixed(annotations));
+    json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "spec": spec,
+        "metadata": {"namespace": namespace, "name": name, "creationTimestamp": time, "annotations": annotations},
+    })
+}
+
+fn ingress(rng: &mut Rng, namespace: &str, name: &str, created: usize) -> Value {
+    let own = |rng: &mut Rng| *rng.pick(&["o0", "o0", "o1"]);
+    let mut annotations = match rng.index(14) {
+        0..=2 => json!({"allowlist-source-range": "10.0.0.0/8"}),
+        3 => json!({"auth-type": "basic", "auth-secret": own(rng)}),
+        4 => json!({"auth-url": "http://$host/p/q", "auth-proxy-set-headers": own(rng)}),
+        5 => json!({"auth-tls-secret": own(rng)}),
+        6 => json!({"auth-tls-secret": own(rng), "auth-tls-match-cn": "CN=admin"}),
+        7 => json!({"ssl-passthrough": true, "allowlist-source-range": "10.0.0.0/8"}),
+        _ => json!({}),
+    };
+    let is_regex = rng.one_in(5);
+    let extras = [
+        ("use-regex", json!(true), is_regex),
+        ("server-alias", json!(rng.pick(&NAMES)), rng.one_in(4)),
+        ("from-to-www-redirect", json!(true), rng.one_in(8)),
+        ("canary", json!(true), rng.one_in(12)),
+    ];
+    extras.into_iter().filter(|(.., is_set)| *is_set).for_each(|(name, value, _)| annotations[name] = value);
+    let count = *rng.pick(&[0, 1, 1, 1, 1, 1, 1, 2, 2, 2]);
+    let rules = (0..count).map(|_| {
+        let path = if is_regex && rng.one_in(2) { *rng.pick(&REGEXES) } else { *rng.pick(&PATHS) };
+        let (host, kind) = (*rng.pick(&HOSTS), *rng.pick(&["Prefix", "Prefix", "Prefix", "Exact"]));
+        rule(host, path, kind, own(rng))
+    });
+    let mut spec = json!({"rules": rules.collect::<Vec<_>>()});
+    if count == 0 || rng.one_in(5) {
+        spec["defaultBackend"] = backend(own(rng));
+    }
+    if rng.one_in(4) {
+        spec["tls"] = json!([{"hosts": [rng.pick(&NAMES)], "secretName": own(rng)}]);
+    }
+    manifest(namespace, name, created, &annotations, spec)
+}
+
+/// Gets an Ingress rejected by an invalid value, an unsupported regex or an unknown annotation.
+fn refuse(rng: &mut Rng, ingress: &mut Value) -> String {
+    let names = ["allowlist-source-range", "auth-tls-match-cn", "auth-tls-secret", "ssl-passthrough", "use-regex"];
+    let present = names.map(|name| format!("nginx.ingress.kubernetes.io/{name}"));
+    let present: Vec<_> =
+        present.iter().filter(|name| ingress["metadata"]["annotations"].get(name).is_some()).collect();
+    let other = *rng.pick(&["scalws.io/unknown", "nginx.ingress.kubernetes.io/server-snippet"]);
+    let name = if present.is_empty() || rng.one_in(3) { other } else { rng.pick(&present).as_str() };
+    let path = ingress.pointer_mut("/spec/rules/0/http/paths/0/path").filter(|_| name.ends_with("use-regex"));
+    if let Some(path) = path {
+        *path = json!(format!("{}(x)\\1", path.as_str().unwrap()));
+        return "a backreference".to_owned();
+    }
+    let name = if name.ends_with("use-regex") { other } else { name };
+    ingress["metadata"]["annotations"][name] = json!("(");
+    name.to_owned()
+}
+
+fn requests<'a>(paths: &'a [&'a str]) -> impl Iterator<Item = Request<'a>> {
+    let clients = [(false, None), (true, None), (true, Some(&*PAIRS[0].0)), (true, Some(&*PAIRS[1].0))];
+    let targets = REQUEST_HOSTS.into_iter().flat_map(move |host| paths.iter().map(move |path| (host, *path)));
+    targets.flat_map(move |(host, path)| clients.map(|(tls, ca)| Request { tls, host, path, ca }))
+}
+
+/// Returns how a response breaks the guarantee, given the response before the cluster was disturbed.
+fn violation(before: &Response, after: &Response, shares_hosts: bool) -> Option<&'static str> {
+    let Outcome::Forwarded(to) = &after.outcome else { return None };
+    // A name that no Ingress claims is free, and is not the traffic of a default backend's namespace.
+    if before.owner.is_none() && after.owner.is_some() {
+        return None;
+    }
+    if before.outcome == Outcome::Denied {
+        return Some("a denied request is let through");
+    }
+    let from = match &before.route {
+        Some((source, is_default)) if before.owner.is_some() || !is_default => &source.namespace,
+        _ => before.owner.as_ref()?,
+    };
+    // Taking unprotected paths is the purpose of sharing a host.
+    (to != from && !(shares_hosts && to == INTRUDER)).then_some("a request goes to another namespace")
+}
+
+/// Runs `check` with many seeds, and fails with the first example and the number of each kind of violation.
+fn for_random_clusters(check: impl Fn(&mut Rng, Cluster) -> Option<(&'static str, String)>) {
+    let mut violations: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for seed in 0..testkit::scaled(150, 3_000) {
+        let mut rng = Rng::new(seed);
+        let cluster = Cluster::random(&mut rng);
+        if let Some((kind, example)) = check(&mut rng, cluster) {
+            violations.entry(kind).or_default().push(format!("seed {seed}: {example}"));
+        }
+    }
+    let report =
+        violations.iter().map(|(kind, examples)| format!("{kind}, {} times; {}\n", examples.len(), examples[0]));
+    assert!(violations.is_empty(), "{}", report.collect::<String>());
+}
+
+#[test]
+fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
+    for_random_clusters(|rng, mut cluster| {
+        let proxy = cluster.proxy();
+        let before: Vec<_> = requests(&REQUEST_PATHS).map(|request| (request, proxy.send(request))).collect();
+        let mut changes = Vec::new();
+        (0..3).find_map(|_| {
+            changes.push(cluster.disturb(rng));
+            let (proxy, shares_hosts) = (cluster.proxy(), cluster.tenancy["crossNamespacePaths"] == true);
+            before.iter().find_map(|(request, before)| {
+                let after = proxy.send(*request);
+                let kind = violation(before, &after, shares_hosts)?;
+                let request = Request { ca: request.ca.map(|_| "some"), ..*request };
+                Some((kind, format!("{changes:?}\n{request:?}\n{before:?}\n{after:?}\n{}", cluster.describe())))
+            })
+        })
+    });
+}
+
+/// The protected path is longer than all others, so ingress-nginx would give it its requests.
+#[test]
+fn a_protected_path_never_falls_to_a_wider_route_of_its_namespace() {
+    let protected = [
+        ("/p/q/r/private", "/p/q/r/private", false),
+        ("/P/private-path", "/P/private-path", false),
+        ("/.well-known/acme-", "/.well-known/acme-", false),
+        ("/p/[a-z]+/private", "/p/q/private", true),
+        ("/p/([a-z]+)/private/\\1", "/p/q/private/q", true),
+    ];
+    for_random_clusters(|rng, mut cluster| {
+        let neighbor = rng.pick(&cluster.ingresses).clone();
+        let namespace = neighbor["metadata"]["namespace"].as_str()?;
+        let host = neighbor["spec"]["rules"][0]["host"].as_str()?;
+        let (path, target, is_regex) = *rng.pick(&protected);
+        let annotations = json!({"allowlist-source-range": "10.0.0.0/8", "use-regex": is_regex});
+        let spec = json!({"rules": [rule(host, path, "ImplementationSpecific", "o0")]});
+        cluster.ingresses.push(manifest(namespace, "guard", rng.index(6), &annotations, spec));
+        let proxy = cluster.proxy();
+        // Every name that serves the routes of the host must also serve the protected one.
+        let is_only_on_host = |name: &str| {
+            let ingress = cluster.ingresses.iter().find(|ingress| ingress["metadata"]["name"] == name).unwrap();
+            ingress["spec"]["rules"].as_array().unwrap().iter().map(|rule| &rule["host"]).eq([host])
+        };
+        requests(&[target]).find_map(|request| {
+            let response = proxy.send(request);
+            let (source, _) = response.route.as_ref()?;
+            let falls = response.outcome == Outcome::Forwarded(namespace.to_owned())
+                && (request.host == host || is_only_on_host(&source.name));
+            let request = Request { ca: request.ca.map(|_| "some"), ..request };
+            falls.then(|| ("a protected path is open", format!("\n{request:?}\n{response:?}\n{}", cluster.describe())))
+        })
+    });
+}
+
+#[test]
+fn the_values_of_auth_headers_are_only_in_a_secret_file() {
+    let mut referenced = referenced("a");
+    referenced
+        .iter_mut()
+        .filter(|value| value["kind"] == "ConfigMap")
+        .for_each(|map| map["data"]["x-token"] = json!("hunter2"));
+    let annotations = json!({"auth-url": "http://auth.x.io/", "auth-proxy-set-headers": "o0"});
+    let ingress = manifest("a", "i", 0, &annotations, json!({"rules": [rule("h.x.io", "/", "Prefix", "o0")]}));
+    let state = Cluster { tenancy: json!({}), referenced, ingresses: vec![ingress] }.state();
+    let translation = translate(&state);
+    support::assert_consistent(&translation);
+    assert!(!format!("{state:?} {translation:?}").contains("hunter2"));
+    let mut files = translation.fleets.values().flat_map(|fleet| fleet.secrets.values());
+    let headers = config::read_secret_headers(files.next().unwrap().as_slice()).unwrap();
+    assert_eq!(headers, [("x-token".to_owned(), config::Template::text("hunter2"))]);
+}

@@ -1,0 +1,139 @@
+//! A model of the proxy sends requests through the real router, and applies TLS modes and policies without I/O.
+
+use std::collections::BTreeMap;
+
+use config::{
+    Action, Body, ClientVerify, HostBody, HostTls, ListenerName, ObjectRef, PolicyBody, PolicyName, RouteAction, Share,
+    State, TypedName,
+};
+use router::{Change, Fragment, HostTable, Router};
+use translate::{FleetConfig, Translation};
+
+/// The namespace whose authentication service admits every request.
+pub(crate) const INTRUDER: &str = "z";
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Request<'a> {
+    pub(crate) tls: bool,
+    pub(crate) host: &'a str,
+    pub(crate) path: &'a str,
+    /// The CA of the client certificate, in PEM. The client has no other credentials and is on no allow list.
+    pub(crate) ca: Option<&'a str>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Outcome {
+    /// The request reaches a backend in this namespace.
+    Forwarded(String),
+    /// Access control denies the request, or it is redirected to HTTPS.
+    Denied,
+    /// The proxy responds with this status for another reason.
+    Status(u16),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Response {
+    pub(crate) outcome: Outcome,
+    /// The owner of the host, or `None` if only the catch-all matches the name.
+    pub(crate) owner: Option<String>,
+    /// The object whose route matched, and whether that route is a default backend.
+    pub(crate) route: Option<(ObjectRef, bool)>,
+}
+
+struct Routes {
+    source: ObjectRef,
+    is_default: Vec<bool>,
+    actions: Option<Vec<RouteAction>>,
+}
+
+pub(crate) struct Proxy {
+    config: FleetConfig,
+    router: Router<Routes, HostBody>,
+    policies: BTreeMap<PolicyName, PolicyBody>,
+}
+
+impl Proxy {
+    /// Loads the only fleet of a translation.
+    pub(crate) fn new(translation: &Translation) -> Proxy {
+        let config = translation.fleets.values().next().unwrap().clone();
+        let (mut changes, mut policies) = (Vec::new(), BTreeMap::new());
+        for resource in config.resources.values() {
+            let loaded = config::load(resource.id.clone(), &resource.bytes).unwrap();
+            match (loaded.name, loaded.state) {
+                (TypedName::Host(name), State::Live(Body::Host(body))) => changes.push(Change::Host(name, body)),
+                (TypedName::Policy(name), State::Live(Body::Policy(body))) => drop(policies.insert(name, body)),
+                (TypedName::Fragment(name), state) => {
+                    let claims = loaded.claims.unwrap();
+                    let is_default = claims.matches.iter().map(|one| one.key.rank[0] == 0).collect();
+                    let actions = if let State::Live(Body::Fragment(body)) = state { Some(body.actions) } else { None };
+                    let routes = Routes { source: name.source.clone(), is_default, actions };
+                    changes.push(Change::Fragment(Fragment::new(name, claims, routes)));
+                }
+                _ => {}
+            }
+        }
+        Proxy { config, router: Router::default().update(changes), policies }
+    }
+
+    pub(crate) fn send(&self, request: Request<'_>) -> Response {
+        let listener = ListenerName::tcp(if request.tls { 443 } else { 80 });
+        let Some(table) = self.router.find_host(listener, request.host) else {
+            return Response { outcome: Outcome::Status(404), owner: None, route: None };
+        };
+        let host = table.host().unwrap();
+        let owner = (!table.name().domain.is_any()).then(|| host.owner.clone());
+        let has_certificate = match &host.tls {
+            Some(HostTls::Passthrough { pool, policies }) => {
+                let outcome = self.deny(table, policies).unwrap_or_else(|| Outcome::Forwarded(pool.namespace.clone()));
+                return Response { outcome, owner, route: None };
+            }
+            Some(HostTls::Terminate { client_auth: Some(auth), .. }) if auth.verify == ClientVerify::Required => {
+                let ca = self.config.secrets[&auth.ca_bundle].as_slice();
+                auth.subject.is_none() && request.ca.is_some_and(|own| own.as_bytes() == ca)
+            }
+            _ => true,
+        };
+        let found = find(table, request.path);
+        let outcome = match found.as_ref().map(|(_, action)| action) {
+            _ if !has_certificate => Outcome::Denied,
+            None => Outcome::Status(404),
+            Some(None) => Outcome::Status(503),
+            Some(Some(route)) if !request.tls && (route.tls_only || route.to_https.is_some()) => Outcome::Denied,
+            Some(Some(route)) => self.deny(table, &route.policies).unwrap_or_else(|| act(route)),
+        };
+        Response { outcome, owner, route: found.map(|(route, _)| route) }
+    }
+
+    fn deny(&self, table: &HostTable<Routes, HostBody>, names: &[PolicyName]) -> Option<Outcome> {
+        names.iter().find_map(|name| {
+            let Some(policy) = self.policies.get(name) else { return Some(Outcome::Status(503)) };
+            let authenticated = policy.external.as_ref().is_none_or(|external| {
+                let path = external.target.literal().filter(|_| external.pool.is_none());
+                let route = path.and_then(|path| find(table, path)?.1);
+                route.is_some_and(|route| act(route) == Outcome::Forwarded(INTRUDER.to_owned()))
+            });
+            (policy.allow.is_some() || policy.basic.is_some() || !authenticated).then_some(Outcome::Denied)
+        })
+    }
+}
+
+type Found<'t> = ((ObjectRef, bool), Option<&'t RouteAction>);
+
+fn find<'t>(table: &'t HostTable<Routes, HostBody>, path: &str) -> Option<Found<'t>> {
+    let found = table.route("GET", path, &http::HeaderMap::new(), None).unwrap()?;
+    let routes = found.fragment.payload();
+    let action = routes.actions.as_ref().filter(|_| found.built).map(|actions| &actions[found.claim]);
+    Some(((routes.source.clone(), routes.is_default[found.claim]), action))
+}
+
+fn act(route: &RouteAction) -> Outcome {
+    match &route.action {
+        Action::Forward(forward) => match (&forward.shares[0], &forward.options.canary) {
+            (Share::Pool { name, .. }, _) => Outcome::Forwarded(name.namespace.clone()),
+            (_, Some(canary)) => Outcome::Forwarded(canary.pool.namespace.clone()),
+            _ => Outcome::Status(503),
+        },
+        Action::Respond(status) => Outcome::Status(*status),
+        Action::Redirect(_) | Action::RedirectTo { .. } => Outcome::Status(302),
+    }
+}
