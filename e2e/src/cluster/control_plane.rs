@@ -204,8 +204,18 @@ impl ControlPlane {
     pub fn image_of(&self, name: &str) -> Result<()> {
         let root = tempfile::tempdir()?;
         fs::copy(program(name)?, root.path().join(name))?;
+        self.load_image(name, root.path(), true)
+    }
+
+    /// Loads `localhost/hello:1` (`e2e/cluster/images/hello`) on every node.
+    pub fn hello_image(&self) -> Result<()> {
+        self.load_image("hello", &self.programs.join("images/hello"), false)
+    }
+
+    fn load_image(&self, name: &str, root: &Path, with_libraries: bool) -> Result<()> {
         let mut make = script("image.sh", &self.programs, self.state.path());
-        make.env("WITH_LIBS", "1").arg(format!("localhost/{name}:1")).arg(root.path()).arg(format!("/{name}"));
+        make.env("WITH_LIBS", if with_libraries { "1" } else { "0" });
+        make.arg(format!("localhost/{name}:1")).arg(root).arg(format!("/{name}"));
         let output = make.output()?;
         ensure!(output.status.success(), "image of {name}: {}", describe(&output));
         Ok(())

@@ -2,6 +2,7 @@
 
 mod api_script;
 mod charts;
+mod clients;
 mod control_plane;
 mod enrollment;
 mod failover;

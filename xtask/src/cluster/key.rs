@@ -1,10 +1,11 @@
 //! Computes the cache key of the cluster's binaries from their build inputs.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use super::programs::{ALL, ENVIRONMENT, HELM, arguments, kubernetes};
+use super::programs::{ALL, ENVIRONMENT, arguments, kubernetes};
 
 /// The length of the key in hexadecimal digits.
 const DIGITS: usize = 16;
@@ -23,8 +24,9 @@ impl BuildInputs {
     /// Reads the inputs from the directory that holds go.mod.
     pub(super) fn read(folder: &Path, go: &str) -> Result<BuildInputs> {
         let names = ["go.mod", "go.sum", "tools.go"];
-        let mut paths: Vec<PathBuf> = names.map(PathBuf::from).to_vec();
-        paths.extend(names.map(|name| Path::new(HELM).join(name)));
+        // The cluster module has the empty name, so its go.mod comes first.
+        let modules: BTreeSet<_> = ALL.iter().map(|program| Path::new(program.module)).collect();
+        let mut paths: Vec<PathBuf> = modules.iter().flat_map(|module| names.map(|name| module.join(name))).collect();
         let ours = ALL.iter().filter_map(|program| program.package.strip_prefix("./"));
         paths.extend(ours.map(|package| Path::new(package).join("main.go")));
         let read = |path: PathBuf| {

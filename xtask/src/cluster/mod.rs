@@ -12,7 +12,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 
 use self::programs::Mode;
-use crate::{binaries, repository};
+use crate::{binaries, python, repository};
 
 /// The end of every subcommand's help.
 const CODES: &str = "Exit codes: 0 done, 1 failed or a prerequisite is missing, 2 invalid arguments.";
@@ -29,7 +29,7 @@ enum Verb {
     /// Build the Kubernetes binaries, unless they are cached
     #[command(after_help = format!("Examples:
   cargo xtask cluster build --control-plane   enough for the tests that run no containers
-  cargo xtask cluster build                   also the node components and Helm
+  cargo xtask cluster build                   also the node components, h2spec and Helm
 
 Binaries are cached in ~/.cache/scalws/cluster/<key>, to which target/cluster/current points. Needs Go; as root, Debian packages that are \
 missing are installed.
@@ -156,8 +156,12 @@ fn build_for(mode: Mode) -> Result<()> {
     build::run(&go, mode).map(drop)
 }
 
-/// Builds as much of a cluster as this machine can run. Tests that need more report themselves as not run.
+/// Installs the Python clients and builds as much of a cluster as this machine can run. Tests that need more report
+/// themselves as not run.
 pub(crate) fn build_for_tests() -> Result<()> {
+    if let Err(why) = python::environment("clients", include_str!("../../../e2e/clients/requirements.txt")) {
+        eprintln!("clients: failed to install the Python packages: {why:#}");
+    }
     let ready = |mode| -> Result<_> {
         machine::require_root()?;
         let go = machine::go()?;

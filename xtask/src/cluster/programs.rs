@@ -27,11 +27,8 @@ const fn program(path: &'static str, package: &'static str) -> Program {
     Program { path, package, module: "" }
 }
 
-/// Helm needs other versions of the same modules.
-pub(super) const HELM: &str = "helm";
-
 /// All binaries, starting with the control plane.
-pub(super) const ALL: [Program; 11] = [
+pub(super) const ALL: [Program; 12] = [
     program("etcd", "go.etcd.io/etcd/server/v3"),
     program("kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
     program("kubectl", "k8s.io/kubernetes/cmd/kubectl"),
@@ -42,7 +39,9 @@ pub(super) const ALL: [Program; 11] = [
     program("images/pause/pause", "./images/pause"),
     program("images/hello/hello", "./images/hello"),
     program("images/coredns/coredns", "./images/coredns"),
-    Program { module: HELM, ..program("helm", "helm.sh/helm/v3/cmd/helm") },
+    // These need other versions of the same modules.
+    Program { module: "h2spec", ..program("h2spec", "github.com/summerwind/h2spec/cmd/h2spec") },
+    Program { module: "helm", ..program("helm", "helm.sh/helm/v3/cmd/helm") },
 ];
 
 /// How many of them are the control plane.

@@ -2,6 +2,6 @@
 
 mod certificates;
 mod explain;
-mod fixture;
+pub(crate) mod fixture;
 mod nginx;
 mod story;
