@@ -642,3 +642,24 @@ async fn access_rules_cover_the_api_the_page_and_unknown_paths() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_connections_do_not_block_probes() {
+    let controller = served(&two_ingresses()).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(admin::serve_probes(listener, controller.api.clone()));
+    let probe = async {
+        let mut idle = Vec::new();
+        for _ in 0..300 {
+            idle.push(TcpStream::connect(address).await.unwrap());
+        }
+        let (mut stream, mut response) = (TcpStream::connect(address).await.unwrap(), String::new());
+        stream.write_all(b"GET /healthz HTTP/1.0\r\n\r\n").await.unwrap();
+        stream.read_to_string(&mut response).await.unwrap();
+        response
+    };
+    // Idle connections time out after 10 s, which must not be what lets the probe in.
+    let response = tokio::time::timeout(Duration::from_secs(9), probe).await.unwrap();
+    assert_eq!(response.split(' ').nth(1), Some("200"));
+}
