@@ -14,7 +14,7 @@ stories:
         pool/demo/web/80/: {protocol: null, tls: null}
         pool/demo/web/80/h2: {protocol: h2, tls: null}
         pool/demo/web/80/h2-tls-...: {protocol: h2, tls: {serverName: web.demo.svc, caBundle: null, insecureSkipVerify: null}}
-      findings: [Ingress/demo/c Warning BackendCAMissing ... web.demo.svc ... proxy-ssl-secret]
+      findings: [Ingress/demo/c Warning BackendCAMissing ... valid for web.demo.svc]
   the name that is verified:
     objects: [{apiVersion: v1, kind: Service, metadata: {namespace: demo, name: far}, spec: {type: ExternalName, externalName: far.y.io}}]
     ingresses:

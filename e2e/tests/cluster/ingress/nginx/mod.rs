@@ -130,7 +130,8 @@ fn classes() -> BTreeSet<String> {
 
 #[test]
 fn the_reference_explains_exactly_the_classes_of_differences() {
-    let rows = PAGE.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0.to_owned()));
+    let compared = PAGE.lines().take_while(|line| *line != "## Bodies, headers and connections");
+    let rows = compared.filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0.to_owned()));
     assert_eq!(rows.collect::<BTreeSet<_>>(), classes(), "the rows of differences-from-nginx.md, and the classes");
 }
 

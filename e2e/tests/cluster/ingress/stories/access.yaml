@@ -112,13 +112,14 @@
     - {whitelist-source-ranges: 10.9.0.0/16}
     requests: *closed
     findings: [b Rejected]
-  - {each: [{auth-tls-secret: leaf}], requests: *closed, findings: [b Rejected*ca.crt, a ClientCertificates*shop/b]}
+  - {each: [{auth-tls-secret: leaf}], requests: / /b => 503, findings: [b Rejected*ca.crt, a Rejected*shop/b]}
   # These two cannot open anything here: nothing is cached, and a backend is verified without a Secret too.
   - each: [{auth-url: "http://<auth>/", auth-cache-duration: "5m;"}]
     requests: "/b | tell-auth: 401 => 401"
     findings: [b AnnotationIgnored*auth-cache-duration]
   - each: [{backend-protocol: HTTPS, proxy-ssl-verify: "on"}]
     requests: /b => 502
+    findings: [b BackendCAMissing]
 
 - story: Only Ingress paths at or below the ACME path are exempt, and the fleet can disable the exemption.
   of: [hazard 12]
