@@ -14,6 +14,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use pki::{AgentIdentity, Ca, bundle_from_pem};
 use prost::Message as _;
 use proto::codec::SmallBuffers;
+use proto::v1::enrollment_client::EnrollmentClient;
 use proto::v1::{EnrollRequest, EnrollResponse};
 use push::grpc::client::{self, ClientError, Credentials};
 use push::grpc::tls;
@@ -348,13 +349,22 @@ fn forged_and_expired_tokens_that_name_a_pod_do_not_spend_its_token_reviews() ->
     let expired = |n: u8| aged(plane, &good, Duration::from_secs(3_600 + u64::from(n)));
     let kinds: [&dyn Fn(u8) -> Result<String>; 2] = [&forged, &expired];
     let (address, ca_bundle) = (format!("{CONTROLLER}:{ENROLL}"), bundle_from_pem(&fixture.pod.ca_bundle()?)?);
-    let began = Instant::now();
+    let (csr, began) = (bytes::Bytes::from(client::key_and_request()?.1), Instant::now());
     for kind in kinds {
         let throttled = fixture.results("throttled")?;
         let tokens = (0..=u8::MAX).map(kind).collect::<Result<Vec<_>>>()?;
-        // The flood comes from the pod's own address, and every 16th attempt is the pod's.
-        let attempts = tokens.chunks(16).flat_map(|tokens| tokens.iter().chain([&good])).map(async |token| {
-            let result = client::enroll(&address, &ca_bundle, Zeroizing::new(token.clone())).await;
+        // Reusing connections keeps the flood above the rate limit on a slow machine.
+        let connect = || {
+            anyhow::Ok(EnrollmentClient::new(
+                fixture.runtime.block_on(client::channel(&address, tls::client(&ca_bundle, None)?))?,
+            ))
+        };
+        let clients = (0..16).map(|_| connect()).collect::<Result<Vec<_>>>()?;
+        // The flood comes from the pod's own address, and the pod enrolls after every 16 attempts.
+        let attempts = tokens.chunks(16).flat_map(|tokens| tokens.iter().chain([&good])).zip(clients.iter().cycle());
+        let attempts = attempts.map(async |(token, client)| {
+            let result =
+                client.clone().enroll(EnrollRequest { csr: csr.clone(), token: token.clone() }).await.map(drop);
             ensure!(result.is_ok() == (*token == good), "valid token: {}, result: {result:?}", *token == good);
             Ok(())
         });
