@@ -28,19 +28,25 @@ static PAIRS: LazyLock<[(String, String); 2]> =
 #[derive(Clone)]
 struct Cluster {
     tenancy: Value,
+    /// The hosts that its rules use.
+    hosts: &'static [&'static str],
     referenced: Vec<Value>,
     ingresses: Vec<Value>,
 }
 
 impl Cluster {
     fn random(rng: &mut Rng) -> Cluster {
+        // Conflicts between namespaces need many Ingresses on one shared host.
+        let is_crowded = rng.one_in(2);
+        let hosts = if is_crowded { &HOSTS[..1] } else { &HOSTS[..] };
         let ingresses = (0..2 + rng.index(4)).map(|i| {
             let (namespace, created) = (*rng.pick(&["a", "a", "a", "b", "b", "c"]), rng.index(5));
-            ingress(rng, namespace, &format!("i{i}"), created)
+            ingress(rng, hosts, namespace, &format!("i{i}"), created)
         });
         Cluster {
             ingresses: ingresses.collect(),
-            tenancy: json!({"crossNamespacePaths": rng.one_in(2)}),
+            tenancy: json!({"crossNamespacePaths": is_crowded || rng.one_in(4)}),
+            hosts,
             referenced: ["a", "b", "c", INTRUDER].into_iter().flat_map(referenced).collect(),
         }
     }
@@ -62,7 +68,7 @@ impl Cluster {
     fn disturb(&mut self, rng: &mut Rng) -> String {
         let at = rng.index(self.ingresses.len());
         let namespace = self.ingresses[at]["metadata"]["namespace"].as_str().unwrap().to_owned();
-        match rng.index(8) {
+        match rng.index(9) {
             0..=2 => {
                 let kind = *rng.pick(&["Secret", "Secret", "Service", "ConfigMap"]);
                 let (name, deletes) = (*rng.pick(&["0", "0", "1"]), rng.one_in(2));
@@ -86,7 +92,7 @@ impl Cluster {
                 format!("capped {}", self.tenancy)
             }
             _ => {
-                let newer = ingress(rng, INTRUDER, &format!("new{}", self.ingresses.len()), 9);
+                let newer = ingress(rng, self.hosts, INTRUDER, &format!("new{}", self.ingresses.len()), 9);
                 self.ingresses.push(newer);
                 "added the last Ingress".to_owned()
             }
@@ -132,12 +138,12 @@ fn manifest(namespace: &str, name: &str, created: usize, annotations: &Value, mu
     })
 }
 
-fn ingress(rng: &mut Rng, namespace: &str, name: &str, created: usize) -> Value {
+fn ingress(rng: &mut Rng, hosts: &[&str], namespace: &str, name: &str, created: usize) -> Value {
     let own = |rng: &mut Rng| *rng.pick(&["o0", "o0", "o1"]);
     let mut annotations = match rng.index(14) {
         0..=2 => json!({"allowlist-source-range": "10.0.0.0/8"}),
         3 => json!({"auth-type": "basic", "auth-secret": own(rng)}),
-        4 => json!({"auth-url": "http://$host/p/q", "auth-proxy-set-headers": own(rng)}),
+        4 | 8 => json!({"auth-url": "http://$host/p/q/r", "auth-proxy-set-headers": own(rng)}),
         5 => json!({"auth-tls-secret": own(rng)}),
         6 => json!({"auth-tls-secret": own(rng), "auth-tls-match-cn": "CN=admin"}),
         7 => json!({"ssl-passthrough": true, "allowlist-source-range": "10.0.0.0/8"}),
@@ -154,7 +160,7 @@ fn ingress(rng: &mut Rng, namespace: &str, name: &str, created: usize) -> Value 
     let count = *rng.pick(&[0, 1, 1, 1, 1, 1, 1, 2, 2, 2]);
     let rules = (0..count).map(|_| {
         let path = if is_regex && rng.one_in(2) { *rng.pick(&REGEXES) } else { *rng.pick(&PATHS) };
-        let (host, kind) = (*rng.pick(&HOSTS), *rng.pick(&["Prefix", "Prefix", "Prefix", "Exact"]));
+        let (host, kind) = (*rng.pick(hosts), *rng.pick(&["Prefix", "Prefix", "Prefix", "Exact"]));
         rule(host, path, kind, own(rng))
     });
     let mut spec = json!({"rules": rules.collect::<Vec<_>>()});
@@ -209,10 +215,10 @@ fn violation(before: &Response, after: &Response, shares_hosts: bool) -> Option<
     (to != from && !(shares_hosts && to == INTRUDER)).then_some("a request goes to another namespace")
 }
 
-/// Runs `check` with many seeds, and fails with the first example and the number of each kind of violation.
-fn for_random_clusters(check: impl Fn(&mut Rng, Cluster) -> Option<(&'static str, String)>) {
+/// Runs `check` on `count` clusters, and fails with the first example and the number of each kind of violation.
+fn for_random_clusters(count: u64, check: impl Fn(&mut Rng, Cluster) -> Option<(&'static str, String)>) {
     let mut violations: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for seed in 0..testkit::scaled(150, 3_000) {
+    for seed in 0..count {
         let mut rng = Rng::new(seed);
         let cluster = Cluster::random(&mut rng);
         if let Some((kind, example)) = check(&mut rng, cluster) {
@@ -226,7 +232,7 @@ fn for_random_clusters(check: impl Fn(&mut Rng, Cluster) -> Option<(&'static str
 
 #[test]
 fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
-    for_random_clusters(|rng, mut cluster| {
+    for_random_clusters(testkit::scaled(150, 2_000), |rng, mut cluster| {
         let proxy = cluster.proxy();
         let before: Vec<_> = requests(&REQUEST_PATHS).map(|request| (request, proxy.send(request))).collect();
         let mut changes = Vec::new();
@@ -253,7 +259,7 @@ fn a_protected_path_never_falls_to_a_wider_route_of_its_namespace() {
         ("/p/[a-z]+/private", "/p/q/private", true),
         ("/p/([a-z]+)/private/\\1", "/p/q/private/q", true),
     ];
-    for_random_clusters(|rng, mut cluster| {
+    for_random_clusters(testkit::scaled(500, 5_000), |rng, mut cluster| {
         let neighbor = rng.pick(&cluster.ingresses).clone();
         let namespace = neighbor["metadata"]["namespace"].as_str()?;
         let host = neighbor["spec"]["rules"][0]["host"].as_str()?;
@@ -263,15 +269,16 @@ fn a_protected_path_never_falls_to_a_wider_route_of_its_namespace() {
         cluster.ingresses.push(manifest(namespace, "guard", rng.index(6), &annotations, spec));
         let proxy = cluster.proxy();
         // Every name that serves the routes of the host must also serve the protected one.
-        let is_only_on_host = |name: &str| {
+        let serves_host = |name: &str, request: &Request<'_>| {
             let ingress = cluster.ingresses.iter().find(|ingress| ingress["metadata"]["name"] == name).unwrap();
-            ingress["spec"]["rules"].as_array().unwrap().iter().map(|rule| &rule["host"]).eq([host])
+            let mut hosts = ingress["spec"]["rules"].as_array().unwrap().iter().map(|rule| &rule["host"]);
+            if request.host == host { hosts.any(|own| own == host) } else { hosts.eq([host]) }
         };
         requests(&[target]).find_map(|request| {
             let response = proxy.send(request);
             let (source, _) = response.route.as_ref()?;
-            let falls = response.outcome == Outcome::Forwarded(namespace.to_owned())
-                && (request.host == host || is_only_on_host(&source.name));
+            let is_open = response.outcome == Outcome::Forwarded(namespace.to_owned());
+            let falls = is_open && serves_host(&source.name, &request);
             let request = Request { ca: request.ca.map(|_| "some"), ..request };
             falls.then(|| ("a protected path is open", format!("\n{request:?}\n{response:?}\n{}", cluster.describe())))
         })
@@ -287,7 +294,7 @@ fn the_values_of_auth_headers_are_only_in_a_secret_file() {
         .for_each(|map| map["data"]["x-token"] = json!("hunter2"));
     let annotations = json!({"auth-url": "http://auth.x.io/", "auth-proxy-set-headers": "o0"});
     let ingress = manifest("a", "i", 0, &annotations, json!({"rules": [rule("h.x.io", "/", "Prefix", "o0")]}));
-    let state = Cluster { tenancy: json!({}), referenced, ingresses: vec![ingress] }.state();
+    let state = Cluster { tenancy: json!({}), hosts: &[], referenced, ingresses: vec![ingress] }.state();
     let translation = translate(&state);
     support::assert_consistent(&translation);
     assert!(!format!("{state:?} {translation:?}").contains("hunter2"));

@@ -80,3 +80,12 @@ stories:
     expect:
       actions: {h.x.io exact /oauth2/auth: {action: {respond: 503}}, h.x.io prefix /oauth2: {action: {forward: {}}}}
       findings: ["Ingress/third/t Warning PathConflict: ... authentication requests of Ingress demo/app"]
+  A shorter path of a non-owner does not take the requests of its protected regex:
+    ingresses:
+    - {name: demo/a, created: 1, annotations: *regex, rules: [h.x.io / Prefix a:80]}
+    - {name: hr/open, created: 2, rules: [h.x.io /g/docs Prefix g:80]}
+    - {name: hr/g, created: 3, annotations: {use-regex: "true", allowlist-source-range: 10.0.0.0/8}, rules: [h.x.io /g/.*/private Prefix g:80]}
+    expect:
+      hosts:
+        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/g/docs -> 503", "regex (?i)/g/.*/private -> hr/g:80", "regex (?i)/ -> demo/a:80"]}
+      findings: ["Ingress/hr/open Warning PathConflict: ... regex of Ingress hr/g", Ingress/hr/open Note RegexMode]

@@ -75,14 +75,13 @@
   requests: *refused
   findings: [b Rejected*control character]
 
-- story: A subject regex cannot inject configuration. The valid CA still protects the host.
+- story: A subject regex cannot inject configuration. An invalid one closes the host.
   of: [bug 9 https://github.com/kubernetes/kubernetes/issues/131007]
   ingresses: {a: {}, b: {at: h.test/b, auth-tls-secret: ca, auth-tls-match-cn: "CN=x #(\n){} }} ssl_engine /t;"}}
   requests: |
-    https://h.test/b | as bob => 503
-    https://h.test/ | as bob => a
-    https://h.test/ => 400
-  findings: [b Rejected*auth-tls-match-cn]
+    https://h.test/ https://h.test/b | as bob => 503
+    https://h.test/ => 503
+  findings: [b Rejected*auth-tls-match-cn, a Rejected*shop/b]
 
 - story: A mirror is a URL and a host.
   of: [bug 10 https://github.com/kubernetes/kubernetes/issues/131008]
