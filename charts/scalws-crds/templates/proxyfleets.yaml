@@ -97,6 +97,48 @@ spec:
                         rule: isCIDR(self) || isIP(self)
                     maxItems: 4096
                     type: array
+                  clients:
+                    description: Timeouts and limits for clients.
+                    properties:
+                      bodyTimeout:
+                        description: >-
+                          The timeout between two reads of a request body that is being buffered, in
+                          seconds (`client-body-timeout`).
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      headerTimeout:
+                        description: >-
+                          The timeout for reading an HTTP/1 request head, in seconds
+                          (`client-header-timeout`).
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      keepAliveTimeout:
+                        description: >-
+                          How long a connection may wait for its next request, in seconds. Set it above
+                          the idle timeout of the load balancer (`keep-alive`).
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      maxHeaderBytes:
+                        description: >-
+                          The maximum size of the request line and all headers, in bytes
+                          (`large-client-header-buffers`).
+                        format: int32
+                        maximum: 524288
+                        minimum: 1024
+                        type: integer
+                      sendTimeout:
+                        description: How long a client may accept nothing of a response, in seconds.
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                    type: object
                   defaultBackend:
                     description: >-
                       Serves unmatched requests, and the error pages of Ingresses without their own

@@ -156,6 +156,8 @@ spec:
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
         - --drain-timeout=30s
+        - --buffer-dir=/var/cache/scalws
+        - --buffer-size-mib=4096
         - --access-log=stdout
         - --log=json
         ports:
@@ -175,6 +177,7 @@ spec:
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: volume, mountPath: /run/scalws}
+        - {name: request-buffer, mountPath: /var/cache/scalws}
       - name: agent
         image: localhost/scalws-proxy:0.1.0
         imagePullPolicy: IfNotPresent
@@ -215,6 +218,8 @@ spec:
       volumes:
       # Memory-backed, because it holds private keys.
       - {name: volume, emptyDir: {medium: Memory, sizeLimit: 256Mi}}
+      # The kubelet evicts a pod that exceeds the limit, so it is above what scalwsd uses.
+      - {name: request-buffer, emptyDir: {sizeLimit: 4160Mi}}
       # Created by the leader. Pods wait until it exists.
       - {name: ca-bundle, configMap: {name: scalws-ca-bundle}}
       - name: token
