@@ -56,7 +56,7 @@ pub fn check(head: &Parts, violation: Option<Violation>, tls: bool) -> Result<Au
 /// Makes a response's `Content-Length` agree with the body that hyper reads (RFC 9112 section 6.3).
 ///
 /// # Errors
-/// Fails if the body has a transfer coding that the client would not be told about.
+/// Fails if the body has a transfer coding that is not forwarded to the client.
 pub fn normalize_framing(response: &mut Response<Incoming>) -> Result<(), &'static str> {
     if has_unsupported_coding(response.headers()) {
         return Err("the response has an unsupported Transfer-Encoding");

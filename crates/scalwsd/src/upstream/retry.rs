@@ -11,7 +11,7 @@ use std::pin::pin;
 use config::Retry;
 use http::header::UPGRADE;
 use http::{Request, Response, StatusCode};
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use tokio::time::Instant;
 
 use super::member::{ConnectError, Load};
@@ -180,6 +180,10 @@ impl Attempts<'_> {
         let may_resend = self.retries > 0 && (idempotent || self.retry.non_idempotent);
         let copy = if may_resend { try_clone(request) } else { None };
         let replayable = copy.is_some();
+        // Buffering or an earlier attempt has already taken the body to its last stage.
+        if let Some(progress) = self.progress.filter(|_| !request.body().is_end_stream()) {
+            progress.enter(Stage::Sending);
+        }
         let sent = {
             let sending = pin!(sender.send(copy.unwrap_or_else(|| std::mem::take(request))));
             self.timeouts.wait(sending, self.progress, self.deadline).await

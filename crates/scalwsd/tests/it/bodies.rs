@@ -126,11 +126,14 @@ async fn a_failure_while_buffering_never_reaches_a_member() {
 #[tokio::test]
 async fn a_member_that_takes_no_more_of_the_body_is_504() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
-    fixture.serve("a.example", &[&backend.address], |forward| forward.timeouts.send_ms = Some(50)).await;
-    let request = with_length(&"x".repeat(24 * MIB)).replacen('/', "/hang", 1);
-    let (mut reading, mut writing) = connect(fixture.http).await.into_split();
-    let _writing = tokio::spawn(async move { (writing.write_all(request.as_bytes()).await, writing) });
-    assert_eq!(read_reply(&mut reading).await.status, 504);
+    for streamed in [true, false] {
+        let options = |f: &mut ForwardAction| (f.timeouts.send_ms, f.options.stream_request) = (Some(50), streamed);
+        fixture.serve("a.example", &[&backend.address], options).await;
+        let request = with_length(&"x".repeat(24 * MIB)).replacen('/', "/hang", 1);
+        let (mut reading, mut writing) = connect(fixture.http).await.into_split();
+        let _writing = tokio::spawn(async move { (writing.write_all(request.as_bytes()).await, writing) });
+        assert_eq!(read_reply(&mut reading).await.status, 504, "streamed: {streamed}");
+    }
 }
 
 #[tokio::test]

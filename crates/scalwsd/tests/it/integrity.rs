@@ -204,7 +204,7 @@ fn random_case(rng: &mut Rng) -> Case {
     let client = *rng.pick(&[Version::HTTP_10, Version::HTTP_11, Version::HTTP_11, Version::HTTP_2, Version::HTTP_2]);
     let framings: &[_] = if client == Version::HTTP_10 { &[Length] } else { &[Length, Chunked, Trailers] };
     Case {
-        method: *rng.pick(&["GET", "POST", "PUT", "DELETE", "PROPFIND"]),
+        method: rng.pick::<&str>(&["GET", "POST", "PUT", "DELETE", "PROPFIND"]),
         client,
         backend: *rng.pick(&[UpstreamProtocol::Http1, UpstreamProtocol::Http1, UpstreamProtocol::H2]),
         request: Message::random(rng, framings),
