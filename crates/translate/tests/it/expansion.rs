@@ -36,6 +36,10 @@ fn big(paths: usize, annotations: &Value) -> Value {
 
 /// Adds Ingresses next to open routes for `h0.x.io` and for unknown hosts, and checks the work of adding the last.
 fn add(ingresses: Vec<Value>) -> (Proxy, Served) {
+    add_within(ingresses, SIZE_MAX)
+}
+
+fn add_within(ingresses: Vec<Value>, limit: usize) -> (Proxy, Served) {
     let open =
         ingress("open", &["h0.x.io".to_owned(), String::new()], &["/".to_owned(), "/big/0/x".to_owned()], &json!({}));
     let mut changes: Vec<_> = [open].into_iter().chain(ingresses).map(|value| Change::Put(object(value))).collect();
@@ -47,8 +51,8 @@ fn add(ingresses: Vec<Value>) -> (Proxy, Served) {
     let claims = puts.map(|put| config::Envelope::decode(&put.id, &put.bytes).unwrap().claims);
     let work: usize = claims.map(|claims| 1 + claims.map_or(0, |claims| claims.matches.len())).sum();
     // The allowance is for the resources of 100 aliases that return 503.
-    assert!(work <= SIZE_MAX + 500, "{work} resources and matches are sent");
-    assert!(engine.units_run() <= SIZE_MAX, "{} units ran", engine.units_run());
+    assert!(work <= limit + 500, "{work} resources and matches are sent");
+    assert!(engine.units_run() <= limit, "{} units ran", engine.units_run());
     let translation = engine.translation();
     let draft = translation.drafts.iter().find(|(object, _)| &*object.key().name == "big").unwrap().1;
     assert_eq!(draft.served == Served::Refused, draft.findings.iter().any(|finding| finding.reason == "TooLarge"));
@@ -111,7 +115,7 @@ fn too_many_paths_hosts_or_regexes_close_their_common_prefix() {
     let one_host = numbered("h#.x.io", 1);
     let ingresses = [
         big(4_997, &json!({})),
-        ingress("big", &numbered("h#.x.io", 3_000), &numbered("/big/#", 1), &json!({})),
+        ingress("big", &numbered("h#.x.io", 1_000), &numbered("/big/#", 2), &json!({})),
         ingress("big", &one_host, &numbered(&format!("/big/#/{}", "x".repeat(8_000)), 160), &json!({})),
         ingress("big", &one_host, &numbered("/big/#/[a-z]{1,999}/x", 150), &json!({"use-regex": true})),
     ];
@@ -119,5 +123,15 @@ fn too_many_paths_hosts_or_regexes_close_their_common_prefix() {
         let (proxy, served) = add(vec![ingress]);
         let outcomes = ["/big/0/x", "/other"].map(|path| get(&proxy, "h0.x.io", path));
         assert_eq!((served, outcomes), (Served::Refused, [Outcome::Status(503), forwarded()]), "Ingress {i}");
+    }
+}
+
+#[test]
+fn an_oversized_ingress_claims_each_of_its_hosts_once() {
+    let hosts = numbered("h#.x.io", 3_000);
+    let (proxy, served) = add_within(vec![ingress("big", &hosts, &numbered("/big/#", 3), &json!({}))], 4 * hosts.len());
+    assert_eq!(served, Served::Refused);
+    for host in &hosts {
+        assert_eq!(get(&proxy, host, "/big/0"), Outcome::Status(503), "{host}");
     }
 }

@@ -12,8 +12,8 @@ use crate::model::{Finding, reasons};
 /// The size of a host without paths, which has three resources.
 const HOST_SIZE: usize = 4;
 
-/// The number of hosts and `spec.tls` entries that an oversized Ingress keeps. No accepted Ingress has more hosts.
-const HOSTS_MAX: usize = SIZE_MAX / HOST_SIZE;
+/// The number of `spec.tls` entries that an oversized Ingress keeps. The other hosts get the default certificate.
+const TLS_ENTRIES_MAX: usize = SIZE_MAX / HOST_SIZE;
 
 /// The bytes of path text, and of compiled regex, that count as one more path.
 const TEXT_BYTES: usize = 256;
@@ -67,6 +67,8 @@ impl Parsed {
     }
 
     /// Rejects an Ingress above [`SIZE_MAX`], and reduces its claims to fewer, wider ones that return 503.
+    ///
+    /// Every host stays claimed, or its requests would reach the default backend of another namespace.
     pub(super) fn reject_oversized(&mut self) {
         let size = self.size(|claim| claim.copies().min(NAMES_MAX));
         if size <= SIZE_MAX {
@@ -81,14 +83,7 @@ impl Parsed {
             }
         }
         self.canary_routes = Box::default();
-        self.tls.truncate(HOSTS_MAX);
-        let mut hosts: Vec<_> = self.domains.iter().map(|(domain, claim)| (claim.field, domain.clone())).collect();
-        hosts.sort_unstable();
-        if let Some((field, _)) = hosts.get(HOSTS_MAX) {
-            let message = format!("only the first {HOSTS_MAX} hosts are claimed; move the others to another Ingress");
-            self.findings.push(Finding::warning(reasons::TOO_LARGE, field.to_string(), message));
-        }
-        hosts.iter().skip(HOSTS_MAX).for_each(|(_, domain)| drop(self.domains.remove(domain)));
+        self.tls.truncate(TLS_ENTRIES_MAX);
         let message = format!(
             "its hosts, aliases and paths expand to {size} routes, and the limit is {SIZE_MAX}; remove aliases or \
              split the Ingress"
