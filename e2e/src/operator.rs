@@ -50,8 +50,8 @@ impl Operator {
     /// prints no control character.
     pub fn run(&self, line: &str, code: i32, wanted: &[&str]) -> Result<String> {
         let output = self.command(line)?.output()?;
-        let (errors, answer) = (stderr(&output), String::from_utf8(output.stdout)?);
-        let message = format!("{}\n{answer}", errors.trim_end());
+        let (errors, response) = (stderr(&output), String::from_utf8(output.stdout)?);
+        let message = format!("{}\n{response}", errors.trim_end());
         eprintln!("$ scalwsctl {line}\n{}", message.split_inclusive('\n').take(40).collect::<String>());
         ensure!(
             output.status.code() == Some(code),
@@ -62,7 +62,7 @@ impl Operator {
         for wanted in wanted {
             ensure!(message.contains(wanted), "`{line}` did not print {wanted:?}:\n{message}");
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Runs a `dump` command and returns the archive's files. `wanted` pairs a file name suffix with required text.

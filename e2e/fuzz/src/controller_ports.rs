@@ -106,8 +106,8 @@ impl Fixture {
         let (enroll, push) = (TcpListener::bind("127.0.0.1:0").await?, TcpListener::bind("127.0.0.1:0").await?);
         let at = [enroll.local_addr()?, push.local_addr()?];
         let slots = (tls::slot(tls::enrollment_server(&own)?), tls::slot(tls::push_server(&own, &ca_bundle)?));
-        let hub = Arc::new(OneFleet(SharedFleet::new(Fleet::new(1)), watch::Sender::new(Role::Leading)));
-        tokio::spawn(server::serve(push, slots.1, Limits::default(), hub, std::future::pending()));
+        let fleets = Arc::new(OneFleet(SharedFleet::new(Fleet::new(1)), watch::Sender::new(Role::Leading)));
+        tokio::spawn(server::serve(push, slots.1, Limits::default(), fleets, std::future::pending()));
         let authenticator = Authenticator(JoinKey::of(&ca));
         let ca = Arc::new(ArcSwap::from_pointee(ca));
         tokio::spawn(enroll::serve(enroll, slots.0, Limits::default(), ca, authenticator, std::future::pending()));

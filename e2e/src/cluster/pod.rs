@@ -115,7 +115,7 @@ impl Pod {
 
     /// Returns whether `/readyz` succeeds without warnings.
     pub fn is_healthy(&self) -> bool {
-        self.readyz().is_ok_and(|answer| answer == (200, "ready\n".to_owned()))
+        self.readyz().is_ok_and(|response| response == (200, "ready\n".to_owned()))
     }
 
     /// Returns the `Kind/namespace/name` of every active object.

@@ -145,9 +145,9 @@ impl Candidate {
             self.step(context, Input::Release);
         }
         if let Some(call) = self.call {
-            let answer = context.lease.answer(context.now, call.number);
+            let response = context.lease.respond(context.now, call.number);
             let late = (own_ms >= call.until_ms).then(|| Lease::no_answer(call.is_read));
-            if let Some(input) = answer.or(late) {
+            if let Some(input) = response.or(late) {
                 self.call = None;
                 busy = true;
                 self.step(context, input);

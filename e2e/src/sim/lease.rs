@@ -39,7 +39,7 @@ pub(crate) struct Lease {
     copies: Vec<Record>,
     calls: Vec<Call>,
     /// Responses in flight, by request number.
-    answers: BTreeMap<u64, (u64, Input)>,
+    responses: BTreeMap<u64, (u64, Input)>,
     last_call: u64,
     /// Lease writes that failed with a conflict.
     pub(crate) conflicts: u64,
@@ -106,23 +106,23 @@ impl Lease {
             if lost == Lost::Before {
                 continue;
             }
-            let answer = match request {
+            let response = match request {
                 Request::Read => Input::Read(Ok(self.held.clone())),
                 Request::Write(record, over) => Input::Written(self.write(record, over)),
             };
             if lost == Lost::No {
-                self.answers.insert(number, (back, answer));
+                self.responses.insert(number, (back, response));
             }
         }
         busy
     }
 
-    pub(crate) fn answer(&mut self, now: u64, number: u64) -> Option<Input> {
-        let (back, _) = self.answers.get(&number)?;
+    pub(crate) fn respond(&mut self, now: u64, number: u64) -> Option<Input> {
+        let (back, _) = self.responses.get(&number)?;
         if *back > now {
             return None;
         }
-        self.answers.remove(&number).map(|(_, answer)| answer)
+        self.responses.remove(&number).map(|(_, response)| response)
     }
 
     /// Returns the elector input for a timed-out request.
@@ -132,8 +132,8 @@ impl Lease {
 
     /// Returns the time of the next scheduled event.
     pub(crate) fn next_at(&self) -> Option<u64> {
-        let answers = self.answers.values().map(|(back, _)| *back);
-        self.calls.iter().map(|call| call.arrives).chain(answers).min()
+        let responses = self.responses.values().map(|(back, _)| *back);
+        self.calls.iter().map(|call| call.arrives).chain(responses).min()
     }
 
     pub(crate) fn delete(&mut self) {

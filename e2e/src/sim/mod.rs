@@ -231,9 +231,9 @@ impl Simulation {
             candidate.pipeline.with(&fleet, |fleet| server.step(now, input, fleet))
         };
         // A role change takes priority over all other inputs.
-        if stream.told != candidate.role && stream.server.closed().is_none() {
-            stream.told = candidate.role.clone();
-            let input = server_session::Input::Role(stream.told.clone());
+        if stream.announced_role != candidate.role && stream.server.closed().is_none() {
+            stream.announced_role = candidate.role.clone();
+            let input = server_session::Input::Role(stream.announced_role.clone());
             events.extend(step(candidate, &mut stream.server, input));
         }
         if stream.down.len() < LINK
@@ -352,9 +352,9 @@ impl Simulation {
                 return Some(format!("{difference} ({})", node.describe()));
             }
         }
-        let mut world = translate::ClusterState::new(manifests::settings());
-        self.objects.values().for_each(|object| world.apply(&translate::Change::Put(object.clone())));
-        let cold = translate::translate(&world);
+        let mut cluster = translate::ClusterState::new(manifests::settings());
+        self.objects.values().for_each(|object| cluster.apply(&translate::Change::Put(object.clone())));
+        let cold = translate::translate(&cluster);
         // Followers must have the same translation.
         let differs = |candidate: &Candidate| {
             let difference = candidate.pipeline.differs_from(&cold)?;

@@ -42,7 +42,7 @@ pub(crate) struct Stream {
     pub(crate) reads_from: u64,
     close: Option<session::Close>,
     /// The last role passed to the server session.
-    pub(crate) told: Role,
+    pub(crate) announced_role: Role,
     /// When to disconnect from a controller whose leadership is uncertain.
     leaves_at: Option<u64>,
     /// A transfer is neither acknowledged nor aborted.
@@ -58,7 +58,7 @@ pub(crate) struct Node {
     volume: Volume,
     pub(crate) proxy: Proxy,
     pub(crate) stream: Option<Stream>,
-    answers: VecDeque<(u64, Input)>,
+    completions: VecDeque<(u64, Input)>,
     /// The running compaction's completion time, new journal ID and input length.
     compaction: Option<(u64, Arc<str>, u64)>,
     /// Completed journal compactions.
@@ -104,7 +104,7 @@ impl Node {
             volume: Volume::default(),
             proxy: Proxy::default(),
             stream: None,
-            answers: VecDeque::new(),
+            completions: VecDeque::new(),
             compaction: None,
             compactions: 0,
             redirected: 0,
@@ -129,7 +129,7 @@ impl Node {
         node.drain(0, &mut calm, Faults::default(), readings);
         node.end_compaction(0, &mut calm, Faults::default(), readings);
         node.proxy.start(&node.volume, readings);
-        node.answers.push_back((0, Input::Up(node.proxy.config())));
+        node.completions.push_back((0, Input::Up(node.proxy.config())));
         node
     }
 
@@ -167,7 +167,7 @@ impl Node {
     pub(crate) fn crash(&mut self, now: u64, rng: &mut Rng, readings: &mut Readings) {
         self.boots += 1;
         (self.stream, self.waiting) = (None, None);
-        self.answers.clear();
+        self.completions.clear();
         if let Some((_, journal, settled)) = self.compaction.take() {
             // Leave a partial file.
             self.volume.compact(&journal, settled, true);
@@ -185,7 +185,7 @@ impl Node {
         self.drain(now, rng, Faults::default(), readings);
         // An agent waits for its startup compaction.
         self.end_compaction(now, rng, Faults::default(), readings);
-        self.answers.push_back((now, Input::Up(self.proxy.config())));
+        self.completions.push_back((now, Input::Up(self.proxy.config())));
     }
 
     /// Completes a compaction, with a possible crash between any two steps.
@@ -204,13 +204,13 @@ impl Node {
         if rng.one_in(faults.die_at_effect) {
             return self.crash(now, rng, readings);
         }
-        self.answers.push_back((now, Input::Replaced { file: File::Config, len }));
+        self.completions.push_back((now, Input::Replaced { file: File::Config, len }));
     }
 
     /// Restarts the proxy and drops its pending responses.
     pub(crate) fn crash_proxy(&mut self, now: u64, readings: &mut Readings) {
         self.proxy.start(&self.volume, readings);
-        self.answers.retain(|(_, input)| {
+        self.completions.retain(|(_, input)| {
             !matches!(
                 input,
                 Input::Reloaded { .. }
@@ -221,13 +221,13 @@ impl Node {
                     | Input::Down
             )
         });
-        self.answers.push_back((now, Input::Down));
-        self.answers.push_back((now + 1, Input::Up(self.proxy.config())));
+        self.completions.push_back((now, Input::Down));
+        self.completions.push_back((now + 1, Input::Up(self.proxy.config())));
     }
 
     /// Returns the time of the next scheduled event.
     pub(crate) fn next_at(&self) -> u64 {
-        let answers = self.answers.iter().map(|(at, _)| *at).min();
+        let completions = self.completions.iter().map(|(at, _)| *at).min();
         let hello = self.waiting.as_ref().map(|(at, ..)| at + HELLO_WAIT_MS);
         let stream = self.stream.as_ref().and_then(|s| s.leaves_at);
         let server = self.stream.as_ref().and_then(|s| s.server.deadline());
@@ -236,7 +236,7 @@ impl Node {
         }
         let connect = (self.stream.is_none() && self.waiting.is_none()).then_some(self.connect_at);
         let compaction = self.compaction.as_ref().map(|(at, ..)| *at);
-        [compaction, answers, hello, stream, server, connect, Some(self.agent.deadline_ms())]
+        [compaction, completions, hello, stream, server, connect, Some(self.agent.deadline_ms())]
             .into_iter()
             .flatten()
             .min()
@@ -262,8 +262,8 @@ impl Node {
             self.end_compaction(now, rng, faults, readings);
         }
         // Responses are ordered within a lane, but not between lanes.
-        if let Some(at) = self.answers.iter().position(|(at, _)| *at <= now)
-            && let Some((_, input)) = self.answers.remove(at)
+        if let Some(at) = self.completions.iter().position(|(at, _)| *at <= now)
+            && let Some((_, input)) = self.completions.remove(at)
         {
             busy = true;
             self.feed(now, Event::Core(input), rng, faults, readings);
@@ -301,7 +301,7 @@ impl Node {
 
     fn say_hello(&mut self, now: u64, rng: &mut Rng, faults: Faults, readings: &mut Readings) -> bool {
         let ready = self.agent.is_ready_for_hello();
-        let Some((_, controller, server, told)) =
+        let Some((_, controller, server, announced_role)) =
             self.waiting.take_if(|(since, ..)| ready || now >= *since + HELLO_WAIT_MS)
         else {
             return false;
@@ -314,7 +314,7 @@ impl Node {
             dead_link: false,
             reads_from: now,
             close: None,
-            told,
+            announced_role,
             leaves_at: None,
             unanswered: false,
         });
@@ -360,7 +360,7 @@ impl Node {
         match (self.volume.perform(&effect), effect) {
             (Some(done), Effect::Replace { file, .. }) => {
                 let len = done.then(|| self.volume.file(file).len() as u64);
-                self.answers.push_back((now, Input::Replaced { file, len }));
+                self.completions.push_back((now, Input::Replaced { file, len }));
             }
             (Some(true), _) => {}
             (Some(false), effect) => {
@@ -373,7 +373,7 @@ impl Node {
 
     fn call(&mut self, now: u64, effect: Effect, rng: &mut Rng, readings: &mut Readings) {
         let soon = now + rng.below(5);
-        let answer = match effect {
+        let completion = match effect {
             Effect::Reload { journal, commit } => {
                 let result = self.proxy.reload(&self.volume, readings, &journal, commit);
                 if result == Err(CallError::Gone) {
@@ -381,7 +381,7 @@ impl Node {
                 }
                 self.look_at_members(readings);
                 let done = (now + self.reload_ms, Input::Reloaded { result, timings: Timings::default() });
-                return self.answers.push_back(done);
+                return self.completions.push_back(done);
             }
             Effect::ReadBack => Input::ReadBack { result: Ok(self.proxy.config()), took_us: 1 },
             Effect::Check { journal, commit } => {
@@ -423,6 +423,6 @@ impl Node {
             }
             other => panic!("{other:?} is an effect on files"),
         };
-        self.answers.push_back((soon, answer));
+        self.completions.push_back((soon, completion));
     }
 }

@@ -50,14 +50,14 @@ impl Supervisor {
 
     /// Waits until a controller is running and returns its addresses.
     pub async fn addresses(&self) -> Addresses {
-        let mut told = self.addresses.subscribe();
+        let mut addresses_rx = self.addresses.subscribe();
         loop {
-            let now = *told.borrow_and_update();
+            let now = *addresses_rx.borrow_and_update();
             if let Some(addresses) = now {
                 return addresses;
             }
             // `self` owns the sender, so this cannot fail.
-            let _ = told.changed().await;
+            let _ = addresses_rx.changed().await;
         }
     }
 

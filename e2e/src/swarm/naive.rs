@@ -178,7 +178,7 @@ fn snapshot(state: &FleetChange, transfer: u64) -> Vec<ControllerMessage> {
 }
 
 /// Stores and acknowledges each snapshot, and passes its number to the callback.
-pub(super) async fn follow(mut link: Link, mut told: impl FnMut(u64)) {
+pub(super) async fn follow(mut link: Link, mut on_commit: impl FnMut(u64)) {
     let (mut resources, mut sets) = (std::collections::HashMap::new(), std::collections::HashMap::new());
     let mut data = Vec::new();
     while let Ok(Some(message)) = link.receive.message().await {
@@ -203,7 +203,7 @@ pub(super) async fn follow(mut link: Link, mut told: impl FnMut(u64)) {
                 if link.send.send(AgentMessage { message: Some(applied), ..Default::default() }).await.is_err() {
                     return;
                 }
-                told(commit.transfer);
+                on_commit(commit.transfer);
             }
             _ => {}
         }

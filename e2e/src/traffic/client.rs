@@ -74,7 +74,7 @@ impl Sender {
     /// Sends one request and checks its response.
     pub(super) async fn request(&mut self, target: &Target) -> Result<(), FailureKind> {
         let broken = |error: hyper::Error| FailureKind::Reset(error.to_string());
-        let answer = match self {
+        let response = match self {
             Sender::Http1(sender) => {
                 let request = Request::get(&target.path).header(http::header::HOST, &target.host).body(Empty::new());
                 let mut request = request.map_err(|error| FailureKind::Reset(error.to_string()))?;
@@ -95,9 +95,9 @@ impl Sender {
             }
         };
         if target.protocol == Protocol::WebSocket {
-            return websocket::echo(answer).await;
+            return websocket::echo(response).await;
         }
-        let (head, body) = answer.into_parts();
+        let (head, body) = response.into_parts();
         let body = body.collect().await.map_err(broken)?.to_bytes();
         if head.status != StatusCode::OK {
             return Err(FailureKind::Status(head.status.as_u16()));

@@ -208,7 +208,7 @@ impl Run {
         let ended = self.began.elapsed();
         let mut report = self.report.lock();
         match result.unwrap_or(Err(FailureKind::Timeout)) {
-            Ok(()) => report.answer(connection_use, target.tls.is_some(), ended.saturating_sub(began)),
+            Ok(()) => report.record_response(connection_use, target.tls.is_some(), ended.saturating_sub(began)),
             Err(kind) => {
                 let after = self.phase.lock().clone();
                 report.failed.push(FailedRequest {

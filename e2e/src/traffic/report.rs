@@ -87,7 +87,7 @@ pub struct Report {
 }
 
 impl Report {
-    pub(super) fn answer(&mut self, connection_use: ConnectionUse, tls: bool, took: Duration) {
+    pub(super) fn record_response(&mut self, connection_use: ConnectionUse, tls: bool, took: Duration) {
         self.good[usize::from(connection_use == ConnectionUse::New)] += 1;
         self.over_tls += usize::from(tls);
         self.took.push(u32::try_from(took.as_micros()).unwrap_or(u32::MAX));
@@ -147,7 +147,7 @@ mod tests {
         let mut report = Report::default();
         assert_eq!(report.percentile(0.5), Duration::ZERO);
         for ms in 1..=100 {
-            report.answer(ConnectionUse::New, false, Duration::from_millis(ms));
+            report.record_response(ConnectionUse::New, false, Duration::from_millis(ms));
         }
         assert_eq!(report.percentile(0.5), Duration::from_millis(51));
         assert_eq!(report.percentile(1.0), Duration::from_millis(100));

@@ -10,7 +10,7 @@ use super::FailureKind;
 
 /// The masked and unmasked "Hello" frames of section 5.7.
 const HELLO: &[u8] = &[0x81, 0x85, 0x37, 0xfa, 0x21, 0x3d, 0x7f, 0x9f, 0x4d, 0x51, 0x58];
-const ANSWER: &[u8] = b"\x81\x05Hello";
+const RESPONSE: &[u8] = b"\x81\x05Hello";
 const CLOSE: &[u8] = &[0x88, 0x80, 0, 0, 0, 0];
 
 /// Adds the handshake headers (section 4.1).
@@ -22,11 +22,11 @@ pub(super) fn request(headers: &mut HeaderMap) {
 }
 
 /// Upgrades the connection, sends the message and reads until the server closes.
-pub(super) async fn echo(answer: Response<Incoming>) -> Result<(), FailureKind> {
-    if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
-        return Err(FailureKind::Status(answer.status().as_u16()));
+pub(super) async fn echo(response: Response<Incoming>) -> Result<(), FailureKind> {
+    if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+        return Err(FailureKind::Status(response.status().as_u16()));
     }
-    let stream = hyper::upgrade::on(answer).await.map_err(|error| FailureKind::Reset(error.to_string()))?;
+    let stream = hyper::upgrade::on(response).await.map_err(|error| FailureKind::Reset(error.to_string()))?;
     let mut stream = TokioIo::new(stream);
     let came = async {
         stream.write_all(HELLO).await?;
@@ -36,5 +36,5 @@ pub(super) async fn echo(answer: Response<Incoming>) -> Result<(), FailureKind> 
         Ok::<_, std::io::Error>(came)
     };
     let came = came.await.map_err(|error| FailureKind::Reset(error.to_string()))?;
-    if came.starts_with(ANSWER) { Ok(()) } else { Err(FailureKind::Reset(format!("unexpected echo {came:?}"))) }
+    if came.starts_with(RESPONSE) { Ok(()) } else { Err(FailureKind::Reset(format!("unexpected echo {came:?}"))) }
 }

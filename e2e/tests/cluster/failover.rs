@@ -150,7 +150,7 @@ fn failover_drops_no_request_and_no_update() -> Result<()> {
             times.histogram()
         );
     }
-    let answered = fixture.end()?;
-    eprintln!("{answered} requests succeeded, none failed");
+    let returned = fixture.end()?;
+    eprintln!("{returned} requests succeeded, none failed");
     Ok(())
 }

@@ -32,9 +32,9 @@ async fn unrelated_change(shop: &Shop, up: &Up, turn: usize) -> Result<Duration>
     let mut right = 0;
     while right < 6 {
         // A crash can abort the request. Check the backend, because the example's catch-all also returns 200.
-        let answer = get(up.file().http, &host, "/").await.map(|reply| reply.echo("service"));
-        right = if matches!(answer.as_deref(), Ok("shop/assets")) { right + 1 } else { 0 };
-        ensure!(start.elapsed() < TIMEOUT, "{host} still returns {answer:?}\n{}", up.logs());
+        let response = get(up.file().http, &host, "/").await.map(|reply| reply.echo("service"));
+        right = if matches!(response.as_deref(), Ok("shop/assets")) { right + 1 } else { 0 };
+        ensure!(start.elapsed() < TIMEOUT, "{host} still returns {response:?}\n{}", up.logs());
     }
     Ok(start.elapsed())
 }
@@ -136,9 +136,9 @@ async fn poison_is_isolated(service: &str, word: &str, most: usize) -> Result<()
 async fn both_answer(up: &Up, host: &str, status: StatusCode) -> Result<()> {
     let (start, mut right) = (Instant::now(), 0);
     while right < 6 {
-        let answer = get(up.file().http, host, "/").await.map(|reply| reply.status);
-        right = if answer.as_ref().is_ok_and(|answer| *answer == status) { right + 1 } else { 0 };
-        ensure!(start.elapsed() < OTHERS, "{host} returns {answer:?} after {OTHERS:?}\n{}", up.logs());
+        let response = get(up.file().http, host, "/").await.map(|reply| reply.status);
+        right = if response.as_ref().is_ok_and(|response| *response == status) { right + 1 } else { 0 };
+        ensure!(start.elapsed() < OTHERS, "{host} returns {response:?} after {OTHERS:?}\n{}", up.logs());
     }
     Ok(())
 }
@@ -287,8 +287,8 @@ mod serial {
             for (reference, ..) in MALFORMED {
                 for place in [reference.to_owned(), format!("File//{}", file_of(reference))] {
                     let events = events_in(&status, &place)?;
-                    let told = events.iter().any(|e| e.starts_with("Warning ") && e.contains(reference));
-                    ensure!(told, "{place}: {events:?}");
+                    let reported = events.iter().any(|e| e.starts_with("Warning ") && e.contains(reference));
+                    ensure!(reported, "{place}: {events:?}");
                 }
             }
             // Without a last good version, the example's catch-all serves the host.

@@ -121,8 +121,8 @@ async fn keys_and_passwords_never_leak() -> Result<()> {
 
     let mut seen = everything(&shop, &up).await?;
     let held = files(&up.file().runtime_dir.join("r0/keys"))?;
-    let mut told = up.status()?;
-    let objects = told["objects"].take();
+    let mut document = up.status()?;
+    let objects = document["objects"].take();
     up.signal(Signal::TERM)?;
     let (status, log) = up.ended(e2e::process::STOP)?;
     ensure!(status.success(), "{status}");

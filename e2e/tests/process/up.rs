@@ -141,8 +141,8 @@ fn a_blocked_log_pipe_stops_neither_updates_nor_restarts() -> Result<()> {
     }
     let waited = up.wait_output("30s")?;
     ensure!(waited.status.success(), "after the crashes: {}", stderr(&waited));
-    let answer = runtime.block_on(get(up.file().http, "new.example.com", "/"))?;
-    assert_eq!(answer.echo("service"), "shop/assets");
+    let response = runtime.block_on(get(up.file().http, "new.example.com", "/"))?;
+    assert_eq!(response.echo("service"), "shop/assets");
     drop(blocked);
     // The report of dropped lines proves that the pipe was full.
     until(TIMEOUT, "dropped log lines are reported", || {

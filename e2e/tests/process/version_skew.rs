@@ -46,7 +46,7 @@ impl Releases {
 }
 
 /// Returns the status code on which several requests, spread over both proxies, agree.
-async fn answers(up: &Up, host: &str) -> Result<StatusCode> {
+async fn responses(up: &Up, host: &str) -> Result<StatusCode> {
     let first = get(up.file().http, host, "/").await?.status;
     for _ in 0..7 {
         let next = get(up.file().http, host, "/").await?.status;
@@ -90,8 +90,8 @@ async fn only_unknown_resources_of_a_newer_controller_fail_closed() -> Result<()
             "not live: {known:?}"
         );
         let (field, kind) = (
-            answers(&fixture.up, "newer-field.example.com").await?,
-            answers(&fixture.up, "newer-kind.example.com").await?,
+            responses(&fixture.up, "newer-field.example.com").await?,
+            responses(&fixture.up, "newer-kind.example.com").await?,
         );
         ensure!(field == StatusCode::SERVICE_UNAVAILABLE, "a resource with an unknown field returns {field}");
         ensure!(kind == StatusCode::OK, "an unknown resource takes its neighbour with it: {kind}");
@@ -101,7 +101,7 @@ async fn only_unknown_resources_of_a_newer_controller_fail_closed() -> Result<()
         let (name, host) = (format!("later-{turn}"), format!("later-{turn}.example.com"));
         fixture.shop.write(&format!("shop/{name}.yaml"), &ingress("shop", &name, &host, "web", 80))?;
         fixture.up.wait()?;
-        ensure!(answers(&fixture.up, &host).await? == StatusCode::OK, "{host} is live");
+        ensure!(responses(&fixture.up, &host).await? == StatusCode::OK, "{host} is live");
 
         // After a rollback, the same agents serve everything.
         fixture.traffic.set_phase(&format!("the controller as before, {turn}"));
@@ -109,7 +109,7 @@ async fn only_unknown_resources_of_a_newer_controller_fail_closed() -> Result<()
         fixture.up.restart("scalws-controller", "")?;
         fixture.up.wait()?;
         ensure!(refused(&fixture.up)?.is_empty(), "left over: {:?}", refused(&fixture.up)?);
-        ensure!(answers(&fixture.up, "newer-field.example.com").await? == StatusCode::OK, "it is live again");
+        ensure!(responses(&fixture.up, "newer-field.example.com").await? == StatusCode::OK, "it is live again");
     }
     let broken = fixture.up.logs().lines().filter(|line| line.contains("closed the stream")).count();
     ensure!(broken == 0, "agents closed {broken} streams\n{}", fixture.up.logs());
@@ -125,13 +125,13 @@ async fn a_newer_agent_works_and_an_incompatible_one_is_rejected() -> Result<()>
     fixture.up.restart("scalws-agent", "proxy-0")?;
     fixture.shop.write("shop/first.yaml", &ingress("shop", "first", "first.example.com", "web", 80))?;
     fixture.up.wait()?;
-    ensure!(answers(&fixture.up, "first.example.com").await? == StatusCode::OK, "it is live on both");
+    ensure!(responses(&fixture.up, "first.example.com").await? == StatusCode::OK, "it is live on both");
 
     fixture.traffic.set_phase("an agent that shares no protocol");
     releases.set("agent-0", "incompatible")?;
     fixture.up.restart("scalws-agent", "proxy-0")?;
-    let told = "Unsupported { what: \"protocol\" }";
-    until(TIMEOUT, "the agent logs the unsupported protocol", || Ok(fixture.up.logs().contains(told)))
+    let logged = "Unsupported { what: \"protocol\" }";
+    until(TIMEOUT, "the agent logs the unsupported protocol", || Ok(fixture.up.logs().contains(logged)))
         .with_context(|| fixture.up.logs())?;
     fixture.shop.write("shop/second.yaml", &ingress("shop", "second", "second.example.com", "web", 80))?;
     let waited = fixture.up.wait_output("2s")?;
@@ -142,12 +142,12 @@ async fn a_newer_agent_works_and_an_incompatible_one_is_rejected() -> Result<()>
         seen.push(get(fixture.up.file().http, "second.example.com", "/").await?.status);
     }
     ensure!(seen.contains(&StatusCode::OK), "the other agent waits for the one that cannot: {seen:?}");
-    ensure!(answers(&fixture.up, "first.example.com").await? == StatusCode::OK, "what was live stays live on both");
+    ensure!(responses(&fixture.up, "first.example.com").await? == StatusCode::OK, "what was live stays live on both");
 
     fixture.traffic.set_phase("an agent as before");
     releases.set("agent-0", "")?;
     fixture.up.restart("scalws-agent", "proxy-0")?;
     fixture.up.wait()?;
-    ensure!(answers(&fixture.up, "second.example.com").await? == StatusCode::OK, "it catches up");
+    ensure!(responses(&fixture.up, "second.example.com").await? == StatusCode::OK, "it catches up");
     fixture.end()?.ensure_undisturbed()
 }

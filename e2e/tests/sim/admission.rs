@@ -30,7 +30,7 @@ fn hello() -> Hello {
 }
 
 /// Sends Hello and returns the immediate responses.
-fn answers(session: &mut ServerSession, hello: Hello, fleet: &mut Fleet, now: u64) -> Vec<ToAgent> {
+fn responses(session: &mut ServerSession, hello: Hello, fleet: &mut Fleet, now: u64) -> Vec<ToAgent> {
     let message = AgentMessage { message: Some(ToController::Hello(hello)), ..Default::default() };
     session.step(now, Input::Received(message), fleet);
     let mut text = Vec::new();
@@ -68,7 +68,7 @@ fn reconnecting_agents_are_admitted_in_batches() -> Result<(), String> {
                 hello.applied = Some(Version { epoch: 2, generation: 7 });
                 hello.applied_root = Bytes::copy_from_slice(&root.0);
             }
-            match answers(&mut session, hello, &mut fleet, now).first() {
+            match responses(&mut session, hello, &mut fleet, now).first() {
                 Some(ToAgent::Welcome(_)) => served.push(session),
                 Some(ToAgent::RetryAfter(wait)) => {
                     away.push(number);
@@ -100,7 +100,7 @@ fn an_unsupported_protocol_is_rejected_explicitly() -> Result<(), String> {
             let mut fleet = fleet();
             let mut session = session(1, 1_000);
             let hello = Hello { protocol_min: min, protocol_max: max, ..hello() };
-            let text = answers(&mut session, hello, &mut fleet, 1_000);
+            let text = responses(&mut session, hello, &mut fleet, 1_000);
             let overlaps = min <= high && max >= low;
             match text.first() {
                 Some(ToAgent::Welcome(welcome)) if overlaps && (min..=max).contains(&welcome.protocol) => {}

@@ -115,10 +115,10 @@ impl Controller {
             fleet.publish(FleetChange { puts: vec![item], ..FleetChange::default() });
             (FleetId::new("scalws", name), fleet)
         });
-        let hub = Arc::new(Fleets { fleets: fleets.into(), role: watch::Sender::new(Role::Leading) });
+        let served = Arc::new(Fleets { fleets: fleets.into(), role: watch::Sender::new(Role::Leading) });
         let (push, enroll) = (TcpListener::bind("127.0.0.1:0").await?, TcpListener::bind("127.0.0.1:0").await?);
         let (push_at, enroll_at) = (push.local_addr()?, enroll.local_addr()?);
-        tokio::spawn(server::serve(push, push_tls, Limits::default(), hub, std::future::pending()));
+        tokio::spawn(server::serve(push, push_tls, Limits::default(), served, std::future::pending()));
         let signs = Arc::clone(&ca);
         tokio::spawn(enroll::serve(enroll, enroll_tls, Limits::default(), signs, OneToken, std::future::pending()));
         Ok(Controller { ca, push: push_at, enroll: enroll_at })
@@ -179,7 +179,7 @@ impl Controller {
         let status = status.map(|status| (status.code(), status.message().to_owned()));
         Ok(match status {
             Some((tonic::Code::PermissionDenied | tonic::Code::Unauthenticated, message)) => message,
-            other => format!("answered: {other:?}"),
+            other => format!("returned: {other:?}"),
         })
     }
 }
@@ -193,7 +193,7 @@ fn refused(status: &tonic::Status) -> Result<()> {
 
 fn block_on<T>(what: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async { tokio::time::timeout(LIMIT, what).await.context("no answer")? })
+    runtime.block_on(async { tokio::time::timeout(LIMIT, what).await.context("no response")? })
 }
 
 /// Only a valid certificate of a declared fleet receives any configuration.
@@ -264,8 +264,8 @@ fn a_csr_cannot_choose_its_fleet() -> Result<()> {
         params.subject_alt_names = vec![SanType::URI(identity(FLEETS[0])?.spiffe_id().try_into()?)];
         let csr = Bytes::copy_from_slice(params.serialize_request(&key)?.der());
         let mut client = EnrollmentClient::new(controller.channel(controller.enroll, None).await?);
-        let answer = client.enroll(EnrollRequest { csr, token: "token".to_owned() }).await?.into_inner();
-        let chain = answer.chain.iter().map(|der| CertificateDer::from(der.to_vec())).collect();
+        let reply = client.enroll(EnrollRequest { csr, token: "token".to_owned() }).await?.into_inner();
+        let chain = reply.chain.iter().map(|der| CertificateDer::from(der.to_vec())).collect();
         let own: ClientIdentity = (chain, Zeroizing::new(key.serialize_der()));
         let received = controller.listen(Some(&own)).await?.ok_or_else(|| anyhow!("the agent is not served"))?;
         ensure!(

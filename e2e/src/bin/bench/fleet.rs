@@ -242,8 +242,8 @@ fn replay(options: &Options) -> Result<()> {
     for size in &options.replay {
         let dir = tempfile::tempdir()?;
         let up = up(dir.path(), *size)?;
-        let (mut answers, mut agents) = (Samples::default(), Samples::default());
-        let right = runtime.block_on(answer(&up))?;
+        let (mut responses, mut agents) = (Samples::default(), Samples::default());
+        let right = runtime.block_on(response(&up))?;
         for _ in 0..options.rounds {
             let served = up.logs().matches(SERVED).count();
             let began = Instant::now();
@@ -252,22 +252,22 @@ fn replay(options: &Options) -> Result<()> {
             }
             testkit::until(LIMIT, "the proxy responds as before", || {
                 // Connections to the killed process fail.
-                Ok(runtime.block_on(answer(&up)).is_ok_and(|now| now == right))
+                Ok(runtime.block_on(response(&up)).is_ok_and(|now| now == right))
             })?;
-            answers.add(began.elapsed());
+            responses.add(began.elapsed());
             testkit::until(LIMIT, "the agent is served again", || Ok(up.logs().matches(SERVED).count() > served))?;
             agents.add(began.elapsed());
             // sleep: outlasts the supervisor's crash loop backoff.
             std::thread::sleep(Duration::from_secs(2));
         }
-        println!("| {size} | {:.2} | {:.2} |", answers.median().as_secs_f64(), agents.median().as_secs_f64());
+        println!("| {size} | {:.2} | {:.2} |", responses.median().as_secs_f64(), agents.median().as_secs_f64());
         up.stop()?;
     }
     Ok(())
 }
 
 /// Returns the status codes for a known and an unknown host.
-async fn answer(up: &process::Up) -> Result<[u16; 2]> {
+async fn response(up: &process::Up) -> Result<[u16; 2]> {
     let mut connection = Connection::open(up.file().http).await?;
     let known = connection.get(PROBE_HOST, "/").await?.status.as_u16();
     let unknown = connection.get("nobody.example.com", "/").await?.status.as_u16();

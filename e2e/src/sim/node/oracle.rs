@@ -131,7 +131,7 @@ impl Node {
         format!(
             "settled {}, {} responses, stream {stream:?}, waiting {}, {} proxy crashes, connects at {}",
             self.agent.core.is_settled(),
-            self.answers.len(),
+            self.completions.len(),
             self.waiting.is_some(),
             self.proxy.crashes,
             self.connect_at

@@ -79,9 +79,9 @@ impl Browser {
     /// The value of a JavaScript expression in the page.
     pub(crate) fn value(&mut self, expression: &str) -> Result<Value> {
         let asked = json!({ "expression": expression, "returnByValue": true, "awaitPromise": true });
-        let mut answer = self.call("Runtime.evaluate", asked)?;
-        ensure!(answer["exceptionDetails"].is_null(), "{expression}: {answer}");
-        Ok(answer["result"]["value"].take())
+        let mut response = self.call("Runtime.evaluate", asked)?;
+        ensure!(response["exceptionDetails"].is_null(), "{expression}: {response}");
+        Ok(response["result"]["value"].take())
     }
 
     /// Waits until the selected element shows `text`, and returns how long that took.

@@ -60,10 +60,10 @@ impl Prometheus {
     /// Returns the labels and value of each series, without NaNs.
     pub(crate) fn query(&self, query: &str) -> Result<Vec<(Value, f64)>> {
         let encoded: String = query.bytes().map(|byte| format!("%{byte:02x}")).collect();
-        let answer = self.ask(&format!("query?query={encoded}")).with_context(|| query.to_owned())?;
+        let response = self.ask(&format!("query?query={encoded}")).with_context(|| query.to_owned())?;
         let sample =
             |series: &Value| Some((series["metric"].clone(), series["value"][1].as_str()?.parse::<f64>().ok()?));
-        let samples = answer["result"].as_array().context("no result")?.iter().filter_map(sample);
+        let samples = response["result"].as_array().context("no result")?.iter().filter_map(sample);
         Ok(samples.filter(|(_, value)| !value.is_nan()).collect())
     }
 

@@ -34,8 +34,8 @@ async fn edit(fixture: &ShopFixture, number: &mut u32) -> Result<()> {
     std::fs::write(&path, ingress("shop", "in-place", &format!("in-place-{number}.example.com"), "web", 80))?;
     fixture.up.wait()?;
     for host in [host, format!("in-place-{number}.example.com")] {
-        let answer = get(fixture.up.file().http, &host, "/").await?;
-        ensure!(answer.status == StatusCode::OK, "{host} is live: {answer:?}");
+        let response = get(fixture.up.file().http, &host, "/").await?;
+        ensure!(response.status == StatusCode::OK, "{host} is live: {response:?}");
     }
     *number += 1;
     Ok(())

@@ -87,8 +87,8 @@ async fn a_full_volume_keeps_serving_and_recovers() -> Result<()> {
     drop(file);
     fs::remove_file(&filler)?;
     fixture.up.wait()?;
-    let answer = get(fixture.up.file().http, "late.example.com", "/").await?;
-    ensure!(answer.status.is_redirection(), "the host with TLS is live: {answer:?}");
+    let response = get(fixture.up.file().http, "late.example.com", "/").await?;
+    ensure!(response.status.is_redirection(), "the host with TLS is live: {response:?}");
     let refusing = fixture.controller_metric("scalws_controller_agents", "state=\"refused\"").await?;
     ensure!(refusing == 0.0, "{refusing} agents are still counted as refusing");
     fixture.wait_responses(50)?;

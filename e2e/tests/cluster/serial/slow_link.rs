@@ -59,9 +59,9 @@ fn over_a_slow_and_lossy_link_everything_converges_without_flapping() -> Result<
         fixture.up.wait()?;
         members.push(began.elapsed());
         for _ in 0..8 {
-            let answer = runtime.block_on(get(fixture.up.file().http, &host, "/"))?;
-            ensure!(answer.status == StatusCode::OK, "{host} is reported as live but returns {answer:?}");
-            let pod = answer.echo("pod");
+            let response = runtime.block_on(get(fixture.up.file().http, &host, "/"))?;
+            ensure!(response.status == StatusCode::OK, "{host} is reported as live but returns {response:?}");
+            let pod = response.echo("pod");
             ensure!(ready == "{ready: true}" || pod == "web-b", "{pod} received a request after its removal");
         }
     }
@@ -171,8 +171,8 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
         .with_context(|| fixture.up.logs())?;
         let acknowledged = made.elapsed();
         for _ in 0..4 {
-            let answer = runtime.block_on(get(port, "web.example.com", "/"))?;
-            ensure!(answer.echo("pod") != gone, "{gone} received a request after its removal was acknowledged");
+            let response = runtime.block_on(get(port, "web.example.com", "/"))?;
+            ensure!(response.echo("pod") != gone, "{gone} received a request after its removal was acknowledged");
         }
         let served = made.elapsed();
         // Check this last, to prove that the requests above ran during the transfer.
@@ -185,8 +185,8 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
     let under_way = began.elapsed();
     fixture.up.wait()?;
     let carried = sent(configuration)? - before;
-    let answer = runtime.block_on(get(port, &format!("large-{}.example.com", LARGE.0 - 1), "/"))?;
-    ensure!(answer.status == StatusCode::OK, "the large configuration is not served: {answer:?}");
+    let response = runtime.block_on(get(port, &format!("large-{}.example.com", LARGE.0 - 1), "/"))?;
+    ensure!(response.status == StatusCode::OK, "the large configuration is not served: {response:?}");
     let worst = |of: fn(&Change) -> Duration| changes.iter().map(of).max().unwrap_or_default();
     eprintln!(
         "{bytes} bytes of manifests, {carried} bytes of configuration in {under_way:?} over a link of {NARROW} bytes a second; meanwhile \

@@ -55,10 +55,10 @@ fn claims<'a>(
 }
 
 /// Returns whether exactly the app's current routes lead to its endpoint.
-fn is_served(app: &App, targets: &[(&str, &str)], answers: &[String]) -> bool {
-    targets.iter().zip(answers).all(|((host, path), answered)| match app.hosts.contains(host) && app.path == *path {
-        true => *answered == app.endpoint(),
-        false => !app.addresses().contains(answered),
+fn is_served(app: &App, targets: &[(&str, &str)], responses: &[String]) -> bool {
+    targets.iter().zip(responses).all(|((host, path), returned)| match app.hosts.contains(host) && app.path == *path {
+        true => *returned == app.endpoint(),
+        false => !app.addresses().contains(returned),
     })
 }
 
@@ -78,20 +78,20 @@ fn compare(
 ) -> Result<()> {
     let targets: Vec<_> = HOSTS.iter().flat_map(|host| PATHS.map(|path| (*host, path))).collect();
     for (number, proxy) in fixture.proxies.iter().enumerate() {
-        let answers = match faults.get(&number) {
+        let responses = match faults.get(&number) {
             Some(Fault::ProxyStopped) => vec![String::new(); targets.len()],
             _ => fixture.requests(proxy, &targets)?,
         };
         for (who, app, name) in claims.iter().filter(|(.., name)| *name == proxy.name) {
             ensure!(
-                is_served(app, &targets, &answers),
-                "{who} reports {app:?} as live on {name}, which routes {targets:?} to {answers:?}"
+                is_served(app, &targets, &responses),
+                "{who} reports {app:?} as live on {name}, which routes {targets:?} to {responses:?}"
             );
             *counts.true_claims.entry(who).or_default() += 1;
         }
         let live_somewhere =
             apps.iter().filter(|app| claims.iter().any(|(_, claimed, _)| claimed.reference() == app.reference()));
-        counts.stale += live_somewhere.filter(|app| !is_served(app, &targets, &answers)).count();
+        counts.stale += live_somewhere.filter(|app| !is_served(app, &targets, &responses)).count();
     }
     Ok(())
 }

@@ -62,10 +62,10 @@ pub(crate) fn are_named_everywhere(fixture: &mut FleetFixture) -> Result<()> {
     fixture.fail_over()?;
     let stuck: Vec<_> = fixture.proxies.iter().zip([Absent, Absent, Lagging, Refused]).collect();
     eprintln!("all four, from the start of a new leader: {}", named(fixture, &stuck)?);
-    let answer: WaitResponse = fixture.scalwsctl_json(&["wait", "--timeout", "3s"])?;
+    let response: WaitResponse = fixture.scalwsctl_json(&["wait", "--timeout", "3s"])?;
     ensure!(
-        !answer.live && answer.lagging.iter().any(|one| one.agent == stuck[0].0.name),
-        "it still gets traffic: {answer:?}"
+        !response.live && response.lagging.iter().any(|one| one.agent == stuck[0].0.name),
+        "it still gets traffic: {response:?}"
     );
 
     // A failed node must not block every rollout until its pods are evicted.
@@ -76,8 +76,8 @@ pub(crate) fn are_named_everywhere(fixture: &mut FleetFixture) -> Result<()> {
         .try_for_each(|(number, fault)| fixture.proxies[number].set_fault(fault, false))?;
     let lost = &fixture.proxies[0];
     fixture.set_ready(&lost.name, "False")?;
-    let answer: WaitResponse = fixture.scalwsctl_json(&["wait", "--timeout", "120s"])?;
-    ensure!(answer.live && answer.left_out == [lost.name.as_str()], "no Service leads to it: {answer:?}");
+    let response: WaitResponse = fixture.scalwsctl_json(&["wait", "--timeout", "120s"])?;
+    ensure!(response.live && response.left_out == [lost.name.as_str()], "no Service leads to it: {response:?}");
     fixture.set_ready(&lost.name, "True")?;
     lost.set_fault(FAULTS[0], false)?;
     fixture.all_are_current()

@@ -113,9 +113,9 @@ fn wait_judges_only_ours(fixture: &mut AuditFixture) -> Result<()> {
     let leader = fixture.leader()?;
     let socket = fixture.replicas[leader].socket().display().to_string();
     let output = scalwsctl(["wait", "gateway", "httproute", "--socket", &socket, "-o", "json"])?;
-    let answer: status::WaitResponse = serde_json::from_slice(&output.stdout).with_context(|| stderr(&output))?;
-    let named: Vec<_> = answer.troubles.iter().map(|object| &object.reference).collect();
-    ensure!(named == ["Gateway/team/ours"], "{answer:?}");
+    let response: status::WaitResponse = serde_json::from_slice(&output.stdout).with_context(|| stderr(&output))?;
+    let named: Vec<_> = response.troubles.iter().map(|object| &object.reference).collect();
+    ensure!(named == ["Gateway/team/ours"], "{response:?}");
     Ok(())
 }
 

@@ -36,7 +36,7 @@ pub(crate) async fn acknowledge(mut link: Link, contexts: Arc<Mutex<Vec<String>>
     let mut root = Bytes::copy_from_slice(&proxy_api::Tree::default().root().0);
     while let Some(message) = link.receive.message().await? {
         contexts.lock().await.extend(Some(message.traceparent).filter(|context| !context.is_empty()));
-        let answer = match message.message {
+        let response = match message.message {
             Some(Down::Begin(begin)) => {
                 root = begin.root;
                 Up::Applied(Applied { version: begin.version, root: root.clone(), ..Applied::default() })
@@ -49,7 +49,7 @@ pub(crate) async fn acknowledge(mut link: Link, contexts: Arc<Mutex<Vec<String>>
             }),
             _ => continue,
         };
-        send_message(&link, answer).await?;
+        send_message(&link, response).await?;
     }
     Ok(())
 }

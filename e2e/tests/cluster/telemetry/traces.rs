@@ -58,9 +58,9 @@ fn outline(spans: &[(String, Span)], parent: Option<&Span>, indent: &str) -> Res
         let outer = parent.unwrap_or(span);
         let within = times(outer).0 <= times(span).0 && times(span).1 <= times(outer).1;
         ensure!(within && outer.trace_id == span.trace_id, "{span:?} is not within {outer:?}");
-        let told =
+        let shown =
             ["objects", "fleet", "lane", "agent"].map(|key| attribute(&span.attributes, &format!("scalws.{key}")));
-        text += format!("{indent}{service} {} {}", span.name, told.join(" ").trim()).trim_end();
+        text += format!("{indent}{service} {} {}", span.name, shown.join(" ").trim()).trim_end();
         text += &format!("\n{}", outline(spans, Some(span), &format!("{indent}  "))?);
     }
     Ok(text)
@@ -114,10 +114,10 @@ fn one_edit_is_one_trace_and_a_hung_collector_blocks_nothing() -> Result<()> {
         }
         anyhow::Ok(began.elapsed())
     };
-    let answering = edits(2..32)?;
+    let responsive = edits(2..32)?;
     fixture.is("scalws_controller_traces_total result=exported", 32)?;
     let hangs = fixture.collector.0.blocking_lock();
-    eprintln!("30 edits in turn: {answering:?} while the collector responds, {:?} while it hangs", edits(32..62)?);
+    eprintln!("30 edits in turn: {responsive:?} while the collector responds, {:?} while it hangs", edits(32..62)?);
     fixture.rises("scalws_controller_traces_total result=failed")?;
     drop(hangs);
     edits(62..63)?;

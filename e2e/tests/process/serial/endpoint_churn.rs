@@ -129,9 +129,9 @@ async fn a_removed_endpoint_receives_no_requests() -> Result<()> {
             while !over.load(std::sync::atomic::Ordering::SeqCst) {
                 let removed = absences.lock().len();
                 let end = Instant::now() + Duration::from_secs(20);
-                let answer = controller.wait(Default::default(), end.into()).await?;
+                let response = controller.wait(Default::default(), end.into()).await?;
                 let now = Instant::now();
-                ensure!(answer.live, "{answer:?}");
+                ensure!(response.live, "{response:?}");
                 asked += 1;
                 acknowledge(&absences, removed, now);
                 // sleep: limits CPU usage.

@@ -181,7 +181,7 @@ async fn changes(
         *next += 1;
         let wanted: Arc<str> = format!("192.0.2.{}:8080", *next % 250 + 1).into();
         let began = Instant::now();
-        controller.write("world.yaml", &manifests(*next))?;
+        controller.write("cluster.yaml", &manifests(*next))?;
         let there = good.members.wait_for(|members| members.contains(&wanted));
         tokio::time::timeout(TIMEOUT, there).await.with_context(|| format!("{wanted} did not arrive"))??;
         took.push(began.elapsed());
@@ -197,7 +197,7 @@ fn median(took: &mut [Duration]) -> Duration {
 #[tokio::test(flavor = "multi_thread")]
 async fn misbehaving_agents_use_bounded_memory_and_delay_no_others() -> Result<()> {
     let controller = LocalController::start()?;
-    controller.write("world.yaml", &manifests(0))?;
+    controller.write("cluster.yaml", &manifests(0))?;
     for number in 0..100 {
         let host = format!("host-{number}.example.com");
         controller.write(&format!("i-{number}.yaml"), &ingress("shop", &format!("i-{number}"), &host, "web", 80))?;

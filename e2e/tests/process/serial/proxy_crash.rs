@@ -53,10 +53,10 @@ async fn connections_wait_for_a_killed_proxy_and_it_comes_back_without_the_contr
     fixture.up.kill("scalwsd", "/r0")?;
     killed += 1;
     for _ in 0..8 {
-        let answer = get(fixture.up.file().http, "assets.example.com", "/").await?;
-        assert_eq!(answer.echo("service"), "shop/assets", "the last accepted state is served without the controller");
-        let answer = get(fixture.up.file().http, "web.example.com", "/").await?;
-        assert_eq!(answer.echo("pod"), "web-b", "an unready member received a request after the crash");
+        let response = get(fixture.up.file().http, "assets.example.com", "/").await?;
+        assert_eq!(response.echo("service"), "shop/assets", "the last accepted state is served without the controller");
+        let response = get(fixture.up.file().http, "web.example.com", "/").await?;
+        assert_eq!(response.echo("pod"), "web-b", "an unready member received a request after the crash");
     }
     fixture.wait_responses(200)?;
     for process in &quiet {

@@ -52,7 +52,7 @@ impl State {
         match action {
             Action::Round(_) => {
                 self.serve(who, mutation);
-                self.answer(who, mutation);
+                self.respond(who, mutation);
                 return true;
             }
             Action::Stall(_, at) => {
@@ -83,7 +83,7 @@ impl State {
         self.controllers[who].request = request;
     }
 
-    fn answer(&mut self, who: usize, mutation: Mutation) {
+    fn respond(&mut self, who: usize, mutation: Mutation) {
         let input = match self.controllers[who].request.take() {
             Some(Request::ReadIs(lease)) => Input::Read(Ok(lease.map(|lease| (*lease).clone()))),
             Some(Request::Written(lease)) => Input::Written(Ok((*lease).clone())),

@@ -172,11 +172,11 @@ fn latency(options: &Options, environment: &Environment, workload: &Workload, ag
                     What::Path => workload.change_path(number, serial).await,
                 }
             })?;
-            let answered = progress.wait_passed(1, LIMIT).context("not acknowledged")?.saturating_duration_since(began);
+            let returned = progress.wait_passed(1, LIMIT).context("not acknowledged")?.saturating_duration_since(began);
             let seen = environment.runtime.block_on(plain.seen(serial))?.saturating_duration_since(began);
             raw.add(seen);
-            acknowledged.add(answered);
-            above.add(answered.saturating_sub(seen));
+            acknowledged.add(returned);
+            above.add(returned.saturating_sub(seen));
         }
         let both = |samples: &Samples| format!("{} / {}", millis(samples.median()), millis(samples.percentile(0.99)));
         println!("| {} | {} | {} | {} |", what.name(), both(&raw), both(&acknowledged), both(&above));

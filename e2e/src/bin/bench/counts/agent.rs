@@ -18,7 +18,7 @@ pub(super) struct Agent {
     /// The root of the transfer in progress.
     loads: Option<Digest>,
     /// Encoded, for the controller.
-    answers: Vec<Vec<u8>>,
+    replies: Vec<Vec<u8>>,
     /// Bytes appended to the journals.
     pub(super) journaled: u64,
 }
@@ -38,14 +38,14 @@ impl Agent {
             not_live: Vec::new(),
             listening: Vec::new(),
         };
-        let mut agent = Agent { agent, runs: runs.clone(), loads: None, answers: Vec::new(), journaled: 0 };
+        let mut agent = Agent { agent, runs: runs.clone(), loads: None, replies: Vec::new(), journaled: 0 };
         agent.handle(state_machine::Input::Core(Input::Up(runs)))?;
         agent.handle(state_machine::Input::Connected { response_ms: u64::MAX })?;
         Ok(agent)
     }
 
-    pub(super) fn answers(&mut self) -> Vec<Vec<u8>> {
-        std::mem::take(&mut self.answers)
+    pub(super) fn replies(&mut self) -> Vec<Vec<u8>> {
+        std::mem::take(&mut self.replies)
     }
 
     pub(super) fn receive(&mut self, message: &[u8]) -> Result<()> {
@@ -57,7 +57,7 @@ impl Agent {
         while let Some(output) = self.agent.step(0) {
             match output {
                 Output::Core(effect) => self.perform(effect)?,
-                Output::Send(message) => self.answers.push(message.encode_to_vec()),
+                Output::Send(message) => self.replies.push(message.encode_to_vec()),
                 Output::Queued(Input::Transfer(transfer)) => self.loads = Some(transfer.root),
                 Output::Queued(_) | Output::Welcomed(..) | Output::LeaderUnsure => {}
                 Output::Close(close) => bail!("the agent closed the stream: {close:?}"),
@@ -67,7 +67,7 @@ impl Agent {
     }
 
     fn perform(&mut self, effect: Effect) -> Result<()> {
-        let answer = match effect {
+        let reply = match effect {
             Effect::Append { lines, .. } => {
                 self.journaled += lines.len() as u64;
                 return Ok(());
@@ -88,8 +88,8 @@ impl Agent {
             Effect::Reload { journal, commit } => {
                 self.runs.root = self.loads.take().context("a reload without a transfer")?;
                 (self.runs.journal, self.runs.commit) = (Some((*journal).to_owned()), commit);
-                let answer = ReloadResponse { root: self.runs.root, changed: 0, not_live: Vec::new() };
-                Input::Reloaded { result: Ok(answer), timings: Timings::default() }
+                let reply = ReloadResponse { root: self.runs.root, changed: 0, not_live: Vec::new() };
+                Input::Reloaded { result: Ok(reply), timings: Timings::default() }
             }
             Effect::ReadBack => Input::ReadBack { result: Ok(self.runs.clone()), took_us: 0 },
             Effect::PutMembers { set, members } => {
@@ -104,7 +104,7 @@ impl Agent {
             }
             Effect::Report(_) | Effect::Check { .. } | Effect::Fatal(_) => bail!("the agent wants {effect:?}"),
         };
-        self.agent.handle(state_machine::Input::Core(answer));
+        self.agent.handle(state_machine::Input::Core(reply));
         Ok(())
     }
 

@@ -86,8 +86,8 @@ fn stage_publish(publisher: &Publisher, outcome: Outcome) {
 }
 
 #[inline(never)]
-fn stage_encode(session: &mut ServerSession, fleet: &SharedFleet, answers: &[Vec<u8>]) -> Result<Vec<Vec<u8>>> {
-    encode(session, fleet, answers)
+fn stage_encode(session: &mut ServerSession, fleet: &SharedFleet, replies: &[Vec<u8>]) -> Result<Vec<Vec<u8>>> {
+    encode(session, fleet, replies)
 }
 
 #[inline(never)]
@@ -96,10 +96,10 @@ fn stage_apply(agent: &mut Agent, messages: &[Vec<u8>]) -> Result<Vec<Vec<u8>>> 
 }
 
 /// Feeds the agent's messages to the session and returns its encoded output.
-fn encode(session: &mut ServerSession, fleet: &SharedFleet, answers: &[Vec<u8>]) -> Result<Vec<Vec<u8>>> {
-    for answer in answers {
-        let answer = AgentMessage::decode(&**answer)?;
-        fleet.with(|fleet| session.step(0, Input::Received(answer), fleet));
+fn encode(session: &mut ServerSession, fleet: &SharedFleet, replies: &[Vec<u8>]) -> Result<Vec<Vec<u8>>> {
+    for reply in replies {
+        let reply = AgentMessage::decode(&**reply)?;
+        fleet.with(|fleet| session.step(0, Input::Received(reply), fleet));
     }
     Ok(std::iter::from_fn(|| fleet.with(|fleet| session.poll(0, fleet))).map(|m| m.encode_to_vec()).collect())
 }
@@ -107,7 +107,7 @@ fn encode(session: &mut ServerSession, fleet: &SharedFleet, answers: &[Vec<u8>])
 /// Feeds the controller's messages to the agent and returns its encoded output.
 fn apply(agent: &mut Agent, messages: &[Vec<u8>]) -> Result<Vec<Vec<u8>>> {
     messages.iter().try_for_each(|message| agent.receive(message))?;
-    Ok(agent.answers())
+    Ok(agent.replies())
 }
 
 impl Chain {
@@ -128,13 +128,13 @@ impl Chain {
         let agent = Agent::connect()?;
         let costs = [Cost { measured, ..Cost::default() }; STAGES.len()];
         let mut chain = Chain { directory, translator, publisher, fleet, session, agent, sent: 0, costs };
-        let mut answers = chain.agent.answers();
+        let mut replies = chain.agent.replies();
         loop {
-            let messages = encode(&mut chain.session, &chain.fleet, &answers)?;
+            let messages = encode(&mut chain.session, &chain.fleet, &replies)?;
             if messages.is_empty() {
                 return Ok(chain);
             }
-            answers = apply(&mut chain.agent, &messages)?;
+            replies = apply(&mut chain.agent, &messages)?;
         }
     }
 
@@ -144,14 +144,14 @@ impl Chain {
         let changes = costing(read, || stage_read(&mut self.directory));
         let outcome = costing(translate, || stage_translate(&mut self.translator, changes));
         costing(publish, || stage_publish(&self.publisher, outcome));
-        let mut answers = Vec::new();
+        let mut replies = Vec::new();
         loop {
-            let messages = costing(encode, || stage_encode(&mut self.session, &self.fleet, &answers))?;
+            let messages = costing(encode, || stage_encode(&mut self.session, &self.fleet, &replies))?;
             if messages.is_empty() {
                 return Ok(());
             }
             self.sent += messages.iter().map(|message| message.len() as u64).sum::<u64>();
-            answers = costing(apply, || stage_apply(&mut self.agent, &messages))?;
+            replies = costing(apply, || stage_apply(&mut self.agent, &messages))?;
         }
     }
 }

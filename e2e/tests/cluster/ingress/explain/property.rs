@@ -107,11 +107,11 @@ fn controller_agrees(
     explanation: &Explanation,
 ) -> Result<()> {
     let path = format!("/v1/hosts/{}", request.host.split(':').next().unwrap_or_default());
-    let answer = fixture.runtime.block_on(Controller::at(Target::Up(fixture.path("state"))).get(&path))?;
+    let response = fixture.runtime.block_on(Controller::at(Target::Up(fixture.path("state"))).get(&path))?;
     for secret in fleet.secrets.keys().map(|digest| &*digest.0).chain([TOKEN, "PRIVATE KEY", "{SHA}"]) {
-        ensure!(!answer.text().contains(secret), "the controller gives {secret} away: {}", answer.text());
+        ensure!(!response.text().contains(secret), "the controller gives {secret} away: {}", response.text());
     }
-    let excerpts: Excerpts = answer.read()?;
+    let excerpts: Excerpts = response.read()?;
     let theirs = explain::explain(&Resources::of_excerpt(&excerpts.fleets[0])?, &to_explain(request)?);
     ensure!(theirs == *explanation, "from the controller it is {theirs:?}");
     Ok(())

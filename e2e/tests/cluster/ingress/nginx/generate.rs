@@ -85,7 +85,7 @@ const HEADERS: [(&str, &str); 17] = [
     ("Cookie", "a=1; b=2"),
     ("X-Custom", "Some Value"),
 ];
-const ANSWERS: [&str; 7] = [
+const RESPONSES: [&str; 7] = [
     "Location: http://inner.test/next?x=1",
     "Location: https://else.test/",
     "Refresh: 3; url=http://inner.test/next",
@@ -170,8 +170,8 @@ pub(super) fn request(rng: &mut Rng, ingresses: &[Ingress]) -> Request {
     for (name, value) in HEADERS.iter().filter(|_| rng.one_in(30)) {
         request.header(name, value);
     }
-    let answer = rng.pick(&ANSWERS);
-    ingresses.iter().for_each(|ingress| request.header(&format!("tell-{}", ingress.name), answer));
+    let response = rng.pick(&RESPONSES);
+    ingresses.iter().for_each(|ingress| request.header(&format!("tell-{}", ingress.name), response));
     request
 }
 

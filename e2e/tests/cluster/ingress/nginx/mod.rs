@@ -71,8 +71,8 @@ fn see(fixture: &IngressFixture, request: &Request, port: u16) -> Result<Seen> {
     let mut seen = Seen::from([("status".to_owned(), reply.status.to_string())]);
     let got = fixture.pods.reached().into_iter().flat_map(|pod| fixture.pods.got(&pod)).flat_map(|fields| fields.0);
     // A 400 is sent before any header is added.
-    let answered = reply.fields.0.into_iter().filter(|(name, _)| !OWN.contains(&name.as_str()) && reply.status != 400);
-    for (way, (name, value)) in got.map(|field| ('>', field)).chain(answered.map(|field| ('<', field))) {
+    let returned = reply.fields.0.into_iter().filter(|(name, _)| !OWN.contains(&name.as_str()) && reply.status != 400);
+    for (way, (name, value)) in got.map(|field| ('>', field)).chain(returned.map(|field| ('<', field))) {
         let drawn = name == "x-request-id" && value.len() == 32;
         seen.entry(format!("{way} {name}")).or_default().push_str(if drawn { "drawn" } else { &value });
     }

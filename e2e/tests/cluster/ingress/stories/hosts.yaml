@@ -154,7 +154,7 @@
   ingresses: {a: {ssl-passthrough: true, allowlist-source-range: 192.0.2.1}, b: {at: b.test/, tls: true}}
   requests: |
     https://h.test/ | as bob => a | @certificate: pod | a got @certificate: bob | a got no x-real-ip
-    https://h.test/ | from 192.0.2.2 => no answer
+    https://h.test/ | from 192.0.2.2 => no response
     https://h.test/ | sni b.test => 421
     https://b.test/ => b | @certificate: b
 

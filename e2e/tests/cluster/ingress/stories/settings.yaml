@@ -56,7 +56,7 @@
   then:
   - fleet: {tls: {rejectHandshake: true}}
     requests: |
-      https://unknown.test/ => no answer
+      https://unknown.test/ => no response
       https://h.test/ => a
 
 - story: The PROXY protocol is accepted only from the peers that the fleet lists.
@@ -65,7 +65,7 @@
   requests: |
     / https://h.test/ | from 10.8.0.1 | PROXY TCP4 10.9.0.1 10.0.0.1 5000 80 => a | a got x-real-ip: 10.9.0.1
     / | PROXY TCP4 10.9.0.1 10.0.0.1 5000 80 => 400
-    / | from 10.8.0.1 => no answer
+    / | from 10.8.0.1 => no response
 
 - story: An Ingress can stay out of the access log.
   ingresses: {a: {}, b: {at: h.test/b, enable-access-log: false}}

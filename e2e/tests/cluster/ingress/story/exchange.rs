@@ -50,7 +50,7 @@ impl<'a> Clients<'a> {
                 return until(self.patience, expected[0], || Ok(!self.fixture.pods.got(pod).is_empty()));
             }
             let reply = match self.fixture.send(&request) {
-                Err(_) if expected == ["no answer"] => return Ok(()),
+                Err(_) if expected == ["no response"] => return Ok(()),
                 reply => reply?,
             };
             outcomes.push(self.outcome(&reply));
