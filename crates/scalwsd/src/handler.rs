@@ -6,7 +6,6 @@ use arc_swap::ArcSwap;
 use http::header::{CONNECTION, HeaderValue, LOCATION};
 use http::request::Parts;
 use http::{Request, Response, StatusCode, Version};
-use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use router::redirect;
 use tokio::sync::watch;
@@ -14,7 +13,7 @@ use tokio::sync::watch;
 use crate::forward::{self, local_response};
 use crate::peer::{OpenConnections, Peer};
 use crate::policy::{Admission, AdmissionRequest, Admitted, Denial, Reason};
-use crate::protocol::body::{ResponseBody, UnreadBody};
+use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
 use crate::protocol::headers::Origin;
 use crate::protocol::validate;
 use crate::snapshot::route::{self, Action, Route, Routes};
@@ -73,7 +72,7 @@ struct Routed<'a> {
 }
 
 impl Handler {
-    pub(crate) async fn handle(&self, peer: Arc<Peer>, mut request: Request<Incoming>) -> Response<ResponseBody> {
+    pub(crate) async fn handle(&self, peer: Arc<Peer>, mut request: Request<ReceivedBody>) -> Response<ResponseBody> {
         // Must precede `into_parts`. It has no effect unless the upstream accepts the upgrade.
         let upgrade = hyper::upgrade::on(&mut request);
         let (mut head, body) = request.into_parts();

@@ -7,13 +7,12 @@ use base64::engine::general_purpose::STANDARD;
 use http::header::{CONNECTION, HeaderMap, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, UPGRADE};
 use http::request::Parts;
 use http::{Response, StatusCode, Version};
-use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 
 use super::in_flight::{InFlight, is_request_sent};
 use super::local_response;
-use crate::protocol::body::ResponseBody;
+use crate::protocol::body::{ReceivedBody, ResponseBody};
 use crate::protocol::headers::{for_client, has_token};
 use crate::protocol::pipe::{PipeOutcome, pipe};
 
@@ -46,7 +45,7 @@ fn protocols(headers: &HeaderMap) -> Option<Vec<String>> {
             protocols.push(protocol.to_owned());
         }
     }
-    (has_token(headers, &CONNECTION, "upgrade") && !protocols.is_empty()).then_some(protocols)
+    (!protocols.is_empty()).then_some(protocols)
 }
 
 fn set_upgrade_headers(headers: &mut HeaderMap, protocols: &[String]) {
@@ -65,7 +64,8 @@ fn accept_of(key: &[u8]) -> String {
 impl UpgradeRequest {
     /// Returns `None` if the request is to be forwarded without an upgrade.
     pub(super) fn parse(head: &Parts) -> Option<UpgradeRequest> {
-        let protocols = protocols(&head.headers).filter(|_| head.version == Version::HTTP_11)?;
+        let is_valid = |_: &_| head.version == Version::HTTP_11 && has_token(&head.headers, &CONNECTION, "upgrade");
+        let protocols = protocols(&head.headers).filter(is_valid)?;
         let accept = head.headers.get(SEC_WEBSOCKET_KEY).map(|key| accept_of(key.as_bytes()));
         Some(UpgradeRequest { protocols, accept })
     }
@@ -94,7 +94,7 @@ impl UpgradeRequest {
     pub(super) fn open(
         &self,
         mut in_flight: InFlight,
-        mut response: Response<Incoming>,
+        mut response: Response<ReceivedBody>,
         client: OnUpgrade,
         idle_ms: u64,
     ) -> Response<ResponseBody> {

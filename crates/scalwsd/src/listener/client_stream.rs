@@ -17,6 +17,8 @@ use tokio_rustls::server::TlsStream;
 use crate::protocol::head_guard::Scanner;
 
 const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
+/// h2 queues every frame that it can read, so reading pauses after this many bytes to let the streams take theirs.
+const HTTP2_READ_BURST: usize = 32 << 10;
 
 /// A TCP connection, with or without TLS.
 pub(super) trait Socket: AsyncRead + AsyncWrite + Unpin + Send + 'static {
@@ -57,7 +59,7 @@ impl StreamControl {
     }
 }
 
-/// The stream that hyper serves.
+/// The stream that hyper or h2 serves.
 #[derive(Debug)]
 pub(super) struct ClientStream<S: Socket> {
     /// Bytes that were read and scanned, but not yet returned.
@@ -65,6 +67,8 @@ pub(super) struct ClientStream<S: Socket> {
     socket: S,
     /// `None` for HTTP/2.
     scanner: Option<Scanner>,
+    /// The HTTP/2 bytes read since the last pause.
+    burst: usize,
     limits: ClientLimits,
     control: Arc<StreamControl>,
     /// The number of the request head that is being read, and its timeout.
@@ -76,7 +80,12 @@ impl<S: Socket> ClientStream<S> {
     /// `first` holds the bytes that were already read from `socket`.
     pub(super) fn new(first: Bytes, socket: S, mut scanner: Option<Scanner>, limits: ClientLimits) -> ClientStream<S> {
         let pending = scanner.as_mut().and_then(|scanner| scanner.feed(&first)).map_or(first, Bytes::from);
-        ClientStream { pending, socket, scanner, limits, control: Arc::default(), head_timer: None, write_timer: None }
+        let control = Arc::default();
+        ClientStream { pending, socket, scanner, burst: 0, limits, control, head_timer: None, write_timer: None }
+    }
+
+    pub(super) fn tcp(&self) -> &TcpStream {
+        self.socket.tcp()
     }
 
     pub(super) fn control(&self) -> Arc<StreamControl> {
@@ -117,13 +126,23 @@ impl<S: Socket> Drop for ClientStream<S> {
 impl<S: Socket> AsyncRead for ClientStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = &mut *self;
+        if this.burst >= HTTP2_READ_BURST {
+            this.burst = 0;
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         if this.pending.is_empty() {
             let before = buffer.filled().len();
             if Pin::new(&mut this.socket).poll_read(cx, buffer)?.is_pending() {
+                this.burst = 0;
                 return this.poll_head_timeout(cx);
             }
-            let escaped = this.scanner.as_mut().and_then(|scanner| scanner.feed(&buffer.filled()[before..]));
-            let Some(escaped) = escaped else { return Poll::Ready(Ok(())) };
+            let read = &buffer.filled()[before..];
+            let Some(scanner) = &mut this.scanner else {
+                this.burst += read.len();
+                return Poll::Ready(Ok(()));
+            };
+            let Some(escaped) = scanner.feed(read) else { return Poll::Ready(Ok(())) };
             buffer.set_filled(before);
             this.pending = escaped.into();
         }

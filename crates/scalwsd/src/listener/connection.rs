@@ -1,4 +1,4 @@
-//! Serves HTTP/1 or HTTP/2 on a client connection, with limits and graceful shutdown.
+//! Detects the HTTP version of a client connection and serves HTTP/1, with limits and graceful shutdown.
 
 use std::convert::Infallible;
 use std::io;
@@ -13,16 +13,17 @@ use config::{ClientLimits, ListenerName};
 use http::header::{CONNECTION, EXPECT, UPGRADE};
 use http::{HeaderValue, Request, StatusCode};
 use hyper::body::{Body, Incoming};
-use hyper::server::conn::{http1, http2};
+use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{Notify, watch};
 
 use super::client_stream::{ClientStream, Socket};
-use super::streams::{Streams, TimedBody};
+use super::http2;
 use crate::handler::{Handler, Proxy};
 use crate::peer::{ConnectionGuard, Peer};
+use crate::protocol::body::ReceivedBody;
 use crate::protocol::head_guard::Scanner;
 use crate::protocol::headers::has_token;
 use crate::protocol::max_header_fields;
@@ -34,13 +35,6 @@ use crate::tls::client_auth::ClientAuthResult;
 const KEEP_ALIVE_GRACE: Duration = Duration::from_secs(2);
 /// The size of the HTTP/1 read and write buffers, unless the head limit is larger.
 const BUFFER_BYTES: usize = 64 << 10;
-/// The maximum unread bytes of an HTTP/2 request body.
-const STREAM_WINDOW: u32 = 256 << 10;
-/// Large enough that uploads to a stalled backend do not block the other streams of a connection. h2 also derives
-/// its limit on small unread DATA frames from it.
-const CONNECTION_WINDOW: u32 = 8 << 20;
-/// The maximum concurrent streams per HTTP/2 connection.
-const MAX_STREAMS: u32 = 128;
 /// The HTTP/2 connection preface (RFC 9113 section 3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
@@ -112,7 +106,7 @@ async fn detect_version(io: &mut (impl AsyncRead + Unpin)) -> io::Result<(Bytes,
 }
 
 async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: Accepted, version: Version, tls: bool) {
-    let Accepted { client, listener, accepted_by, proxy_protocol_port, client_auth, open, stop } = accepted;
+    let Accepted { client, listener, accepted_by, proxy_protocol_port, client_auth, open, mut stop } = accepted;
     let scanner = (version == Version::Http1).then(Scanner::default);
     let violations = scanner.as_ref().map(Scanner::violations);
     let limits = accepted_by.options.clients;
@@ -128,10 +122,10 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
         violations,
         _open: open,
     });
-    let handler = Arc::new(Handler { proxy, accepted_by, draining: stop });
+    let handler = Arc::new(Handler { proxy, accepted_by, draining: stop.clone() });
     let result = match version {
-        Version::Http1 => serve_http1(stream, handler, peer, limits).await,
-        Version::Http2 => serve_http2(stream, handler, peer, limits).await,
+        Version::Http1 => serve_http1(stream, handler, peer, limits).await.map_err(Into::into),
+        Version::Http2 => http2::serve(stream, handler, peer, limits, stopped(&mut stop)).await,
     };
     if let Err(error) = result {
         tracing::debug!(%error, %client, "client connection failed");
@@ -150,16 +144,20 @@ async fn serve_http1(
         async move {
             let (is_http10, headers) = (request.version() == http::Version::HTTP_10, request.headers());
             let has_upgrade = headers.contains_key(UPGRADE);
+            let expects_continue = !is_http10 && has_token(headers, &EXPECT, "100-continue");
+            let has_body = !request.body().is_end_stream();
             // botocore misreads its next response if it gets no 100 for an empty body.
-            if !is_http10 && request.body().is_end_stream() && has_token(headers, &EXPECT, "100-continue") {
+            if expects_continue && !has_body {
                 control.send_continue().await;
             }
-            let mut response = handler.handle(Arc::clone(&peer), request).await;
+            let mut response = handler.handle(Arc::clone(&peer), request.map(ReceivedBody::from)).await;
             if response.status() != StatusCode::SWITCHING_PROTOCOLS {
                 if has_upgrade {
                     peer.decline_upgrade();
                 }
-                if *handler.draining.borrow() {
+                // hyper closes the connection if the body was never requested (RFC 9110 section 10.1.1).
+                let may_be_unread = expects_continue && has_body && !response.status().is_success();
+                if may_be_unread || *handler.draining.borrow() {
                     response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
                 }
             }
@@ -188,44 +186,6 @@ async fn serve_http1(
     }
     connection.as_mut().graceful_shutdown();
     connection.await
-}
-
-async fn serve_http2(
-    stream: ClientStream<impl Socket>,
-    handler: Arc<Handler>,
-    peer: Arc<Peer>,
-    limits: ClientLimits,
-) -> hyper::Result<()> {
-    let (mut stop, shared_peer) = (handler.draining.clone(), Arc::clone(&peer));
-    let service = service_fn(move |request| {
-        let (handler, peer) = (Arc::clone(&handler), Arc::clone(&shared_peer));
-        async move { Ok::<_, Infallible>(handler.handle(peer, request).await.map(TimedBody)) }
-    });
-    let streams = Streams::new(limits.send_timeout());
-    let mut builder = http2::Builder::new(streams.clone());
-    builder
-        .timer(TokioTimer::new())
-        .max_concurrent_streams(MAX_STREAMS)
-        .max_header_list_size(limits.head_bytes)
-        .max_send_buf_size(STREAM_WINDOW as usize)
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
-        // PINGs detect clients that vanish without closing.
-        .keep_alive_interval(Duration::from_secs(30))
-        .keep_alive_timeout(Duration::from_secs(20));
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
-    tokio::select! {
-        result = connection.as_mut() => return result,
-        () = stopped(&mut stop) => {}
-        () = peer.shutdown_requested.notified() => {}
-        () = streams.idle(limits.keep_alive_timeout()) => {}
-    }
-    connection.as_mut().graceful_shutdown();
-    tokio::select! {
-        result = connection => result,
-        // The client does not acknowledge the GOAWAY or read the end of its last response.
-        () = streams.idle(limits.send_timeout()) => Ok(()),
-    }
 }
 
 #[cfg(test)]

@@ -4,9 +4,9 @@ mod client_hello;
 mod client_stream;
 mod connection;
 mod handshake;
+mod http2;
 mod passthrough;
 mod proxy_protocol;
-mod streams;
 
 use std::collections::BTreeMap;
 use std::io;

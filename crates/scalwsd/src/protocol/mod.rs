@@ -3,6 +3,7 @@
 pub mod body;
 pub mod head_guard;
 pub mod headers;
+pub(crate) mod http2;
 pub(crate) mod pipe;
 pub mod validate;
 

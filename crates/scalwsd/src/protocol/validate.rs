@@ -4,7 +4,7 @@ use http::header::{CONTENT_LENGTH, HOST, TRANSFER_ENCODING};
 use http::request::Parts;
 use http::uri::Scheme;
 use http::{HeaderMap, Method, Response, StatusCode, Version};
-use hyper::body::{Body, Incoming};
+use hyper::body::Body;
 
 use super::head_guard::Violation;
 
@@ -57,7 +57,7 @@ pub fn check(head: &Parts, violation: Option<Violation>, tls: bool) -> Result<Au
 ///
 /// # Errors
 /// Fails if the body has a transfer coding that is not forwarded to the client.
-pub fn normalize_framing(response: &mut Response<Incoming>) -> Result<(), &'static str> {
+pub fn normalize_framing(response: &mut Response<impl Body>) -> Result<(), &'static str> {
     if has_unsupported_coding(response.headers()) {
         return Err("the response has an unsupported Transfer-Encoding");
     }
@@ -96,7 +96,10 @@ fn authority_h1(head: &Parts, tls: bool) -> Result<Authority, Rejection> {
         if head.uri.scheme() != Some(&scheme) {
             return Err(bad("the scheme of the request target does not match the connection"));
         }
-        if parse(target.as_str().as_bytes()).is_none_or(|t| !t.written.eq_ignore_ascii_case(&host.written)) {
+        let default_port = if tls { ":443" } else { ":80" };
+        let [target, written] =
+            [target.as_str(), &host.written].map(|one| one.strip_suffix(default_port).unwrap_or(one));
+        if !target.eq_ignore_ascii_case(written) {
             return Err(bad("the request target does not match Host"));
         }
     }
@@ -188,6 +191,7 @@ mod tests {
         assert_eq!(h1("/", &[("host", "a"), ("host", "a")]), Err(400));
         assert_eq!(h1("http://a/x", &[("host", "a")]), Ok("a".to_owned()));
         assert_eq!(h1("http://A/x", &[("host", "a")]), Ok("a".to_owned()));
+        assert_eq!(h1("http://a:80/x", &[("host", "a")]), Ok("a".to_owned()));
         assert_eq!(h1("http://b/x", &[("host", "a")]), Err(400));
         assert_eq!(h1("http://a:81/x", &[("host", "a")]), Err(400));
         assert_eq!(h1("https://a/x", &[("host", "a")]), Err(400));

@@ -1,12 +1,15 @@
 //! Opens connections for a pool and leases them to requests.
 
+use std::time::Duration;
+
 use config::UpstreamProtocol;
 
 use super::Pool;
-use super::connections::{ConnectionKey, Sender, handshake};
 use super::member::{ConnectError, Load, Member};
-use super::member_stream::{MemberStream, enable_keepalive};
+use super::member_stream::MemberStream;
+use super::sender::{ConnectionKey, Sender, handshake};
 use crate::protocol::body::BodyObserver;
+use crate::protocol::http2::enable_keepalive;
 
 /// The default and minimum size limit for a response head.
 const HEAD_BYTES: u32 = 64 * 1024;
@@ -60,7 +63,8 @@ impl Pool {
         let refused = |why: String| ConnectError::Refused { address, why };
         let stream = member.connect(connect_ms).await?;
         if key.http2 {
-            enable_keepalive(&stream).map_err(|e| refused(e.to_string()))?;
+            // gRPC streams often have a read timeout of hours.
+            enable_keepalive(&stream, Duration::from_secs(5)).map_err(|e| refused(e.to_string()))?;
         }
         let stream = MemberStream::new(stream, upgrade).map_err(|e| refused(e.to_string()))?;
         let sender = match &self.tls {

@@ -1,11 +1,10 @@
-//! Sets `TCP_USER_TIMEOUT` and TCP keepalive on upstream connections, so that a dead node is detected early.
+//! Sets `TCP_USER_TIMEOUT` on upstream connections, so that a dead node is detected in time to retry.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
-use rustix::net::sockopt::{self, set_tcp_user_timeout};
+use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -14,14 +13,6 @@ const UNACKNOWLEDGED_MS: u32 = 10_000;
 /// The bytes that any member's kernel can buffer. Beyond this, a slow reader looks like a dead node, so the timeout is
 /// disabled for the rest of the connection.
 const MIN_RECEIVE_BUFFER: usize = 16 * 1024;
-
-/// Fails a quiet connection within 15 s of the loss of its peer. gRPC streams often have a read timeout of hours.
-pub(crate) fn enable_keepalive(stream: &TcpStream) -> io::Result<()> {
-    sockopt::set_tcp_keepidle(stream, Duration::from_secs(5))?;
-    sockopt::set_tcp_keepintvl(stream, Duration::from_secs(2))?;
-    sockopt::set_tcp_keepcnt(stream, 5)?;
-    Ok(sockopt::set_socket_keepalive(stream, true)?)
-}
 
 /// A TCP connection to a member.
 #[derive(Debug)]

@@ -9,6 +9,7 @@ pub mod member_sets;
 mod member_stream;
 mod retry;
 pub(crate) mod ring;
+mod sender;
 mod timeouts;
 mod tls;
 
@@ -113,10 +114,8 @@ impl Pool {
         if tokio::time::timeout_at(deadline, self.has_members()).await != Ok(true) {
             return Err(SendError::no_member());
         }
-        let length = Some(request.body().len()).filter(|length| *length > 0 || !request.method().is_safe());
         let headers = request.headers_mut();
         headers.remove(CONTENT_LENGTH);
-        headers.extend(length.map(|length| (CONTENT_LENGTH, HeaderValue::from(length))));
         if !headers.contains_key(HOST) {
             headers.insert(HOST, self.authority().ok_or_else(SendError::no_member)?);
         }
@@ -158,11 +157,16 @@ impl Pool {
 
     /// Sets the HTTP version and the framing, and converts `Host` to `:authority` for HTTP/2 (RFC 9113 section 8.3.1).
     fn adapt_to_protocol(&self, request: &mut Request<RequestBody>) -> Result<(), SendError> {
+        let length = request.body().size_hint().exact();
+        // Some servers respond with 411 to a POST without a length (RFC 9110 section 8.6).
+        if let Some(length) = length.filter(|length| *length > 0 || !request.method().is_safe()) {
+            request.headers_mut().insert(CONTENT_LENGTH, length.into());
+        }
         match self.protocol {
             UpstreamProtocol::Http1 => {
                 *request.version_mut() = Version::HTTP_11;
                 // Without this header, hyper drops the body of a GET or HEAD request.
-                if request.body().size_hint().exact().is_none() {
+                if length.is_none() {
                     request.headers_mut().insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
                 }
             }

@@ -11,13 +11,14 @@ use std::pin::pin;
 use config::Retry;
 use http::header::UPGRADE;
 use http::{Request, Response, StatusCode};
-use hyper::body::{Body, Incoming};
+use hyper::body::Body;
 use tokio::time::Instant;
 
 use super::member::{ConnectError, Load};
+use super::sender::SendFailure;
 use super::{Lease, Pool, SendError, Strategy, Timeouts};
 use crate::clock;
-use crate::protocol::body::{BodyError, Progress, RequestBody, Stage};
+use crate::protocol::body::{BodyError, Progress, ReceivedBody, RequestBody, Stage};
 use crate::protocol::validate::normalize_framing;
 
 /// The retries for subrequests and TLS passthrough, which have no route setting.
@@ -48,7 +49,7 @@ pub struct Attempts<'a> {
 #[derive(Debug)]
 pub struct UpstreamResponse {
     /// The response, with its body unread.
-    pub response: Response<Incoming>,
+    pub response: Response<ReceivedBody>,
     /// The member and the connection.
     pub lease: Lease,
 }
@@ -95,7 +96,6 @@ impl From<BodyError> for SendError {
     fn from(error: BodyError) -> SendError {
         match error {
             BodyError::TooLarge => SendError::new(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
-            BodyError::Truncated => SendError::new(StatusCode::BAD_REQUEST, error.to_string()),
             BodyError::NoBufferSpace | BodyError::Buffer(_) => {
                 SendError::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
             }
@@ -199,22 +199,20 @@ impl Attempts<'_> {
                     .only_if(replayable && self.retry.on_status.contains(&response.status().as_u16()));
                 return (Ok(UpstreamResponse { response, lease: Lease { load, key, sender } }), decision);
             }
-            Ok(Err(mut error)) => {
-                let decision = match error.take_message() {
+            Ok(Err(SendFailure { error, unsent, is_malformed })) => {
+                let decision = match unsent {
                     Some(unsent) => {
-                        *request = unsent;
+                        *request = *unsent;
                         if reused {
                             Decision::RetryStaleConnection
                         } else {
                             Decision::RetryAnyMember.only_if(self.retry.on_error)
                         }
                     }
-                    None if reused && replayable && idempotent && !error.error().is_parse() => {
-                        Decision::RetryStaleConnection
-                    }
+                    None if reused && replayable && idempotent && !is_malformed => Decision::RetryStaleConnection,
                     None => Decision::RetryOtherMember.only_if(replayable && self.retry.on_error),
                 };
-                (self.send_failed(error.into_error(), member.address), decision)
+                (self.send_failed(error, member.address), decision)
             }
             Err(stage) => (
                 timed_out(stage, member.address),
@@ -243,10 +241,10 @@ impl Attempts<'_> {
     }
 
     /// Attributes a send error to the client's body or to the member.
-    fn send_failed(&self, error: hyper::Error, address: SocketAddr) -> SendError {
+    fn send_failed(&self, error: BodyError, address: SocketAddr) -> SendError {
         match self.progress.map(|progress| progress.stage().0) {
             Some(Stage::TooLarge) => BodyError::TooLarge.into(),
-            Some(Stage::Broken) => BodyError::Http(error).into(),
+            Some(Stage::Broken) => error.into(),
             _ => {
                 // The cause may be a TLS 1.3 alert that rejects the client certificate after the handshake.
                 let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}")).unwrap_or_default();

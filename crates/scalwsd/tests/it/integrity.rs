@@ -261,7 +261,9 @@ async fn check(memory: u64, disk: u64) -> usize {
     for (case, forwarded, is_buffered) in cases {
         let received = case.received.lock().clone();
         assert_eq!(received.len(), usize::from(forwarded), "{case:?}");
-        let is_right = |(size, has_length): &(usize, bool)| *size == case.request.size && (*has_length || !is_buffered);
+        let needs_length = is_buffered && (case.request.size > 0 || case.method != "GET");
+        let is_right =
+            |(size, has_length): &(usize, bool)| *size == case.request.size && (*has_length || !needs_length);
         assert!(received.iter().all(is_right), "{case:?}");
     }
     unavailable

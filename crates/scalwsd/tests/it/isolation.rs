@@ -85,6 +85,55 @@ async fn a_client_that_pauses_affects_no_other_and_can_resume() {
 }
 
 #[tokio::test]
+async fn stalled_uploads_do_not_affect_others_on_their_connection() {
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], |_| {}).await;
+    // This member never sends its SETTINGS, so it accepts only the default window of each upload.
+    let silent = scripted(|_, mut stream| async move { drop(stream.read_to_end(&mut Vec::new()).await) }).await.0;
+    fixture.serve("silent.example", &[&silent], |_| {}).await;
+    fixture.commit([pool("silent.example", UpstreamProtocol::H2)]).await;
+    let (mut sender, connection) = within(h2::client::handshake(connect(fixture.http).await)).await.unwrap();
+    tokio::spawn(connection);
+    let mut post = |host: &str| sender.send_request(Request::post(format!("http://{host}/")).body(()).unwrap(), false);
+    let mut stalled = Vec::new();
+    for frame_bytes in [16 << 10; 40].into_iter().chain([6]) {
+        let (response, mut upload) = post("silent.example").unwrap();
+        for _ in 0..(300 << 10) / frame_bytes {
+            upload.send_data(vec![0; frame_bytes].into(), false).unwrap();
+        }
+        stalled.push((response, upload));
+    }
+    until(|| fixture.worker.proxy.metrics().requests_active.get() == 41).await;
+    // One frame of each stream is sent in turn, so this upload outlasts the others.
+    let (response, mut upload) = post("a.example").unwrap();
+    (0..50_000).for_each(|_| upload.send_data(Bytes::from_static(b"x"), false).unwrap());
+    upload.send_data(Bytes::new(), true).unwrap();
+    assert_eq!(within(response).await.unwrap().status(), 200);
+}
+
+#[tokio::test]
+async fn a_client_can_cancel_all_its_streams_at_once() {
+    let fixture = Fixture::new().await;
+    let frame = |kind: u8, flags: u8, stream: u32, payload: &[u8]| {
+        [&[0, 0, u8::try_from(payload.len()).unwrap(), kind, flags], &stream.to_be_bytes()[..], payload].concat()
+    };
+    let (headers, reset, go_away) = (1, 3, 7);
+    let get = |stream| frame(headers, 5, stream, b"\x82\x86\x84\x01\x01a");
+    let mut bytes = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(4, 0, 0, b"")].concat();
+    for stream in (1..256).step_by(2) {
+        bytes.extend([get(stream), frame(reset, 0, stream, &8_u32.to_be_bytes())].concat());
+    }
+    let mut client = connect(fixture.http).await;
+    client.write_all(&[bytes, get(257)].concat()).await.unwrap();
+    let mut head = [0; 9];
+    while head[3] != headers || head[5..] != 257_u32.to_be_bytes() {
+        within(client.read_exact(&mut head)).await.unwrap();
+        assert_ne!(head[3], go_away);
+        within(client.read_exact(&mut vec![0; usize::from(u16::from_be_bytes([head[1], head[2]]))])).await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn http_2_connections_to_a_member_are_reused() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;
@@ -168,7 +217,12 @@ async fn unfinished_uploads_use_up_only_the_buffer_share_of_their_namespace() {
         fragment(&[fixture.http], "b.example", vec![("/", route)]),
     ];
     fixture.commit(edits).await;
-    let start = |host| format!("PUT / HTTP/1.1\r\nHost: {host}\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n");
+    let start = |host| {
+        format!(
+            "PUT / HTTP/1.1\r\nHost: {host}\r\nTransfer-Encoding: chunked\r\n\r\n5000\r\n{}\r\n",
+            "x".repeat(0x5000)
+        )
+    };
     // Each file is charged as 256 KiB, and one namespace gets 3/8 of the budget.
     let mut unfinished = Vec::new();
     for _ in 0..97 {
@@ -180,6 +234,8 @@ async fn unfinished_uploads_use_up_only_the_buffer_share_of_their_namespace() {
         assert_eq!(send(&mut connect(fixture.http).await, &(start(host) + "0\r\n\r\n")).await.status, status);
     }
     assert_eq!(backend.requests(), 1);
+    let small = "PUT / HTTP/1.1\r\nHost: a.example\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n";
+    assert_eq!(send(&mut connect(fixture.http).await, small).await.status, 200, "a small body needs no budget");
     assert_eq!(std::fs::read_dir(fixture.dir.path().join("buffers")).unwrap().count(), 0, "the files are unlinked");
     drop(unfinished);
     until(|| fixture.worker.proxy.metrics().requests_active.get() == 0).await;

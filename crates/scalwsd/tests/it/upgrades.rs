@@ -54,7 +54,7 @@ async fn another_protocol_is_tunneled_only_after_a_matching_101() {
         let script = move |_, mut stream: TcpStream| async move {
             assert!(read_head(&mut stream).await.contains("\r\nUpgrade: SPDY/3.1, x\r\n"));
             stream.read_exact(&mut [0; 2]).await.unwrap();
-            let response = format!("HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: {accepted}\r\n\r\n");
+            let response = format!("HTTP/1.1 101 OK\r\nUpgrade: {accepted}\r\n\r\n");
             stream.write_all(response.as_bytes()).await.unwrap();
             let (mut reading, mut writing) = stream.split();
             let _closed = tokio::io::copy(&mut reading, &mut writing).await;

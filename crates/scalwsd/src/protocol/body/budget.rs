@@ -96,10 +96,6 @@ impl Budget {
 }
 
 impl Reservation {
-    pub(super) fn bytes(&self) -> u64 {
-        self.bytes
-    }
-
     /// Grows the reservation to at least `bytes`. Returns `false` if the namespace has used up its share.
     pub(super) fn grow_to(&mut self, bytes: u64) -> bool {
         let more @ 1.. = bytes.saturating_sub(self.bytes) else { return true };
@@ -137,7 +133,7 @@ mod tests {
     /// Reserves all that the budget gives to a namespace.
     fn fill(budget: &Arc<Budget>, namespace: impl ToString) -> Reservation {
         let mut reservation = budget.reservation(&namespace.to_string().into());
-        while reservation.grow_to(reservation.bytes() + 10) {}
+        while reservation.grow_to(reservation.bytes + 10) {}
         reservation
     }
 
@@ -145,10 +141,10 @@ mod tests {
     fn greedy_namespaces_neither_starve_another_nor_exceed_the_capacity() {
         let budget = Budget::new(CAPACITY);
         let mut reservations: Vec<_> = (0..RESERVED_SHARES).map(|namespace| fill(&budget, namespace)).collect();
-        assert_eq!(reservations[0].bytes(), CAPACITY * 3 / 8);
-        assert!(reservations.iter().all(|reservation| reservation.bytes() >= CAPACITY / 256));
+        assert_eq!(reservations[0].bytes, CAPACITY * 3 / 8);
+        assert!(reservations.iter().all(|reservation| reservation.bytes >= CAPACITY / 256));
         reservations.extend((100..200).map(|namespace| fill(&budget, namespace)));
-        assert_eq!(reservations.iter().map(Reservation::bytes).sum::<u64>(), CAPACITY);
+        assert_eq!(reservations.iter().map(|reservation| reservation.bytes).sum::<u64>(), CAPACITY);
         drop(reservations);
         let usage = budget.usage.lock();
         assert_eq!((usage.total, usage.by_namespace.len()), (0, 0));
@@ -162,6 +158,6 @@ mod tests {
             reservations[namespace] = budget.reservation(&"idle".into());
             reservations[namespace] = fill(&budget, namespace);
         }
-        assert!(reservations.iter().all(|reservation| reservation.bytes().abs_diff(CAPACITY / 4) <= 20));
+        assert!(reservations.iter().all(|reservation| reservation.bytes.abs_diff(CAPACITY / 4) <= 20));
     }
 }

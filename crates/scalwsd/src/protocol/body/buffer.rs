@@ -15,6 +15,8 @@ use super::budget::{Account, Reservation};
 
 /// The maximum bytes of one request body in memory.
 pub(super) const MEMORY_MAX: usize = 1 << 20;
+/// The bytes of each body that are not charged to a budget. This is similar to what a request costs without a body.
+const FREE_BYTES: usize = 16 << 10;
 /// Files are charged in multiples of this size, which also limits their number.
 const FILE_UNIT: u64 = 256 << 10;
 /// The maximum bytes read from a file at once.
@@ -35,10 +37,10 @@ impl MemoryBuffer {
 
     /// Appends all of `more`, or returns `false`. Capacity depends on bytes received, never on a declared length.
     pub(super) fn push(&mut self, more: &[u8]) -> bool {
-        let (needed, reserved) = (self.bytes.len() + more.len(), self.reservation.bytes() as usize);
+        let (needed, reserved) = (self.bytes.len() + more.len(), self.bytes.capacity());
         if needed > reserved {
-            let capacity = needed.max(2 * reserved).min(self.max_bytes);
-            if capacity < needed || !self.reservation.grow_to(capacity as u64) {
+            let capacity = needed.next_power_of_two().min(self.max_bytes);
+            if capacity < needed || !self.reservation.grow_to(capacity.saturating_sub(FREE_BYTES) as u64) {
                 return false;
             }
             self.bytes.reserve_exact(capacity - self.bytes.len());

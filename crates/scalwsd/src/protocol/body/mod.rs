@@ -7,6 +7,7 @@ mod request;
 mod response;
 
 pub use budget::{Account, Buffers};
+pub use received::ReceivedBody;
 pub use request::{Progress, RequestBody, Stage, UnreadBody};
 pub use response::{BodyObserver, ResponseBody};
 
@@ -15,22 +16,25 @@ pub use response::{BodyObserver, ResponseBody};
 pub enum BodyError {
     /// The peer disconnected or violated the protocol.
     #[error(transparent)]
-    Http(#[from] hyper::Error),
+    Http(Box<dyn std::error::Error + Send + Sync>),
     /// The idle timeout or the request deadline expired.
     #[error("the request timed out")]
     TimedOut,
     /// The body exceeds the route's size limit.
     #[error("the body exceeds the route's size limit")]
     TooLarge,
-    /// The peer reset its HTTP/2 stream before the end of the body.
-    #[error("the stream was reset before the end of the body")]
-    Truncated,
     /// A body without a length must be buffered, and there is no space for it.
     #[error("no buffer space is left for the request body")]
     NoBufferSpace,
     /// A temporary file could not be used.
     #[error("failed to buffer the request body: {0}")]
     Buffer(#[from] std::io::Error),
+}
+
+impl BodyError {
+    pub(crate) fn http(error: impl std::error::Error + Send + Sync + 'static) -> BodyError {
+        BodyError::Http(Box::new(error))
+    }
 }
 
 type Polled = std::task::Poll<Option<Result<hyper::body::Frame<bytes::Bytes>, BodyError>>>;

@@ -1,49 +1,146 @@
-//! Wraps a body received from a client or a member, so that a truncated body never looks complete.
+//! Provides one type for the bodies that clients and members send over HTTP/1 and HTTP/2.
+//!
+//! Unread HTTP/2 data is copied into one buffer as it arrives. Left in h2's queue, each frame would keep a whole read
+//! buffer alive, and many small frames would fail the connection.
 
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 
-use http::Version;
-use hyper::body::{Body, Incoming, SizeHint};
+use bytes::Bytes;
+use futures_util::FutureExt;
+use h2::{FlowControl, RecvStream};
+use http::HeaderMap;
+use http::header::CONTENT_LENGTH;
+use hyper::body::{Body, Frame, Incoming, SizeHint};
+use parking_lot::Mutex;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::{BodyError, Polled};
 
-/// A body from a peer.
+/// A body from a peer. It ends with an error if the peer does not complete it.
+#[derive(Debug, Default)]
+pub struct ReceivedBody(Kind);
+
+#[derive(Debug, Default)]
+enum Kind {
+    #[default]
+    Empty,
+    Http1(Incoming),
+    Http2(Box<Http2Body>),
+}
+
 #[derive(Debug)]
-pub(super) struct ReceivedBody {
-    incoming: Incoming,
-    version: Version,
-    has_trailers: bool,
+struct Http2Body {
+    inbox: Arc<Mutex<Inbox>>,
+    flow_control: FlowControl,
+    /// The unread part of the `Content-Length`, which h2 enforces.
+    remaining: Option<u64>,
+    _receiver: Option<AbortOnDropHandle<()>>,
+}
+
+/// What has been received and not yet read. The stream's window limits its size.
+#[derive(Debug, Default)]
+struct Inbox {
+    data: Vec<u8>,
+    /// The trailers or the error that follow the data.
+    last: Option<Result<HeaderMap, h2::Error>>,
+    is_closed: bool,
+    reader: Option<Waker>,
+}
+
+impl From<Incoming> for ReceivedBody {
+    fn from(incoming: Incoming) -> ReceivedBody {
+        ReceivedBody(Kind::Http1(incoming))
+    }
 }
 
 impl ReceivedBody {
-    pub(super) fn new(incoming: Incoming, version: Version) -> ReceivedBody {
-        ReceivedBody { incoming, version, has_trailers: false }
+    /// Starts to receive the body of an HTTP/2 message with these headers.
+    pub fn http2(mut stream: RecvStream, headers: &HeaderMap) -> ReceivedBody {
+        if stream.is_end_stream() {
+            return ReceivedBody::default();
+        }
+        let remaining = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+        let (inbox, flow_control) = (Arc::default(), stream.flow_control().clone());
+        let mut receiving = Box::pin(receive(stream, Arc::clone(&inbox)));
+        // A short body has often arrived already, and needs no task.
+        let is_pending = receiving.as_mut().now_or_never().is_none();
+        let _receiver = is_pending.then(|| AbortOnDropHandle::new(tokio::spawn(receiving)));
+        ReceivedBody(Kind::Http2(Box::new(Http2Body { inbox, flow_control, remaining, _receiver })))
+    }
+}
+
+async fn receive(mut stream: RecvStream, inbox: Arc<Mutex<Inbox>>) {
+    let deliver = |data: &[u8], last, is_closed| {
+        let mut inbox = inbox.lock();
+        inbox.data.extend_from_slice(data);
+        (inbox.last, inbox.is_closed) = (last, is_closed);
+        inbox.reader.take().into_iter().for_each(Waker::wake);
+    };
+    loop {
+        match stream.data().await {
+            Some(Ok(data)) if stream.is_end_stream() => return deliver(&data, None, true),
+            Some(Ok(data)) => deliver(&data, None, false),
+            Some(Err(error)) => return deliver(&[], Some(Err(error)), true),
+            None => return deliver(&[], stream.trailers().await.transpose(), true),
+        }
+    }
+}
+
+impl Http2Body {
+    fn poll_frame(&mut self, cx: &mut Context<'_>) -> Polled {
+        let mut inbox = self.inbox.lock();
+        if inbox.data.is_empty() {
+            if !inbox.is_closed {
+                inbox.reader = Some(cx.waker().clone());
+                return Poll::Pending;
+            }
+            return Poll::Ready(inbox.last.take().map(|last| last.map(Frame::trailers).map_err(BodyError::http)));
+        }
+        let data = Bytes::from(std::mem::take(&mut inbox.data));
+        drop(inbox);
+        self.remaining = self.remaining.map(|remaining| remaining.saturating_sub(data.len() as u64));
+        // This fails only for a stream that is already closed.
+        let _closed = self.flow_control.release_capacity(data.len());
+        Poll::Ready(Some(Ok(Frame::data(data))))
     }
 }
 
 impl Body for ReceivedBody {
-    type Data = bytes::Bytes;
+    type Data = Bytes;
     type Error = BodyError;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Polled {
-        let frame = ready!(Pin::new(&mut self.incoming).poll_frame(cx)).transpose()?;
-        match &frame {
-            Some(frame) => self.has_trailers = frame.is_trailers(),
-            // hyper reports a stream that was reset with NO_ERROR as a normal end, even without END_STREAM.
-            None if self.version == Version::HTTP_2 && !self.is_end_stream() => {
-                return Poll::Ready(Some(Err(BodyError::Truncated)));
+        match &mut self.0 {
+            Kind::Empty => Poll::Ready(None),
+            Kind::Http1(incoming) => {
+                let polled = Pin::new(incoming).poll_frame(cx).map_err(BodyError::http);
+                if matches!(&polled, Poll::Ready(Some(Ok(frame))) if frame.is_trailers()) {
+                    self.0 = Kind::Empty;
+                }
+                polled
             }
-            None => {}
+            Kind::Http2(body) => body.poll_frame(cx),
         }
-        Poll::Ready(frame.map(Ok))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.has_trailers || self.incoming.is_end_stream()
+        match &self.0 {
+            Kind::Empty => true,
+            Kind::Http1(incoming) => incoming.is_end_stream(),
+            Kind::Http2(body) => {
+                let inbox = body.inbox.lock();
+                inbox.is_closed && inbox.data.is_empty() && inbox.last.is_none()
+            }
+        }
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.incoming.size_hint()
+        match &self.0 {
+            Kind::Empty => SizeHint::with_exact(0),
+            Kind::Http1(incoming) => incoming.size_hint(),
+            Kind::Http2(body) => body.remaining.map_or_else(SizeHint::new, SizeHint::with_exact),
+        }
     }
 }

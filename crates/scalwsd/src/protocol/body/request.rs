@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::request::Parts;
 use http_body_util::BodyExt;
-use hyper::body::{Body, Frame, Incoming, SizeHint};
+use hyper::body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -239,8 +239,8 @@ pub struct UnreadBody {
 
 impl UnreadBody {
     /// Wraps the body of a request. `read_timeout` applies between two reads while the body is being buffered.
-    pub fn new(incoming: Incoming, head: &Parts, read_timeout: Duration) -> UnreadBody {
-        let incoming = Some(ReceivedBody::new(incoming, head.version)).filter(|incoming| !incoming.is_end_stream());
+    pub fn new(incoming: ReceivedBody, head: &Parts, read_timeout: Duration) -> UnreadBody {
+        let incoming = Some(incoming).filter(|incoming| !incoming.is_end_stream());
         let awaits_continue = incoming.is_some() && head.headers.contains_key(http::header::EXPECT);
         UnreadBody { incoming, awaits_continue, read_timeout }
     }

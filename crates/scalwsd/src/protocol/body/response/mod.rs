@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use http::Response;
 use http_body_util::{BodyExt, Limited};
-use hyper::body::{Body, Frame, Incoming, SizeHint};
+use hyper::body::{Body, Frame, SizeHint};
 use tokio::time::{Instant, Sleep};
 
 use super::BodyError;
@@ -76,19 +76,18 @@ impl ResponseBody {
 
     /// Wraps the body of an upstream response. An `idle_ms` of 0 disables the idle timeout.
     pub fn upstream(
-        response: Response<Incoming>,
+        response: Response<ReceivedBody>,
         idle_ms: u64,
         deadline: Option<Instant>,
         observer: Box<dyn BodyObserver>,
     ) -> Response<ResponseBody> {
-        let version = response.version();
         response.map(|incoming| {
             if incoming.is_end_stream() {
                 observer.on_end(0, true);
                 return ResponseBody::Fixed(None);
             }
             ResponseBody::Upstream(Box::new(UpstreamBody {
-                incoming: ReceivedBody::new(incoming, version),
+                incoming,
                 bytes: 0,
                 idle_ms,
                 deadline,
