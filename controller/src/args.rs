@@ -115,7 +115,8 @@ pub struct ReplicaArgs {
     /// How agents authenticate when they enroll.
     #[arg(long, value_enum, default_value_t = AgentAuth::JoinToken)]
     pub agent_auth: AgentAuth,
-    /// The fleet for classes without parameters. If it has no ProxyFleet, it uses --http and --https.
+    /// The fleet for classes without parameters. It needs a ProxyFleet with --agent-auth pod-token, or if a class names
+    /// it in its parameters. Otherwise it can run without one, on --http and --https.
     #[arg(long, value_name = "NAMESPACE/NAME", default_value = "scalws/default")]
     pub fleet: Named,
     /// The address to listen on for agents.
@@ -178,7 +179,11 @@ impl Args {
         if !self.supervised {
             let fleet = FleetName::new(&self.replica.fleet.namespace, &self.replica.fleet.name);
             let ports = FleetSettings { http_port: self.http, https_port: self.https };
-            settings.fleets = [(fleet.clone(), ports)].into();
+            settings.fleets = match self.replica.agent_auth {
+                AgentAuth::JoinToken => [(fleet.clone(), ports)].into(),
+                // Pods enroll through a ProxyFleet, so default settings could only reach the pods of a deleted one.
+                AgentAuth::PodToken => [].into(),
+            };
             settings.fleets_are_fixed = false;
             settings.default_fleet = fleet;
             settings.builtin_classes = false;
@@ -223,6 +228,15 @@ mod tests {
     #[test]
     fn the_command_line_is_sound() {
         Args::command().debug_assert();
+    }
+
+    #[test]
+    fn with_pod_tokens_the_default_fleet_needs_a_proxy_fleet() {
+        for (auth, fleets) in [("join-token", 1), ("pod-token", 0)] {
+            let line = format!("controller --source cluster --state s --socket s --ca-dir c --agent-auth {auth}");
+            let state = translate::ClusterState::new(Args::parse_from(line.split(' ')).settings());
+            assert_eq!(state.fleets().len(), fleets, "{auth}");
+        }
     }
 
     #[test]

@@ -142,9 +142,8 @@ fn check_agents(
         }
     }
     let missing = request.replicas.saturating_sub(awaited + unseen.len());
-    response.lagging.extend(
-        unseen.into_iter().map(|name| Lagging { agent: name.clone(), why: "the agent never connected".to_owned() }),
-    );
+    let why = if targets.is_empty() { "its ProxyFleet is missing or rejected" } else { "the agent never connected" };
+    response.lagging.extend(unseen.into_iter().map(|name| Lagging { agent: name.clone(), why: why.to_owned() }));
     if missing > 0 {
         let why = format!("{missing} of {} agents never connected", request.replicas);
         response.lagging.push(Lagging { agent: "(unknown)".to_owned(), why });

@@ -47,14 +47,12 @@ impl Service {
     pub(crate) async fn start(args: &Args, epoch: u64) -> anyhow::Result<Service> {
         let settings = args.settings();
         let mut registry = Registry::default();
-        let publisher = Publisher::new(settings.fleets.keys().cloned(), epoch, &mut registry);
+        let publisher = Publisher::new([settings.default_fleet.clone()], epoch, &mut registry);
         let metrics = metrics::register(&mut registry, &publisher);
         crate::telemetry::timeline::export::start(&args.traces, &publisher.timeline)?;
         if !args.expect_agent.is_empty() {
             let serving = |name: &String| (name.clone(), ProxyPod { node: String::new(), ready: true });
-            publisher
-                .report
-                .set_expected_pods(&settings.default_fleet, args.expect_agent.iter().map(serving).collect());
+            publisher.expect_agents(&settings.default_fleet, args.expect_agent.iter().map(serving).collect());
         }
         let source = open_source(args, &metrics.watches).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);

@@ -106,6 +106,11 @@ impl Fleets {
         self.declared.send_if_modified(|old| {
             let changed = **old != new;
             if changed {
+                for (name, now) in &new.fleets {
+                    if now.workload.is_none() && old.get(name).is_some_and(|before| before.workload.is_some()) {
+                        tracing::warn!(fleet = %name, "ProxyFleet deleted; the fleet continues with default settings");
+                    }
+                }
                 *old = Arc::new(new);
             }
             changed

@@ -186,7 +186,8 @@ mod tests {
 
         comes(&names[0]).await;
         let ended = FleetDelta { ended: true, ..FleetDelta::default() };
-        publisher.publish(Delta { fleets: [(names[0].clone(), ended)].into(), ..Delta::default() });
+        let fleets = [(names[0].clone(), ended), (names[1].clone(), FleetDelta::default())].into();
+        publisher.publish(Delta { fleets, ..Delta::default() });
         assert!(!stepped_down().await, "another leader would have no agents either");
 
         comes(&names[1]).await;

@@ -1,7 +1,7 @@
 //! Changes the fleets' desired state and records each change in the report and the timeline.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use config::{ObjectRef, ResourceId};
 use k8s_openapi::jiff::Timestamp;
@@ -14,7 +14,7 @@ use translate::{Change, Delta, FleetName, ObjectId};
 
 use crate::fleets::{Fleets, convert, quarantine};
 use crate::report::certificates::{self, Validity};
-use crate::report::{self, FleetReport, Report, SharedReport, StatusView};
+use crate::report::{self, ExpectedPods, FleetReport, Report, SharedReport, StatusView};
 use crate::telemetry::metrics::Registry;
 use crate::telemetry::timeline::{BatchTimer, Timeline};
 
@@ -30,12 +30,15 @@ pub struct Publisher {
     pub report: Arc<SharedReport>,
     /// The timing of changes.
     pub timeline: Arc<Timeline>,
+    /// The agents of `--expect-agent`, which are expected again when their fleet is restored.
+    expected: Arc<OnceLock<(FleetName, ExpectedPods)>>,
     changes: Counter,
     coalesced: Counter,
 }
 
 impl Publisher {
-    /// Creates empty fleets in `epoch` with their report and timeline, and registers their metrics.
+    /// Creates empty fleets in `epoch` with their report and timeline, and registers their metrics. The first
+    /// publication removes the fleets that it does not contain.
     pub fn new(names: impl IntoIterator<Item = FleetName>, epoch: u64, registry: &mut Registry) -> Publisher {
         let (fleets, timeline) = (Arc::new(Fleets::new(names, epoch)), Arc::new(Timeline::new(registry)));
         let mut report = Report::default();
@@ -46,7 +49,8 @@ impl Publisher {
         let mut counter = |name, help| registry.add(name, &[], help, Counter::default());
         let changes = counter("changes", "Object changes applied");
         let coalesced = counter("changes_coalesced", "Changes batched with an earlier one");
-        let publisher = Publisher { fleets, report: Arc::new(SharedReport::new(report)), timeline, changes, coalesced };
+        let report = Arc::new(SharedReport::new(report));
+        let publisher = Publisher { fleets, report, timeline, expected: Arc::default(), changes, coalesced };
         report::metrics::register(registry, publisher.status());
         publisher
     }
@@ -54,6 +58,12 @@ impl Publisher {
     /// Returns a handle for reading status.
     pub fn status(&self) -> StatusView {
         StatusView { report: Arc::clone(&self.report), fleets: Arc::clone(&self.fleets) }
+    }
+
+    /// Reports `agents` of a fleet as absent until they connect. Only the first call has an effect.
+    pub(crate) fn expect_agents(&self, fleet: &FleetName, agents: ExpectedPods) {
+        let (fleet, agents) = self.expected.get_or_init(|| (fleet.clone(), agents));
+        self.report.set_expected_pods(fleet, agents.clone());
     }
 
     /// Records a translated batch, and the objects that failed to translate. Call this before publishing its deltas.
@@ -88,17 +98,16 @@ impl Publisher {
             let mut publications = Vec::new();
             for (name, fleet_delta) in std::mem::take(&mut delta.fleets) {
                 if fleet_delta.ended {
-                    if self.fleets.remove(&name) {
-                        tracing::warn!(fleet = %name, "fleet removed; its proxies keep their configuration");
-                        report.remove_fleet(&name);
-                        self.timeline.remove_fleet(&name);
-                    }
+                    self.remove_fleet(report, &name);
                     continue;
                 }
                 let fleet = self.fleets.get(&name).unwrap_or_else(|| {
                     tracing::info!(fleet = %name, "fleet added");
                     let fleet = self.fleets.create(&name);
                     report.add_fleet(&name, fleet.with(|fleet| fleet.version()));
+                    if let Some((_, agents)) = self.expected.get().filter(|(fleet, _)| *fleet == name) {
+                        report.set_expected_pods(&name, agents.clone(), self.report.now_us());
+                    }
                     fleet
                 });
                 let puts = fleet_delta.puts.iter().map(|resource| resource.id.clone());
@@ -113,10 +122,11 @@ impl Publisher {
                 record(report, &name, publication, objects);
             }
             report.redrafted(redrafted);
-            // Publish empty fleets too, so that their agents become ready.
+            // An existing fleet has listeners, so these are missing or rejected. Publishing them empty would erase the
+            // configuration of their proxies.
             for (name, fleet) in self.fleets.all() {
                 if !fleet.with(|fleet| fleet.is_published()) {
-                    record(report, &name, self.publish_to(&fleet, FleetChange::default(), |_| ()), BTreeSet::new());
+                    self.remove_fleet(report, &name);
                 }
             }
             self.fleets.finish_initial_sync();
@@ -126,6 +136,14 @@ impl Publisher {
             certificates.into_iter().map(|(key, put)| (key, put.as_ref().and_then(Validity::of))).collect();
         if !dates.is_empty() {
             self.report.update(|report| report.set_certificates(dates, Timestamp::now().as_second()));
+        }
+    }
+
+    fn remove_fleet(&self, report: &mut Report, name: &FleetName) {
+        if self.fleets.remove(name) {
+            tracing::warn!(fleet = %name, "fleet removed; its proxies keep their configuration");
+            report.remove_fleet(name);
+            self.timeline.remove_fleet(name);
         }
     }
 

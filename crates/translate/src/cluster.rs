@@ -64,11 +64,11 @@ pub struct FleetSettings {
 /// Settings from the command line, which tenants cannot change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// Fleets that exist without a ProxyFleet.
+    /// Fleets that exist without a ProxyFleet. `default_fleet` does so only while no class names it in its parameters.
     pub fleets: BTreeMap<FleetName, FleetSettings>,
     /// Whether the ports in `fleets` override those of a ProxyFleet with the same name, because they are already bound.
     pub fleets_are_fixed: bool,
-    /// Forces `tenancy.crossNamespacePaths` on for the fleets in `fleets`.
+    /// Forces `tenancy.crossNamespacePaths` on for `default_fleet`.
     pub cross_namespace_paths: bool,
     /// The fleet of classes without parameters.
     pub default_fleet: FleetName,

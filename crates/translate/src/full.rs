@@ -6,6 +6,7 @@ use std::sync::Arc;
 use config::CertificateName;
 
 use crate::cluster::ClusterState;
+use crate::gateway;
 use crate::ingress::claims::Registration;
 use crate::ingress::{admission, canary, hosts, output, parse};
 use crate::model::{Draft, FleetConfig, HostKey, SharedResources, Translation};
@@ -14,7 +15,6 @@ use crate::references::certificate::{self, CertificateState};
 use crate::references::files::Files;
 use crate::references::pool;
 use crate::stages::{Key, Stages, Unit, View, annotation_reads, emit, fleet_reads};
-use crate::{fleet, gateway};
 
 /// Translates a cluster state from scratch. [`crate::Engine`] reaches the same result incrementally.
 pub fn translate(cluster: &ClusterState) -> Translation {
@@ -89,7 +89,7 @@ fn fleets(cluster: &ClusterState, stages: &mut Stages, translation: &mut Transla
     for name in cluster.fleet_names() {
         let unit = Unit::Fleet(name.clone());
         let view = View::new(cluster, stages, &unit);
-        let Some(state) = fleet::state(cluster.settings(), &name, view.proxy_fleet(&name)) else { continue };
+        let Some(state) = view.read_fleet(&name) else { continue };
         if state.settings().is_some() {
             translation.fleets.entry(name.clone()).or_default();
         }

@@ -298,6 +298,23 @@ fn is_logged_and_written_once(leader: &Pod) -> Result<()> {
     Ok(())
 }
 
+/// Checks that the chart's fleet, which is also `--fleet`, never falls back to default settings.
+fn a_deleted_default_fleet_keeps_its_configuration(fixture: &mut Fixture, pair: &Pair) -> Result<()> {
+    let is_gone = |fixture: &Fixture| {
+        let config = fixture.controllers[0].view("/debug/config")?;
+        let fleets = config["fleets"].as_array().context("no fleets")?;
+        Ok(fleets.iter().map(|fleet| &fleet["name"]).eq(["proxies/default", "tenant/default"]))
+    };
+    fixture.plane.kubectl(&["delete", "proxyfleet", "default", "--namespace", HOME])?;
+    fixture.until("the fleet is removed", || is_gone(fixture))?;
+    fixture.plane.kubectl(&["delete", "ingressclass", FLEETS[0].class])?;
+    fixture.controllers.clear();
+    fixture.controller()?;
+    fixture.until("a new controller does not restore it, even without its class", || is_gone(fixture))?;
+    let host = FLEETS[0].host();
+    fixture.runtime.block_on(Connection::open_tls(FLEETS[0].https, &host, &pair.certificate)).map(drop)
+}
+
 /// Collects all observable output.
 fn outputs(fixture: &Fixture) -> Result<Vec<Artifact>> {
     let mut seen = files(fixture.dir.path())?;
@@ -382,7 +399,7 @@ fn two_fleets_trust_the_same_controllers_and_no_secret_shows_outside_of_its_flee
             && bundle_from_pem(&ca_bundle)?.len() == 1)
     })?;
     fixture.record_ca_keys("at the end")?;
-    fixture.rotate("fourth")?;
+    let fourth = fixture.rotate("fourth")?;
 
     is_logged_and_written_once(&fixture.controllers[0])?;
 
@@ -406,5 +423,5 @@ fn two_fleets_trust_the_same_controllers_and_no_secret_shows_outside_of_its_flee
     ensure!(quiet.is_none(), "trace logging is off in {:?}", quiet.map(|(place, _)| place));
     let bytes = search.none_in(&seen)?;
     eprintln!("{bytes} bytes of {} outputs, no secret in them", seen.len());
-    Ok(())
+    a_deleted_default_fleet_keeps_its_configuration(&mut fixture, &fourth[0])
 }

@@ -2,12 +2,15 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use e2e::http_client::get;
 use e2e::operator::Operator;
 use e2e::process::{Options, Up};
 use e2e::shop::{Shop, ingress};
 use serde_json::Value;
+use testkit::until;
 
 /// An unreachable cluster.
 const KUBECONFIG: &str = "
@@ -58,6 +61,48 @@ fn unserved_objects_are_reported_and_never_live() -> Result<()> {
     up.stop()?;
     operator.run("why Ingress/shop/first --state .scalws", 4, &["is not running"])?;
     operator.dump("dump --state .scalws", &[("missing.txt", "status.json"), ("check.txt", "FAILED")]).map(drop)
+}
+
+const CLASS: &str = "
+{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: named}, spec: {controller: scalws.io/ingress-controller,
+  parameters: {apiGroup: scalws.io, kind: ProxyFleet, scope: Namespace, namespace: scalws, name: default}}}
+";
+
+fn fleet(spec: &str) -> String {
+    format!(
+        "{{apiVersion: scalws.io/v1alpha1, kind: ProxyFleet, metadata: {{name: default, namespace: scalws}}, \
+         spec: {{workload: {{kind: Deployment, name: local}}, {spec}}}}}"
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_or_rejected_default_fleet_keeps_its_access_control_and_is_not_live() -> Result<()> {
+    let (shop, operator, up) = start()?;
+    let status = async || anyhow::Ok(get(up.file().http, "first.example.com", "/").await?.status);
+    let fails = |line, text| until(Duration::from_secs(30), text, || Ok(operator.run(line, 1, &[text]).is_ok()));
+    shop.write("fleet.yaml", &fleet("ingress: {defaults: {allowlistSourceRange: [10.0.0.0/8]}}"))?;
+    shop.write("named.yaml", CLASS)?;
+    up.wait()?;
+    assert_eq!(status().await?, 403);
+
+    shop.write("fleet.yaml", &fleet("listeners: []"))?;
+    fails("why proxyfleet/default -n scalws", "is NOT LIVE: it is refused")?;
+    fails("wait --timeout 1s", "its ProxyFleet is missing or rejected")?;
+    assert_eq!(status().await?, 403);
+
+    shop.remove("fleet.yaml")?;
+    for _ in ["before a restart", "after it"] {
+        fails("why ingress/first -n shop", "ProxyFleet scalws/default, which does not exist")?;
+        ensure!(up.status()?["fleets"] == Value::Array(Vec::new()), "an empty fleet would erase the configuration");
+        assert_eq!(status().await?, 403);
+        up.restart("scalws-controller", "")?;
+    }
+
+    shop.write("fleet.yaml", &fleet("ingress: {}"))?;
+    up.wait()?;
+    operator.run("why ingress/first -n shop", 0, &["is live on 2 of 2"])?;
+    assert_eq!(status().await?, 200);
+    up.stop()
 }
 
 #[test]

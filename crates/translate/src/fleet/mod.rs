@@ -75,17 +75,32 @@ pub(crate) fn settings(fleet: &ProxyFleet) -> Result<FleetSettings, Finding> {
     }
 }
 
-/// Combines the command line with the ProxyFleet. Returns `None` if neither declares the fleet.
-pub(crate) fn state(global: &Settings, name: &FleetName, object: Option<&ProxyFleet>) -> Option<FleetState> {
-    let fixed = global.fleets.get(name).copied();
+/// Combines the command line with the ProxyFleet. Returns `None` if the fleet does not exist.
+pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetState> {
+    let (global, object) = (cluster.settings(), cluster.proxy_fleet(name));
+    let flags = global.fleets.get(name).copied();
     let usable = |ports, public| FleetState::Usable(ports, Arc::new(Rules::new(global, name, object, public)));
-    match (object, fixed) {
-        (Some(_), Some(fixed)) if global.fleets_are_fixed => Some(usable(fixed, fixed)),
+    match (object.map(settings), flags) {
+        (Some(Err(_)), _) => Some(FleetState::Refused),
+        (Some(Ok(_)), Some(fixed)) if global.fleets_are_fixed => Some(usable(fixed, fixed)),
         // Pods are behind a Service, so their ports must not appear in redirects.
-        (Some(object), _) => Some(settings(object).map_or(FleetState::Refused, |ports| usable(ports, DEFAULT))),
-        (None, Some(fixed)) => Some(usable(fixed, fixed)),
-        (None, None) => None,
+        (Some(Ok(ports)), _) => Some(usable(ports, DEFAULT)),
+        // Falling back to default settings would drop the access control of a deleted ProxyFleet.
+        (None, _) if *name == global.default_fleet && is_in_class_parameters(cluster, name) => None,
+        (None, flags) => flags.map(|ports| usable(ports, ports)),
     }
+}
+
+/// Returns whether a class names the ProxyFleet in its parameters, rather than selecting it by having none.
+fn is_in_class_parameters(cluster: &ClusterState, name: &FleetName) -> bool {
+    let has_parameters = |class: &&Object| match class {
+        Object::IngressClass(class) => class.spec.parameters.is_some(),
+        Object::Gateway(GatewayObject { spec: GatewayObjectSpec::GatewayClass(class), .. }) => {
+            class.parameters_ref.is_some()
+        }
+        _ => false,
+    };
+    cluster.classes().filter(has_parameters).any(|class| named_by(cluster.settings(), class).as_ref() == Some(name))
 }
 
 /// Returns the status of a ProxyFleet. `findings` are those about its settings.
@@ -122,10 +137,9 @@ fn draft(
             ),
         ));
     }
-    let refused = declared.as_ref().err().filter(|_| usable.is_none()).map(|finding| finding.message.clone());
-    let accepted = match refused {
-        None => condition("Accepted", true, "Accepted", "the fleet is accepted".to_owned()),
-        Some(message) => condition("Accepted", false, "InvalidListeners", message),
+    let accepted = match declared {
+        Ok(_) => condition("Accepted", true, "Accepted", "the fleet is accepted".to_owned()),
+        Err(finding) => condition("Accepted", false, "InvalidListeners", finding.message),
     };
     let named = if consented {
         condition("Consented", true, "NamedByClass", "a class references the fleet".to_owned())
@@ -169,7 +183,7 @@ impl ClusterState {
     pub fn fleets(&self) -> BTreeMap<FleetName, Option<Workload>> {
         let declared = self.fleet_names().into_iter().filter_map(|name| {
             let object = self.proxy_fleet(&name);
-            let state = state(self.settings(), &name, object)?;
+            let state = state(self, &name)?;
             matches!(state, FleetState::Usable(..)).then(|| (name, object.map(|object| object.spec.workload.clone())))
         });
         declared.collect()

@@ -46,7 +46,7 @@ impl Rules {
         public: FleetSettings,
     ) -> Rules {
         let mut settings = object.map(|object| (*object.spec.ingress).clone()).unwrap_or_default();
-        settings.tenancy.cross_namespace_paths |= global.cross_namespace_paths && global.fleets.contains_key(name);
+        settings.tenancy.cross_namespace_paths |= global.cross_namespace_paths && *name == global.default_fleet;
         let mut bad = object.map(|object| object.bad_settings.to_vec()).unwrap_or_default();
         let global_auth = settings.global_auth.as_ref().map(External::global).transpose().unwrap_or_else(|why| {
             bad.insert(0, BadSetting { field: "spec.ingress.globalAuth".to_owned(), why, guards: true });

@@ -46,7 +46,7 @@ impl<'a> View<'a> {
         }
     }
 
-    pub(crate) fn proxy_fleet(&self, name: &FleetName) -> Option<&'a ProxyFleet> {
+    fn proxy_fleet(&self, name: &FleetName) -> Option<&'a ProxyFleet> {
         self.reads(|| Key::ProxyFleet(name.clone()));
         self.cluster.proxy_fleet(name)
     }
@@ -65,6 +65,12 @@ impl<'a> View<'a> {
 
     pub(crate) fn choose_tls(&self, key: &NamespacedName) -> Option<TlsChoices> {
         Some(tls::choose(self, self.parsed(key)?))
+    }
+
+    pub(crate) fn read_fleet(&self, name: &FleetName) -> Option<FleetState> {
+        self.reads(|| Key::ProxyFleet(name.clone()));
+        self.reads(|| Key::Consent(name.clone()));
+        fleet::state(self.cluster, name)
     }
 
     pub(crate) fn fleet_output(&self, name: &FleetName) -> (Option<FleetOutput>, Option<Arc<Draft>>) {

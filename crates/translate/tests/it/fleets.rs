@@ -4,7 +4,9 @@ use config::{Kind, ObjectRef};
 use proptest::collection::vec;
 use proptest::sample::select;
 use serde_json::{Value, json};
-use translate::{Change, Delta, Engine, FleetDelta, FleetName, Served, Settings, Translation, translate};
+use translate::{
+    Change, Delta, Engine, FleetDelta, FleetName, FleetSettings, Served, Settings, Translation, translate,
+};
 
 use crate::support::{self, object};
 
@@ -117,6 +119,34 @@ fn deleting_a_fleet_sends_no_removals() {
     assert!(!engine.cluster().fleets().contains_key(&named("first")));
     let again = apply(&mut engine, "first", vec![fleet("first", None)]);
     assert_eq!(again.puts.len(), 2 + 3 * 3 + 1, "all of it comes again");
+}
+
+#[test]
+fn the_default_fleet_does_not_outlive_a_proxy_fleet_that_a_class_names() {
+    let gateway_class = put(json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass", "metadata": {"name": "named"},
+        "spec": {"controllerName": gateway_types::GATEWAY_CONTROLLER, "parametersRef":
+            {"group": "scalws.io", "kind": "ProxyFleet", "namespace": "proxies", "name": "first"}},
+    }));
+    for naming in [class("named", Some("first")), gateway_class] {
+        for fleets_are_fixed in [false, true] {
+            let fleets = [(named("first"), FleetSettings { http_port: 80, https_port: 443 })].into();
+            let mut engine =
+                Engine::new(Settings { fleets, fleets_are_fixed, default_fleet: named("first"), ..settings() });
+            let delta = apply(&mut engine, "first", vec![class("plain", None), ingress("web", "plain", "a.example")]);
+            assert!(!delta.puts.is_empty(), "a class without parameters needs no ProxyFleet");
+
+            let protected = with_settings(443, json!({"defaults": {"allowlistSourceRange": ["10.0.0.0/8"]}}));
+            apply(&mut engine, "first", vec![naming.clone(), protected.clone()]);
+            for loss in [delete_fleet("first"), fleet("first", Some((80, 80)))] {
+                let delta = apply(&mut engine, "first", vec![loss]);
+                assert_eq!(delta, FleetDelta { ended: true, ..FleetDelta::default() });
+                assert_eq!(served(&engine.translation(), "web"), Served::Refused);
+                assert!(engine.cluster().fleets().is_empty());
+                assert!(!apply(&mut engine, "first", vec![protected.clone()]).puts.is_empty());
+            }
+        }
+    }
 }
 
 #[test]

@@ -9,8 +9,7 @@ use crate::stages::{Key, Unit, View};
 
 impl Engine {
     pub(super) fn fleet(&mut self, unit: &Unit, name: &FleetName) {
-        let view = View::new(&self.cluster, &self.stages, unit);
-        let new = fleet::state(self.cluster.settings(), name, view.proxy_fleet(name));
+        let new = View::new(&self.cluster, &self.stages, unit).read_fleet(name);
         let old = match &new {
             Some(new) => self.stages.fleets.insert(name.clone(), new.clone()),
             None => self.stages.fleets.remove(name),
