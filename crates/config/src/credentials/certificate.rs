@@ -47,10 +47,7 @@ impl CertificateBody {
     pub fn leaf(&self) -> Result<Leaf, String> {
         let der = self.certificates().next().ok_or(EMPTY)??;
         let (_, leaf) = X509Certificate::from_der(&der).map_err(|_| "chain: failed to parse the leaf certificate")?;
-        let extension = leaf.subject_alternative_name().ok().flatten();
-        let names = extension.iter().flat_map(|extension| &extension.value.general_names).filter_map(domain);
-        let (not_before, not_after) = (leaf.validity().not_before.timestamp(), leaf.validity().not_after.timestamp());
-        Ok(Leaf { names: names.collect(), not_before, not_after })
+        Ok(Leaf::of(&leaf))
     }
 
     fn certificates(&self) -> impl Iterator<Item = Result<CertificateDer<'static>, String>> {
@@ -67,6 +64,14 @@ fn domain(name: &GeneralName<'_>) -> Option<Domain> {
 }
 
 impl Leaf {
+    /// Extracts the names and validity period of a parsed certificate.
+    pub fn of(leaf: &X509Certificate<'_>) -> Leaf {
+        let extension = leaf.subject_alternative_name().ok().flatten();
+        let names = extension.iter().flat_map(|extension| &extension.value.general_names).filter_map(domain);
+        let (not_before, not_after) = (leaf.validity().not_before.timestamp(), leaf.validity().not_after.timestamp());
+        Leaf { names: names.collect(), not_before, not_after }
+    }
+
     /// Returns whether the certificate is valid for `domain`. A leading `*` matches one label (RFC 9525 section 6.3); a
     /// wildcard domain requires the same wildcard in the certificate.
     pub fn covers(&self, domain: &Domain) -> bool {

@@ -49,7 +49,10 @@ impl Pool<'_> {
         let tls = match &body.tls {
             None => String::new(),
             Some(tls) if tls.insecure_skip_verify => ", TLS NOT verified".to_owned(),
-            Some(tls) => format!(", TLS verified as {}", tls.server_name),
+            Some(tls) => {
+                let issuer = if tls.ca_bundle.is_some() { "the CA in proxy-ssl-secret" } else { "a public CA" };
+                format!(", TLS: requires a certificate for {} from {issuer}", tls.server_name)
+            }
         };
         format!("{members}{}{tls}", if body.protocol == UpstreamProtocol::H2 { ", HTTP/2" } else { "" })
     }

@@ -1,13 +1,17 @@
 //! Finds the Ingresses affected by backend certificate verification, which ingress-nginx skips by default.
 
 use config::{BackendTls, Body, Kind, State};
-use translate::{Draft, Translation};
+use translate::{Draft, Translation, reasons};
 
 use super::ingress::NginxIngress;
 use super::report::{Compatibility, Remark};
 
 /// The topic of these remarks.
 pub(super) const BACKEND_TLS: &str = "backend-tls";
+
+/// The findings that these remarks replace.
+pub(super) const REASONS: [&str; 3] =
+    [reasons::BACKEND_CA_MISSING, reasons::BACKEND_NAME_MISMATCH, reasons::BACKEND_NAME_DEFAULT];
 
 const FIX: &str = "or requests fail. For a backend, set proxy-ssl-name and proxy-ssl-secret; or set proxy-ssl-verify to off and \
  list the namespace in tenancy.unverifiedBackends";

@@ -61,7 +61,7 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>
                     .findings
                     .iter()
                     // The remarks on backend TLS below say the same.
-                    .filter(|finding| finding.reason != reasons::BACKEND_CA_MISSING)
+                    .filter(|finding| !backend_tls::REASONS.contains(&finding.reason))
                     .map(|finding| remark(finding, index.shares_a_host(ingress), &settings.annotations_prefix)),
             );
             remarks.extend(backend_tls::remarks(ingress, index.inherits_tls(ingress), draft, &translation));

@@ -105,12 +105,22 @@ impl MemberTls {
     }
 }
 
-/// Describes a handshake error for the access log.
+/// Describes a handshake error for the access log, with the fix if verification failed.
 fn reason(error: &std::io::Error) -> String {
-    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-        Some(Error::InvalidCertificate(CertificateError::Other(why))) => format!("invalid peer certificate: {why}"),
-        // The error may contain names from the member's certificate.
-        _ => config::text::sanitize(&error.to_string(), 300),
+    use CertificateError::{Expired, ExpiredContext, NotValidForName, NotValidForNameContext, Other};
+    const SET_CA: &str = "for an Ingress backend, set proxy-ssl-secret to a Secret with the ca.crt that validates it";
+    // The error may contain names from the member's certificate.
+    let text = config::text::sanitize(&error.to_string(), 300);
+    let Some(Error::InvalidCertificate(why)) = error.get_ref().and_then(|inner| inner.downcast_ref()) else {
+        return text;
+    };
+    match why {
+        NotValidForName | NotValidForNameContext { .. } => {
+            format!("{text}; for an Ingress backend, set proxy-ssl-name to a name in its certificate")
+        }
+        Expired | ExpiredContext { .. } => format!("{text}; renew it"),
+        Other(why) => format!("invalid peer certificate: {why}; {SET_CA}"),
+        _ => format!("{text}; {SET_CA}"),
     }
 }
 

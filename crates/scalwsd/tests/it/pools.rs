@@ -119,6 +119,8 @@ async fn upstream_certificates_are_verified_and_failures_are_logged() {
         (&[&leaf][..], good.clone(), None),
         (&[&leaf], named("127.0.0.1", good.clone()), None),
         (&[&leaf], named("other", good.clone()), Some("not valid for name")),
+        (&[&leaf], named("other", good.clone()), Some("set proxy-ssl-name")),
+        (&[&leaf], trusting(&fixture, &own.pem()), Some("set proxy-ssl-secret")),
         (&[&leaf], BackendTls { ca_bundle: None, ..good.clone() }, Some("TLS handshake with")),
         (&[&leaf], trusting(&fixture, &own.pem()), Some("UnknownIssuer")),
         (&[&old], good.clone(), Some("Expired")),

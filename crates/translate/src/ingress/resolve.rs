@@ -2,7 +2,9 @@
 //!
 //! A missing or invalid object rejects the whole Ingress until it is fixed.
 
-use config::{BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, PolicyBody};
+use std::sync::Arc;
+
+use config::{BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, Leaf, PolicyBody};
 
 use super::annotations::{Annotations, Basic, ClientCertificates, External, Rejection, header_template};
 use super::parse::Parsed;
@@ -28,6 +30,8 @@ pub(crate) struct ResolvedAnnotations {
     pub(crate) hosts_without_passthrough_backend: Vec<Domain>,
     pub(crate) response_headers: Vec<(String, String)>,
     pub(crate) backend_ca_bundle: Option<SecretFile>,
+    /// See [`Files::pinned`].
+    pub(crate) backend_pinned: Option<Arc<[Leaf]>>,
     pub(crate) backend_certificate: Option<CertificateName>,
     /// All routes use one policy, so that they share its rate limits.
     pub(crate) policy: Option<Policy>,
@@ -43,6 +47,7 @@ pub(crate) static NONE: ResolvedAnnotations = ResolvedAnnotations {
     hosts_without_passthrough_backend: Vec::new(),
     response_headers: Vec::new(),
     backend_ca_bundle: None,
+    backend_pinned: None,
     backend_certificate: None,
     policy: None,
     policy_without_auth: None,
@@ -138,6 +143,7 @@ impl<'a> Resolver<'a> {
     fn backend_tls(&mut self, secret: &NamespacedName) -> Result<(), String> {
         let files = self.files(secret)?;
         self.found.backend_ca_bundle = files.ca_bundle.clone().transpose().map_err(|why| unusable(secret, &why))?;
+        self.found.backend_pinned.clone_from(&files.pinned);
         if files.has_private_key {
             if let CertificateState::Invalid(why) = self.view.certificate(secret) {
                 return Err(unusable(secret, why));

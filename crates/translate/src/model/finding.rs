@@ -111,8 +111,12 @@ reasons! {
     PORT_BY_TARGET = "PortByTarget";
     /// An ExternalName Service points to a forbidden name.
     EXTERNAL_NAME_REFUSED = "ExternalNameRefused";
-    /// A TLS backend has no CA bundle, and no public CA issues certificates for its name.
+    /// An upstream TLS server is verified against public CAs, but is in the cluster or has a private name.
     BACKEND_CA_MISSING = "BackendCAMissing";
+    /// The server certificates in `proxy-ssl-secret` do not cover the name that is verified.
+    BACKEND_NAME_MISMATCH = "BackendNameMismatch";
+    /// A TLS backend has a CA bundle but no `proxy-ssl-name`, so a default name is verified.
+    BACKEND_NAME_DEFAULT = "BackendNameDefault";
     /// The backend is not a Service.
     RESOURCE_BACKEND = "ResourceBackendUnsupported";
     /// Endpoints with forbidden addresses were excluded.

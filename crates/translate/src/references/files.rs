@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use config::{CaBundleError, ParsedCaBundle};
+use config::{CaBundleError, Leaf, ParsedCaBundle};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::pem;
 use crate::model::SecretFile;
@@ -21,6 +22,8 @@ pub(crate) struct Files {
     pub(crate) user_map: Result<Users, String>,
     /// From `ca.crt` and `ca.crl`; `None` without `ca.crt`.
     pub(crate) ca_bundle: Option<Result<SecretFile, String>>,
+    /// The names in `ca.crt` if it holds only server certificates, which a backend must then present itself.
+    pub(crate) pinned: Option<Arc<[Leaf]>>,
     pub(crate) has_private_key: bool,
 }
 
@@ -47,6 +50,7 @@ impl Files {
             htpasswd: value("auth").ok_or_else(no_key).and_then(htpasswd),
             user_map: users(by_key, secret.other_values),
             ca_bundle: value("ca.crt").map(|bytes| ca_bundle(bytes, value("ca.crl"))),
+            pinned: value("ca.crt").and_then(server_certificates),
             has_private_key: value("tls.key").is_some(),
         })
     }
@@ -94,6 +98,18 @@ fn ca_bundle(certificates: &[u8], revoked: Option<&[u8]>) -> Result<SecretFile, 
     }
 }
 
+/// Returns `None` if any certificate may be a CA. `openssl req -x509` sets `CA:TRUE` on server certificates too, so the
+/// test is that it has DNS names and lacks `keyCertSign` (RFC 5280 section 4.2.1.3).
+fn server_certificates(bytes: &[u8]) -> Option<Arc<[Leaf]>> {
+    let blocks = pem::parse(bytes).ok()?;
+    let leaves = blocks.iter().filter(|block| block.label == "CERTIFICATE").map(|block| {
+        let (_, certificate) = X509Certificate::from_der(&block.der).ok()?;
+        let signs = certificate.key_usage().ok()?.is_some_and(|usage| usage.value.key_cert_sign());
+        Some(Leaf::of(&certificate)).filter(|leaf| !signs && !leaf.names.is_empty())
+    });
+    leaves.collect()
+}
+
 /// Appends the PEM blocks with `label` to `text`. Fails if there are none.
 fn blocks(key: &str, bytes: &[u8], label: &str, text: &mut String) -> Result<(), String> {
     let mut blocks = pem::parse(bytes).map_err(|why| format!("{key}: {why}"))?;
@@ -113,6 +129,21 @@ fn file(bytes: Vec<u8>) -> Result<SecretFile, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_bundle_without_a_ca_is_pinned() {
+        use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, KeyUsagePurpose::KeyCertSign};
+        let pem = |names: &[&str], key_usages| {
+            let mut params = CertificateParams::new(Vec::from_iter(names.iter().map(|&name| name.into()))).unwrap();
+            (params.is_ca, params.key_usages) = (IsCa::Ca(BasicConstraints::Unconstrained), key_usages);
+            params.self_signed(&KeyPair::generate().unwrap()).unwrap().pem()
+        };
+        let (server, named_ca) = (pem(&["a.x.io"], vec![]), pem(&["kubernetes"], vec![KeyCertSign]));
+        assert_eq!(server_certificates(server.as_bytes()).unwrap()[0].names, ["a.x.io".parse().unwrap()]);
+        for bundle in [pem(&[], vec![]), server + &named_ca, named_ca] {
+            assert_eq!(server_certificates(bundle.as_bytes()), None);
+        }
+    }
 
     #[test]
     fn a_private_key_is_stripped_from_the_ca_bundle() {

@@ -4,7 +4,8 @@
 //!
 //! - `services`: endpoint addresses, behind port 80 (`http`) with target port 8080.
 //! - `certificates`: TLS Secrets, by the names that they cover.
-//! - `secrets`, `configMaps`: values; `CERTIFICATE` and `KEY` are replaced by a generated pair.
+//! - `secrets`, `configMaps`: values; `CERTIFICATE` and `KEY` are replaced by a generated pair, and `CA` by a
+//!   certificate without names.
 //! - `fleet` (`spec.ingress`), `ingresses` (short form, annotations without prefix) and `objects` (manifests).
 //!
 //! Each part of `expect` must match exactly, and unlisted findings fail. `actions`, `resources` and `needs` match
@@ -76,6 +77,7 @@ fn referenced_objects(story: &Value) -> Vec<Value> {
             for value in data.as_object_mut().unwrap().values_mut() {
                 match value.as_str() {
                     Some("CERTIFICATE") => *value = json!(chain),
+                    Some("CA") => *value = json!(support::certificate(&[]).0),
                     Some("KEY") => *value = json!(key),
                     _ => {}
                 }

@@ -35,9 +35,42 @@ stories:
     expect:
       resources: {pool/...: {tls: {insecureSkipVerify: null}}, pool/demo/...: {tls: {insecureSkipVerify: true}}}
       findings: [Ingress/demo/a Warning BackendCAMissing]
-  only a CA bundle:
+  a public name for endpoints in the cluster:
+    ingresses:
+    - {name: demo/a, annotations: {backend-protocol: HTTPS, proxy-ssl-name: a.y.io}, rules: [h.x.io /a Prefix web:80]}
+    - {name: demo/b, annotations: {backend-protocol: GRPCS, upstream-vhost: b.y.io}, rules: [h.x.io /b Prefix web:80]}
+    expect:
+      findings:
+      - Ingress/demo/a Warning BackendCAMissing ... a.y.io, so requests return 502 unless it is from a public CA; set proxy-ssl-secret
+      - Ingress/demo/b Warning BackendCAMissing ... b.y.io, so requests return 502 unless it is from a public CA; set proxy-ssl-secret
+  a private name in an HTTPS URL:
+    fleet: {tenancy: {unverifiedBackends: [demo]}}
+    ingresses:
+    - {name: demo/a, annotations: {auth-url: "https://sso.demo.svc/"}, rules: [h.x.io /a Prefix web:80]}
+    - {name: demo/b, annotations: {mirror-target: "https://copy.demo.svc/"}, rules: [h.x.io /b Prefix web:80]}
+    - {name: demo/c, annotations: {auth-url: "https://sso.demo.svc/", proxy-ssl-verify: "off"}, rules: [h.x.io /c Prefix web:80]}
+    - {name: demo/d, annotations: {auth-url: "http://sso.demo.svc/", mirror-target: "https://copy.y.io/"}, rules: [h.x.io /d Prefix web:80]}
+    expect:
+      findings: [Ingress/demo/a Warning BackendCAMissing ... return 500, Ingress/demo/b Warning BackendCAMissing ... is mirrored]
+  only a server certificate, for the name trust:
     secrets: {demo/trust: {ca.crt: CERTIFICATE}}
-    expect: {resources: {pool/...: {tls: {caBundle: "...", clientCertificate: null}}}, findings: []}
+    ingresses:
+    - {name: demo/a, annotations: {backend-protocol: HTTPS, proxy-ssl-secret: trust}, rules: [h.x.io /a Prefix web:80]}
+    - {name: demo/b, annotations: {backend-protocol: HTTPS, proxy-ssl-secret: trust, proxy-ssl-name: b.y.io}, rules: [h.x.io /b Prefix web:80]}
+    - {name: demo/c, annotations: {backend-protocol: HTTPS, proxy-ssl-secret: trust, proxy-ssl-name: trust}, rules: [h.x.io /c Prefix web:80]}
+    expect:
+      resources: {pool/...: {tls: {caBundle: "...", clientCertificate: null}}}
+      findings:
+      - Ingress/demo/a Warning BackendNameMismatch ... web.demo.svc, so requests return 502; set proxy-ssl-name to a name that it covers, such as trust
+      - Ingress/demo/b Warning BackendNameMismatch ... b.y.io
+  only a CA:
+    secrets: {demo/trust: {ca.crt: CA}}
+    ingresses:
+    - {name: demo/a, annotations: {backend-protocol: HTTPS, proxy-ssl-secret: trust}, rules: [h.x.io /a Prefix web:80]}
+    - {name: demo/b, annotations: {backend-protocol: HTTPS, proxy-ssl-secret: trust, proxy-ssl-name: b.y.io}, rules: [h.x.io /b Prefix web:80]}
+    expect:
+      served: {Ingress/demo/a: Full, Ingress/demo/b: Full}
+      findings: [Ingress/demo/a Note BackendNameDefault ... valid for web.demo.svc]
   a client certificate:
     secrets: {demo/trust: {ca.crt: "", tls.crt: CERTIFICATE, tls.key: KEY}}
     expect:

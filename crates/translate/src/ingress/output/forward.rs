@@ -38,6 +38,7 @@ impl<'a> Builder<'a> {
         forward.options.error_pages = error_pages;
         forward.options.canary = canary;
         forward.options.mirror = self.mirror(names);
+        self.check_url_servers();
         cookie_path(route, &mut forward.options.balancing);
         self.rewrite(route, rewrite, &mut forward);
         if let Some(host) = host {
@@ -85,16 +86,8 @@ impl<'a> Builder<'a> {
             options.ca_bundle = secret.zip(self.resolved.backend_ca_bundle.as_ref());
         }
         let pool = pool::of_service(&mut self.shared, &target.service, &target.info, target.port, &options);
-        let needs_public_ca = options.ca_bundle.is_none() && !upstream.unverified;
-        if let Some(tls) = options.tls.filter(|tls| needs_public_ca && is_private_name(&tls.server_name)) {
-            let what = format!(
-                "the backend's certificate must be valid for {}, which no public CA certifies, so requests return 502; \
-                 set proxy-ssl-secret to a Secret with the backend's ca.crt and proxy-ssl-name to a name in its \
-                 certificate, or set proxy-ssl-verify to \"off\" if the fleet lists this namespace in \
-                 spec.ingress.tenancy.unverifiedBackends",
-                tls.server_name
-            );
-            self.report_annotation("backend-protocol", Finding::warning, reasons::BACKEND_CA_MISSING, &what);
+        if let Some(tls) = &options.tls {
+            self.check_backend_tls(target, &tls.server_name);
         }
         pool
     }
@@ -171,12 +164,6 @@ pub(super) fn cookie_path(route: &Route, balancing: &mut Balancing) {
         let fits = !path.contains(';') && text::sent_path(path).is_ok() && text::header_value(path).is_ok();
         cookie.path = if fits && route.expression.is_none() { path } else { "/" }.to_owned();
     }
-}
-
-/// Returns whether a name is outside the public DNS: a single label, a Service name, or a special-use name (RFC 6761).
-fn is_private_name(name: &str) -> bool {
-    const PRIVATE: [&str; 7] = ["svc", "local", "internal", "localhost", "test", "example", "invalid"];
-    name.rsplit_once('.').is_none_or(|(_, top_level)| PRIVATE.contains(&top_level))
 }
 
 /// Returns the default for `proxy-ssl-name`. It never depends on the request.

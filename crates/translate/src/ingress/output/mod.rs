@@ -10,6 +10,7 @@ mod host;
 mod issuance;
 mod modes;
 mod order;
+mod verification;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
