@@ -152,6 +152,9 @@ fn claim_all(cluster: &ClusterState, stages: &mut Stages) {
             stages.claims.add_host(&host, &claim);
             request.iter().for_each(|request| stages.requests.add(&host, &claim.claimant, request));
         }
+        for (host, user) in claims.auth_users {
+            stages.auth_users.or_default(&host).insert(user, ());
+        }
         for (slot, contender) in claims.slots {
             stages.paths.add_path(slot, contender);
         }

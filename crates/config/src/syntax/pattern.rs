@@ -191,8 +191,10 @@ fn next_literal(expression: &[u8]) -> Option<(u8, &[u8])> {
         [byte, rest @ ..] if is_plain(byte) || byte.is_ascii_alphanumeric() => (*byte, rest),
         _ => return None,
     };
-    // A repeated character may be absent.
-    (!matches!(rest.first(), Some(b'*' | b'+' | b'?' | b'{'))).then_some((literal, rest))
+    // A repeated character may be absent. In PCRE, a comment, `\E` or `\Q\E` can precede the quantifier.
+    let may_repeat =
+        matches!(rest, [b'*' | b'+' | b'?' | b'{', ..] | [b'(', b'?', b'#', ..] | [b'\\', b'E' | b'Q', ..]);
+    (!may_repeat).then_some((literal, rest))
 }
 
 /// Returns whether there may be a `|` outside all groups, erring toward true.
@@ -201,6 +203,8 @@ fn has_top_level_alternation(mut rest: &[u8]) -> bool {
     loop {
         match rest {
             [] => return false,
+            // PCRE's quoting, control characters, verbs and callouts can hide a parenthesis.
+            [b'\\', b'Q' | b'E' | b'c', ..] | [b'(', b'*', ..] | [b'(', b'?', b'C', ..] => return rest.contains(&b'|'),
             [b'\\', _, ..] => rest = &rest[1..],
             // Comments, classes in classes and a `]` that closes nothing can hide a parenthesis.
             [b'#', ..] | [b'[', b']' | b'\t'..=b' ', ..] | [b'[', b'^', b']' | b'\t'..=b' ', ..] => {

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use config::Domain;
 
+use super::annotations::{AuthPath, AuthService, External};
 use super::hosts::{Mode, ModeRequest, ProtectedPath};
 use super::parse::{DomainClaim, Parsed};
 use super::path_claims::{Contender, PathKind, PathSlot};
 use super::regex;
 use super::tls::TlsChoices;
-use crate::model::{HostClaim, HostKey};
+use crate::model::{Claimant, HostClaim, HostKey};
 
 /// The entries of one Ingress in the claim indexes.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -18,6 +19,8 @@ pub(crate) struct Registration {
     pub(crate) hosts: BTreeMap<HostKey, (HostClaim, Option<Arc<ModeRequest>>)>,
     /// Sorted and unique.
     pub(crate) slots: Vec<(PathSlot, Contender)>,
+    /// The entries in [`super::hosts::AuthUsers`], for the host in `auth-url` and for the wildcard that covers it.
+    pub(crate) auth_users: Vec<(HostKey, (AuthPath, Claimant))>,
 }
 
 impl Registration {
@@ -39,11 +42,19 @@ impl Registration {
         let mut slots: Vec<_> = parsed.slots().collect();
         slots.sort_unstable();
         slots.dedup();
-        Registration { hosts: hosts.collect(), slots }
+        Registration { hosts: hosts.collect(), slots, auth_users: auth_users(parsed).unwrap_or_default() }
     }
 }
 
-/// A rejected Ingress keeps the modes that affect matching or protect the host, and loses those that serve traffic.
+fn auth_users(parsed: &Parsed) -> Option<Vec<(HostKey, (AuthPath, Claimant))>> {
+    let AuthService { host, path } = parsed.annotations.access.external.as_ref()?.service()?;
+    // A canary has no hosts, and its `auth-url` is not used.
+    let key = parsed.hosts().next()?.with(&host?);
+    let user = (path, Claimant { weak: false, created: parsed.created, source: parsed.key.clone() });
+    Some(key.parent().into_iter().chain([key]).map(|key| (key, user.clone())).collect())
+}
+
+/// A rejected Ingress keeps its modes, or the requests that they match would reach other routes.
 fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &DomainClaim) -> ModeRequest {
     let (annotations, resolved) = (&parsed.annotations, choices.resolved());
     let rejected = !annotations.rejections.is_empty() || !resolved.rejections.is_empty();
@@ -52,6 +63,7 @@ fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &
     let protected_paths = claim.routes.iter().filter(|_| protected).map(|route| ProtectedPath {
         prefix: route.literal_prefix(),
         exact: route.kind == PathKind::Exact,
+        is_default: route.kind == PathKind::Default,
         pattern: match &route.expression {
             _ if route.merged => Some((route.literal_prefix(), usize::MAX)),
             Some(expression) => Some((expression.literal_prefix.clone(), route.path.len())),
@@ -60,16 +72,17 @@ fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &
         },
         literal: route.expression.is_none() && !route.merged,
     });
+    let auth = annotations.access.external.as_ref().and_then(External::service);
     let mut request = ModeRequest {
         modes: Vec::new(),
         rejected,
-        app_root: annotations.routing.app_root.clone().filter(|_| !rejected),
+        app_root: annotations.routing.app_root.clone(),
         // Without its subject pattern, the setting would admit more clients.
         client_auth: resolved.client_auth.clone().filter(|_| !is_invalid("/auth-tls-match-cn")),
         lacks_passthrough_backend: resolved.hosts_without_passthrough_backend.binary_search(domain).is_ok(),
         names: claim.names.to_vec(),
         protected: protected_paths.collect(),
-        auth_path: annotations.access.external.as_ref().and_then(|external| external.path_on_host()),
+        auth_path: auth.filter(|auth| auth.host.is_none()).map(|auth| auth.path),
     };
     let can_pass = !domain.is_any() && claim.root().is_some();
     let modes = [

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::annotations::{self, Annotations, External, Rejection};
+use super::annotations::{self, Annotations, AuthService, External, Rejection};
 use super::policies::FleetPolicies;
 use crate::cluster::{FleetName, FleetSettings, Settings};
 use crate::objects::{BadSetting, IngressSettings, NamespacedName, ProxyFleet, StringMap};
@@ -27,8 +27,8 @@ pub(crate) struct Rules {
     /// The Service and port for unmatched requests and error pages.
     pub(crate) default_backend: Option<(NamespacedName, Option<u16>)>,
     pub(crate) policies: FleetPolicies,
-    /// See [`External::path_on_host`], for `globalAuth`.
-    pub(crate) global_auth_path: Option<(String, bool)>,
+    /// The service of `globalAuth`.
+    pub(crate) global_auth: Option<AuthService>,
     /// The invalid settings.
     pub(crate) bad: Vec<BadSetting>,
     /// Rejects every Ingress if an access control setting is invalid.
@@ -70,7 +70,7 @@ impl Rules {
             https_port: settings.public_ports.https.unwrap_or(public.https_port),
             default_backend,
             policies: FleetPolicies::new(name, &settings, global_auth.as_ref()),
-            global_auth_path: global_auth.as_ref().and_then(External::path_on_host),
+            global_auth: global_auth.as_ref().and_then(External::service),
             bad,
             closed,
             plain: Arc::new(plain),

@@ -35,6 +35,8 @@ pub(crate) enum Key {
     /// The certificates and resolved annotations of an Ingress.
     Tls(NamespacedName),
     Claims(HostKey),
+    /// The Ingresses whose `auth-url` names a host.
+    AuthUsers(HostKey),
     /// The decisions of main Ingresses for a canary.
     Decisions(NamespacedName),
     /// The contenders and canary candidates for a path.

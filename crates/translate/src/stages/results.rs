@@ -8,7 +8,7 @@ use crate::collections::{SmallSet, Table};
 use crate::fleet::{FleetOutput, FleetState, Unmatched};
 use crate::ingress::admission::AdmissionQueue;
 use crate::ingress::canary::Canaries;
-use crate::ingress::hosts::{AliasClaim, AliasState, HostState, RequestIndex};
+use crate::ingress::hosts::{AliasClaim, AliasState, AuthUsers, HostState, RequestIndex};
 use crate::ingress::output::Output;
 use crate::ingress::parse::Parsed;
 use crate::ingress::path_claims::PathClaims;
@@ -34,6 +34,7 @@ pub(crate) struct Stages {
     pub(crate) canaries: Canaries,
     pub(crate) claims: Claims,
     pub(crate) requests: RequestIndex,
+    pub(crate) auth_users: Table<HostKey, AuthUsers>,
     pub(crate) paths: PathClaims,
     pub(crate) hosts: Table<HostKey, Arc<HostState>>,
     pub(crate) alias_claims: Table<HostKey, SmallSet<AliasClaim>>,

@@ -7,7 +7,7 @@ use crate::fleet::{self, FleetState};
 use crate::ingress::admission;
 use crate::ingress::annotations::Annotations;
 use crate::ingress::class::{self, ClassChoice};
-use crate::ingress::hosts::AliasClaim;
+use crate::ingress::hosts::{AliasClaim, Mode};
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, Object};
 use crate::references::certificate;
@@ -63,7 +63,7 @@ impl Key {
     pub(crate) fn is_indexed_for(&self, reader: &Unit) -> bool {
         match self {
             Key::Class(_) | Key::DefaultClass | Key::Backend(_) | Key::Certificate(_) => true,
-            Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) => true,
+            Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) | Key::AuthUsers(_) => true,
             Key::Host(_) => matches!(reader, Unit::Host(..) | Unit::Alias(_)),
             _ => false,
         }
@@ -150,6 +150,12 @@ impl Unit {
                 keys.push(Key::Fleet(key.fleet.clone()));
                 keys.push(Key::Claims(key.clone()));
                 keys.extend(key.parent().map(Key::Host));
+                if stages.claims.host(key).is_some_and(|claims| claims.is_shared()) {
+                    let namespaces = stages.requests.get(key).into_iter().flat_map(SmallMap::values);
+                    let requests = namespaces.flat_map(|namespace| namespace.requests(Mode::Aliases));
+                    let aliases = requests.flat_map(|(_, request)| &request.names).map(|(name, _)| key.with(name));
+                    keys.extend(aliases.chain([key.clone()]).map(Key::AuthUsers));
+                }
             }
             Unit::Output(key) | Unit::Canary(key) => {
                 keys.push(Key::Decisions(key.clone()));

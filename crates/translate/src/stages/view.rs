@@ -11,7 +11,7 @@ use crate::fleet::{self, FleetOutput, FleetState};
 use crate::ingress::admission;
 use crate::ingress::canary::{Candidate, Decisions};
 use crate::ingress::class::ClassView;
-use crate::ingress::hosts::{AliasClaim, AliasState, HostRequests, HostState, HostView};
+use crate::ingress::hosts::{AliasClaim, AliasState, AuthUsers, HostRequests, HostState, HostView};
 use crate::ingress::output::OutputView;
 use crate::ingress::parse::{Parsed, Route};
 use crate::ingress::path_claims::{Contender, PathSlot};
@@ -160,6 +160,11 @@ impl HostView for View<'_> {
     fn alias_claims(&self, key: &HostKey) -> Option<&SmallSet<AliasClaim>> {
         self.reads(|| Key::AliasClaims(key.clone()));
         self.stages.alias_claims.get(key)
+    }
+
+    fn auth_users(&self, key: &HostKey) -> Option<&AuthUsers> {
+        self.reads(|| Key::AuthUsers(key.clone()));
+        self.stages.auth_users.get(key)
     }
 
     fn covers(&self, secret: &NamespacedName, name: &Domain) -> bool {

@@ -1,5 +1,6 @@
 //! The work that one Ingress causes is bounded, and whatever exceeds the bound returns 503.
 
+use config::{LiteralPrefix, PathMatch, Pattern, Rest};
 use serde_json::{Value, json};
 use translate::{Change, Engine, Served, Settings};
 
@@ -49,7 +50,8 @@ fn add_within(ingresses: Vec<Value>, limit: usize) -> (Proxy, Served) {
     let delta = engine.apply(last);
     let puts = delta.fleets.values().flat_map(|fleet| &fleet.puts);
     let claims = puts.map(|put| config::Envelope::decode(&put.id, &put.bytes).unwrap().claims);
-    let work: usize = claims.map(|claims| 1 + claims.map_or(0, |claims| claims.matches.len())).sum();
+    let work: usize =
+        claims.map(|claims| 1 + claims.iter().flat_map(|claims| &claims.matches).map(cost).sum::<usize>()).sum();
     // The allowance is for the resources of 100 aliases that return 503.
     assert!(work <= limit + 500, "{work} resources and matches are sent");
     assert!(engine.units_run() <= limit, "{} units ran", engine.units_run());
@@ -57,6 +59,16 @@ fn add_within(ingresses: Vec<Value>, limit: usize) -> (Proxy, Served) {
     let draft = translation.drafts.iter().find(|(object, _)| &*object.key().name == "big").unwrap().1;
     assert_eq!(draft.served == Served::Refused, draft.findings.iter().any(|finding| finding.reason == "TooLarge"));
     (Proxy::new(&translation), draft.served)
+}
+
+/// Returns 1, plus 1 per KiB of the regex that a proxy compiles for a match.
+fn cost(one: &config::Match) -> usize {
+    match &one.path {
+        PathMatch::Regex(text) if LiteralPrefix::of(text).rest == Rest::Expression => {
+            1 + Pattern::of_path(text).unwrap().bytes() / 1024
+        }
+        _ => 1,
+    }
 }
 
 fn get(proxy: &Proxy, host: &str, path: &str) -> Outcome {
@@ -76,6 +88,45 @@ fn the_largest_accepted_ingresses_are_served() {
         let (proxy, served) = add(vec![ingress]);
         assert_eq!((served, get(&proxy, host, "/big/0")), (Served::Full, forwarded()), "{host}");
     }
+}
+
+#[test]
+fn literal_paths_cost_no_more_in_regex_mode() {
+    let host = numbered("h#.x.io", 1);
+    let regex = ingress("regex", &host, &["/z.*".to_owned()], &json!({"use-regex": true}));
+    let text = ":@!$&'()+,;=.".repeat(18);
+    let (proxy, served) =
+        add(vec![regex, ingress("big", &host, &numbered(&format!("/big/#{text}"), 30), &aliases(100))]);
+    assert_eq!(served, Served::Full);
+    for path in [text.clone(), text.replace(':', "%3A")] {
+        let response = proxy.send(Request { tls: true, host: "alias9.x.io", path: &format!("/BIG/1{path}"), ca: None });
+        assert_eq!(response.route.unwrap().0.name, "big");
+    }
+}
+
+#[test]
+fn every_alias_of_a_rejected_ingress_stays_claimed() {
+    let names = numbered("alias#.x.io", 1_000);
+    let annotations = json!({"server-alias": names.join(",")});
+    let mut engine = Engine::new(Settings::local(80, 443));
+    engine.apply(vec![Change::Put(object(big(1, &annotations)))]);
+    let proxy = Proxy::new(&engine.translation());
+    for host in &names {
+        assert_eq!(proxy.send(Request { tls: true, host, path: "/", ca: None }).owner.as_deref(), Some("a"), "{host}");
+    }
+}
+
+#[test]
+fn an_oversized_non_owner_closes_its_paths_but_not_the_protected_paths_of_the_owner() {
+    let (host, protected) = (numbered("h#.x.io", 1), json!({"allowlist-source-range": "10.0.0.0/8"}));
+    let paths = [numbered("/big/#", 10_001), numbered("/admin/#", 3), numbered("/adm#/secret", 3)].concat();
+    let mut other = ingress("big", &host, &paths, &protected);
+    other["metadata"]["namespace"] = json!("b");
+    let fleet = shared_hosts::fleet(&json!({"crossNamespacePaths": true}));
+    let (proxy, served) = add(vec![fleet, ingress("admin", &host, &["/admin".to_owned()], &protected), other]);
+    let outcomes = ["/big/10000", "/adm0/secret", "/admin/0", "/other"].map(|path| get(&proxy, "h0.x.io", path));
+    assert_eq!(served, Served::Refused);
+    assert_eq!(outcomes, [Outcome::Status(503), Outcome::Status(503), Outcome::Denied, forwarded()]);
 }
 
 #[test]

@@ -68,7 +68,7 @@ impl Cluster {
     fn disturb(&mut self, rng: &mut Rng) -> String {
         let at = rng.index(self.ingresses.len());
         let namespace = self.ingresses[at]["metadata"]["namespace"].as_str().unwrap().to_owned();
-        match rng.index(9) {
+        match rng.index(10) {
             0..=2 => {
                 let kind = *rng.pick(&["Secret", "Secret", "Service", "ConfigMap"]);
                 let (name, deletes) = (*rng.pick(&["0", "0", "1"]), rng.one_in(2));
@@ -91,16 +91,24 @@ impl Cluster {
                 self.tenancy["namespaceCaps"][&namespace] = json!({*rng.pick(&["hosts", "routes", "pools"]): 1});
                 format!("capped {}", self.tenancy)
             }
+            6 => format!("enlarged Ingress {at}: {}", enlarge(rng, &mut self.ingresses[at])),
             _ => {
-                let newer = ingress(rng, self.hosts, INTRUDER, &format!("new{}", self.ingresses.len()), 9);
-                self.ingresses.push(newer);
+                self.add_intruder(rng);
                 "added the last Ingress".to_owned()
             }
         }
     }
 
+    fn add_intruder(&mut self, rng: &mut Rng) {
+        let newer = ingress(rng, self.hosts, INTRUDER, &format!("new{}", self.ingresses.len()), 9);
+        self.ingresses.push(newer);
+    }
+
     fn describe(&self) -> String {
-        let lines = self.ingresses.iter().map(|ingress| format!("{} {}\n", ingress["metadata"], ingress["spec"]));
+        let line = |ingress: &Value| {
+            format!("{:.600} {:.900}\n", ingress["metadata"].to_string(), ingress["spec"].to_string())
+        };
+        let lines = self.ingresses.iter().map(line);
         format!("{}\n{}", self.tenancy, lines.collect::<String>()).replace("nginx.ingress.kubernetes.io/", "")
     }
 }
@@ -144,6 +152,7 @@ fn ingress(rng: &mut Rng, hosts: &[&str], namespace: &str, name: &str, created: 
         0..=2 => json!({"allowlist-source-range": "10.0.0.0/8"}),
         3 => json!({"auth-type": "basic", "auth-secret": own(rng)}),
         4 | 8 => json!({"auth-url": "http://$host/p/q/r", "auth-proxy-set-headers": own(rng)}),
+        9 => json!({"auth-url": format!("http://{}/p/q/r", rng.pick(&["h.x.io", "h.x.io", "alias.x.io"]))}),
         5 => json!({"auth-tls-secret": own(rng)}),
         6 => json!({"auth-tls-secret": own(rng), "auth-tls-match-cn": "CN=admin"}),
         7 => json!({"ssl-passthrough": true, "allowlist-source-range": "10.0.0.0/8"}),
@@ -154,6 +163,7 @@ fn ingress(rng: &mut Rng, hosts: &[&str], namespace: &str, name: &str, created: 
         ("use-regex", json!(true), is_regex),
         ("server-alias", json!(rng.pick(&NAMES)), rng.one_in(4)),
         ("from-to-www-redirect", json!(true), rng.one_in(8)),
+        ("app-root", json!("/p"), rng.one_in(4)),
         ("canary", json!(true), rng.one_in(12)),
     ];
     extras.into_iter().filter(|(.., is_set)| *is_set).for_each(|(name, value, _)| annotations[name] = value);
@@ -189,6 +199,24 @@ fn refuse(rng: &mut Rng, ingress: &mut Value) -> String {
     let name = if name.ends_with("use-regex") { other } else { name };
     ingress["metadata"]["annotations"][name] = json!("(");
     name.to_owned()
+}
+
+/// Takes an Ingress over a size limit, with additions that no request of the test matches.
+fn enlarge(rng: &mut Rng, ingress: &mut Value) -> &'static str {
+    if let Some(aliases) = ingress["metadata"]["annotations"].get_mut("nginx.ingress.kubernetes.io/server-alias") {
+        let more: String = (0..130).map(|i| format!("z{i}.z.io,")).collect();
+        *aliases = json!(more + aliases.as_str().unwrap());
+        return "aliases";
+    }
+    if let Some(Value::Array(paths)) = ingress.pointer_mut("/spec/rules/0/http/paths").filter(|_| rng.one_in(10)) {
+        let path =
+            |i| json!({"path": format!("/z{i}/{}", "z".repeat(8_000)), "pathType": "Exact", "backend": backend("o0")});
+        paths.extend((0..160).map(path));
+        return "paths";
+    }
+    let entries = ingress["spec"]["tls"].as_array().into_iter().flatten().cloned();
+    ingress["spec"]["tls"] = entries.chain(std::iter::repeat_n(json!({}), 5_000)).collect();
+    "spec.tls"
 }
 
 fn requests<'a>(paths: &'a [&'a str]) -> impl Iterator<Item = Request<'a>> {
@@ -249,6 +277,58 @@ fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
     });
 }
 
+#[test]
+fn a_newer_namespace_disables_neither_the_owners_protected_routes_nor_an_authentication_service() {
+    for_random_clusters(testkit::scaled(200, 3_000), |rng, mut cluster| {
+        // Few random clusters serve their own authentication service.
+        if rng.one_in(2) {
+            let url = json!({"auth-url": format!("http://{}/p/q/r", rng.pick(&["$host", "h.x.io"]))});
+            let user = json!({"rules": [rule("h.x.io", "/p1", "Prefix", "o0")]});
+            let service = json!({"rules": [rule("h.x.io", PATHS[rng.index(PATHS.len())], "Prefix", "o1")], "defaultBackend": backend("o1")});
+            cluster.ingresses.truncate(1);
+            cluster
+                .ingresses
+                .extend([manifest("a", "user", 0, &url, user), manifest("a", "sso", 0, &json!({}), service)]);
+        }
+        let proxy = cluster.proxy();
+        let metadata = cluster.ingresses.iter().map(|ingress| &ingress["metadata"]);
+        let annotations: BTreeMap<_, _> =
+            metadata.map(|one| (one["name"].as_str().unwrap().to_owned(), one["annotations"].to_string())).collect();
+        let responses = requests(&REQUEST_PATHS).map(|request| (request, proxy.send(request)));
+        let responses: Vec<_> = responses.filter(|(_, response)| response.owner.is_some()).collect();
+        let has = |response: &Response, texts: &[&str]| {
+            let mut all = response.route.iter().map(|(source, _)| &annotations[&source.name]);
+            response.outcome == Outcome::Denied && all.any(|all| texts.iter().any(|text| all.contains(text)))
+        };
+        let is_protected = |response: &Response| {
+            let namespace = response.route.as_ref().map(|(source, _)| &source.namespace);
+            namespace == response.owner.as_ref() && has(response, &["/allowlist-", "/auth-type", "/auth-url"])
+        };
+        let authenticates = |request: &Request<'_>| {
+            let named = format!("//{}/", request.host);
+            responses.iter().any(|(other, response)| {
+                (other.host == request.host && has(response, &["//$host/"])) || has(response, &[&named])
+            })
+        };
+        let kept = responses.iter().filter(|(request, response)| {
+            let is_forwarded = matches!(response.outcome, Outcome::Forwarded(_));
+            is_protected(response) || (request.path == "/p/q/r" && is_forwarded && authenticates(request))
+        });
+        let kept: Vec<_> = kept.collect();
+        (0..2).for_each(|_| cluster.add_intruder(rng));
+        if rng.one_in(20) {
+            enlarge(rng, cluster.ingresses.last_mut()?);
+        }
+        let proxy = cluster.proxy();
+        kept.into_iter().find_map(|(request, before)| {
+            let after = proxy.send(*request);
+            let request = Request { ca: request.ca.map(|_| "some"), ..*request };
+            let example = || format!("\n{request:?}\n{before:?}\n{after:?}\n{}", cluster.describe());
+            (after.route != before.route).then(|| ("a route loses its requests", example()))
+        })
+    });
+}
+
 /// The protected path is longer than all others, so ingress-nginx would give it its requests.
 #[test]
 fn a_protected_path_never_falls_to_a_wider_route_of_its_namespace() {
@@ -258,6 +338,14 @@ fn a_protected_path_never_falls_to_a_wider_route_of_its_namespace() {
         ("/.well-known/acme-", "/.well-known/acme-", false),
         ("/p/[a-z]+/private", "/p/q/private", true),
         ("/p/([a-z]+)/private/\\1", "/p/q/private/q", true),
+        ("/p/q/r/privatex(?#c)?", "/p/q/r/private", true),
+        ("/p/q/r/privatex\\E?", "/p/q/r/private", true),
+        ("/p/q/r/privatex\\Q\\E?(?=/)", "/p/q/r/private/", true),
+        ("/p/q/r/private(?x) x ? (?=/)", "/p/q/r/private/", true),
+        ("/other(?#()|/p/q/r/private", "/p/q/r/private", true),
+        ("/other\\c(|/p/q/r/private", "/p/q/r/private", true),
+        ("/other\\Q(\\E|/p/q/r/private(?=/)", "/p/q/r/private/", true),
+        ("/other(*MARK:()|/p/q/r/private", "/p/q/r/private", true),
     ];
     for_random_clusters(testkit::scaled(500, 5_000), |rng, mut cluster| {
         let neighbor = rng.pick(&cluster.ingresses).clone();

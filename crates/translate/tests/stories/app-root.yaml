@@ -16,3 +16,9 @@ stories:
     expect:
       hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix / -> demo/a:80]}}
       findings: ["Ingress/demo/a Warning AnnotationIgnored: ... itself"]
+  A rejected Ingress keeps the root, as does its redirect rule without paths:
+    ingresses:
+    - {name: demo/a, created: 1, annotations: {app-root: /a, permanent-redirect: "("}, rules: [h.x.io]}
+    expect:
+      hosts: {h.x.io: {owner: demo, certificates: [], routes: [exact / -> disabled, prefix / -> disabled]}}
+      findings: ["Ingress/demo/a Warning Rejected: ... permanent-redirect"]

@@ -80,6 +80,28 @@ stories:
     expect:
       actions: {h.x.io exact /oauth2/auth: {action: {respond: 503}}, h.x.io prefix /oauth2: {action: {forward: {}}}}
       findings: ["Ingress/third/t Warning PathConflict: ... authentication requests of Ingress demo/app"]
+  An auth-url reserves its path on the host, alias or wildcard that it names:
+    ingresses:
+    - {name: demo/a, created: 1, annotations: {server-alias: sso.x.io}, rules: [h.x.io /oauth2 Prefix a:80]}
+    - {name: demo/w, created: 1, rules: ["*.y.io /oauth2 Prefix a:80"]}
+    - {name: hr/g, created: 2, annotations: {auth-url: "https://sso.x.io/oauth2/auth"}, rules: [g.x.io / Prefix g:80]}
+    - {name: hr/w, created: 2, annotations: {auth-url: "http://sso.y.io:8080/oauth2/auth"}, rules: [g.x.io /w Prefix g:80]}
+    - {name: third/t, created: 3, rules: [h.x.io /oauth2/auth Exact t:80, "*.y.io /oauth2/auth Prefix t:80"]}
+    expect:
+      actions: {sso.x.io exact /oauth2/auth: {action: {respond: 503}}, "*.y.io prefix /oauth2/auth": {action: {respond: 503}}}
+      findings:
+      - "Ingress/third/t Warning PathConflict: ... authentication requests of Ingress hr/w"
+      - "Ingress/third/t Warning PathConflict: ... authentication requests of Ingress hr/g"
+  The fleet's authentication service keeps its path on the host that it names:
+    fleet: {tenancy: {crossNamespacePaths: true}, globalAuth: {url: "https://h.x.io/oauth2/auth"}}
+    ingresses:
+    - {name: demo/a, created: 1, rules: [h.x.io /oauth2 Prefix a:80, g.x.io /oauth2 Prefix a:80]}
+    - {name: third/t, created: 2, rules: [h.x.io /oauth2/auth Prefix t:80, g.x.io /oauth2/auth Prefix t:80]}
+    expect:
+      hosts:
+        g.x.io: {owner: demo, certificates: [], routes: [prefix /oauth2/auth -> third/t:80, prefix /oauth2 -> demo/a:80]}
+        h.x.io: {owner: demo, certificates: [], routes: [prefix /oauth2 -> demo/a:80, prefix /oauth2/auth -> 503]}
+      findings: ["Ingress/third/t Warning PathConflict: spec.rules[0] ... authentication requests"]
   A shorter path of a non-owner does not take the requests of its protected regex:
     ingresses:
     - {name: demo/a, created: 1, annotations: *regex, rules: [h.x.io / Prefix a:80]}

@@ -9,9 +9,13 @@ stories:
         "*": &other {owner: other, certificates: [], routes: [prefix / -> other/c:80]}
         g.x.io: *other
         h.x.io: {owner: demo, certificates: [], routes: [prefix / -> demo/a:80]}
-      findings: ["Ingress/demo/a Warning DefaultBackendNotServed: spec.defaultBackend"]
-  Without rules, it serves nothing:
+      findings: ["Ingress/demo/a Warning DefaultBackendNotServed: spec.defaultBackend ... add the path /"]
+  Without rules, it serves nothing but keeps the catch-all:
     ingresses: [{name: demo/a, annotations: *office, default: a:80}]
     expect:
       hosts: {"*": {owner: demo, certificates: []}}
-      findings: ["Ingress/demo/a Warning DefaultBackendNotServed: spec.defaultBackend"]
+      findings: ["Ingress/demo/a Warning DefaultBackendNotServed: spec.defaultBackend ... still claims the catch-all"]
+  Next to the path /, it is unused:
+    ingresses: [{name: demo/a, annotations: *office, rules: [h.x.io / Prefix a:80], default: a:80}]
+    expect:
+      findings: ["Ingress/demo/a Warning DefaultBackendNotServed: spec.defaultBackend ... which is unused"]

@@ -14,7 +14,7 @@ stories:
           - regex (?i)/\w{3,40} -> demo/b:80
           - regex (?i)/b.* -> demo/b:80
           - regex (?i)/a\.b -> demo/a:80
-          - regex (?i)/(?:\@|%40) -> demo/a:80
+          - regex (?i)/@ -> demo/a:80
           - regex (?i)/ -> demo/a:80
       findings: ["Ingress/demo/a Note RegexMode: ... demo/b"]
   Exact and Prefix of one text both stay reachable, and a prefix with a slash keeps the path without:
@@ -65,5 +65,5 @@ stories:
     - {name: demo/b, created: 2, annotations: {allowlist-source-range: 10.0.0.0/8}, rules: [h.x.io /ad/.* Prefix b:80]}
     expect:
       hosts:
-        h.x.io: {owner: demo, certificates: [], routes: ['regex (?i)/ad/\.(?:\*|%2A) -> demo/b:80', "regex (?i)/ad/ -> 503", "regex (?i)/(.*) -> demo/a:80"]}
+        h.x.io: {owner: demo, certificates: [], routes: ['regex (?i)/ad/\.\* -> demo/b:80', "regex (?i)/ad/ -> 503", "regex (?i)/(.*) -> demo/a:80"]}
       findings: [Ingress/demo/b Note RegexMode, "Ingress/demo/b Warning PathLiteral: ... 503"]

@@ -44,6 +44,14 @@ impl Engine {
         for host in hosts {
             self.invalidate(&Key::Claims(host));
         }
+        for (host, user) in old.auth_users.iter().filter(|entry| !new.auth_users.contains(entry)) {
+            self.stages.auth_users.remove_nested(host, user);
+            self.invalidate(&Key::AuthUsers(host.clone()));
+        }
+        for (host, user) in new.auth_users.iter().filter(|entry| !old.auth_users.contains(entry)) {
+            self.stages.auth_users.or_default(host).insert(user.clone(), ());
+            self.invalidate(&Key::AuthUsers(host.clone()));
+        }
         for (slot, contender) in old.slots.iter().filter(|slot| new.slots.binary_search(slot).is_err()) {
             if self.stages.paths.remove_path(slot, contender) {
                 self.invalidate(&Key::Path(slot.clone()));

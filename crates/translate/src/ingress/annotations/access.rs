@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use config::{ClientVerify, Cors, ExternalAuth, Limits, Network, Piece, Rate, Satisfy, Template, UrlTemplate};
+use config::{ClientVerify, Cors, Domain, ExternalAuth, Limits, Network, Piece, Rate, Satisfy, Template, UrlTemplate};
 
 use super::grammar::Networks;
 use super::reader::Reader;
@@ -45,6 +45,30 @@ pub(crate) struct External {
     pub(crate) auth: ExternalAuth,
     /// A ConfigMap with additional headers for the authentication request.
     pub(crate) headers: Option<NamespacedName>,
+}
+
+/// The location of an authentication service, which the fleet itself may serve.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AuthService {
+    /// `None` for `$host`.
+    pub(crate) host: Option<Domain>,
+    pub(crate) path: AuthPath,
+}
+
+/// The path of an authentication service.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct AuthPath {
+    /// In lowercase.
+    pub(crate) text: String,
+    /// Whether a variable continues it.
+    is_open: bool,
+}
+
+impl AuthPath {
+    /// Returns whether a route with this lowercase literal prefix may receive authentication requests.
+    pub(crate) fn is_served_by(&self, prefix: &str) -> bool {
+        self.text.starts_with(prefix) || (self.is_open && prefix.starts_with(&self.text))
+    }
 }
 
 /// Client certificate authentication (`auth-tls-*`).
@@ -102,8 +126,9 @@ impl Access {
 }
 
 impl External {
-    /// Returns the lowercase path of a service on `$host`, and whether a variable continues it.
-    pub(crate) fn path_on_host(&self) -> Option<(String, bool)> {
+    /// Returns where authentication requests go, unless no Ingress could serve that server.
+    pub(crate) fn service(&self) -> Option<AuthService> {
+        let host = self.server.as_ref().map(|server| server.host.parse()).transpose().ok()?;
         let pieces = &self.auth.target.0;
         let text = match pieces.first() {
             Some(Piece::Text(text)) => text,
@@ -113,7 +138,7 @@ impl External {
             .split_once('?')
             .map_or((text, pieces.iter().any(|piece| !matches!(piece, Piece::Text(_)))), |(path, _)| (path, false));
         let path = config::normalize(path).unwrap_or_else(|_| "/".into());
-        self.server.is_none().then(|| (config::compared(&path).to_ascii_lowercase(), is_open))
+        Some(AuthService { host, path: AuthPath { text: config::compared(&path).to_ascii_lowercase(), is_open } })
     }
 
     /// Parses `globalAuth` with the rules of the `auth-*` annotations.

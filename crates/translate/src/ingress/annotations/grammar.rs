@@ -8,7 +8,7 @@ use config::{
 const VALUE_BYTES_MAX: usize = 4 << 10;
 const NETWORKS_BYTES_MAX: usize = 256 << 10;
 /// The maximum length of a list of names.
-pub(super) const NAMES_MAX: usize = 128;
+const NAMES_MAX: usize = 128;
 
 /// Describes a class of values in messages and in the reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

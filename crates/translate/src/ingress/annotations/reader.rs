@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Rejection;
-use super::grammar::{Bool, Class, Grammar, Invalid, NAMES_MAX, Reference};
+use super::grammar::{Bool, Class, Grammar, Invalid, Reference};
 use super::table::{Annotation, Entry, OnInvalid, Treatment, entries, entry};
 use crate::model::{Finding, reasons};
 use crate::objects::{FINDINGS_MAX, IngressSettings, NamespacedName, StringMap};
@@ -76,10 +76,10 @@ impl<'a> Reader<'a> {
         None
     }
 
-    /// Returns the valid entries of a list.
+    /// Returns all valid entries of a list, even if it is too long.
     pub(super) fn valid_entries<G: Grammar<Value = Vec<T>>, T>(&self, annotation: &Annotation<G>) -> Vec<T> {
-        let texts = self.text(&annotation.entry).unwrap_or_default().split([',', ' ']).filter(|one| !one.is_empty());
-        texts.take(NAMES_MAX).filter_map(|one| G::read(one).ok()).flatten().collect()
+        let texts = self.text(&annotation.entry).unwrap_or_default().split(|c: char| c == ',' || c.is_whitespace());
+        texts.filter_map(|one| G::read(one).ok()).flatten().collect()
     }
 
     /// Reads a boolean that defaults to false.

@@ -25,6 +25,7 @@ pub(crate) struct Routing {
     pub(crate) force_ssl_redirect: bool,
     pub(crate) preserve_trailing_slash: bool,
     pub(crate) from_to_www: bool,
+    /// Sorted.
     pub(crate) aliases: Vec<Domain>,
     pub(crate) passthrough: bool,
     /// Set on a canary, whose paths belong to its main Ingress.
@@ -56,8 +57,7 @@ impl Routing {
                 .take(&a::PRESERVE_TRAILING_SLASH)
                 .unwrap_or(defaults.preserve_trailing_slash),
             from_to_www: reader.on(&a::FROM_TO_WWW_REDIRECT),
-            // An Ingress with one invalid alias still claims the others.
-            aliases: reader.take(&a::SERVER_ALIAS).unwrap_or_else(|| reader.valid_entries(&a::SERVER_ALIAS)),
+            aliases: aliases(reader),
             passthrough,
             canary: canary(reader),
             custom_headers: reader.object(&a::CUSTOM_HEADERS),
@@ -86,6 +86,13 @@ fn use_regex(reader: &mut Reader<'_>, access: &Access) -> bool {
         }
         unclear
     })
+}
+
+fn aliases(reader: &mut Reader<'_>) -> Vec<Domain> {
+    // An Ingress with an invalid alias, or with too many, still claims every valid name.
+    let mut aliases = reader.take(&a::SERVER_ALIAS).unwrap_or_else(|| reader.valid_entries(&a::SERVER_ALIAS));
+    aliases.sort_unstable();
+    aliases
 }
 
 fn app_root(reader: &mut Reader<'_>) -> Option<Template> {

@@ -9,7 +9,7 @@ use config::{CertificateName, Domain};
 
 pub(crate) use alias::{AliasClaim, AliasState};
 pub(crate) use modes::{Closure, Modes, NAMES_MAX, SIZE_MAX};
-pub(crate) use requests::{AliasKind, HostRequests, Mode, ModeRequest, ProtectedPath, RequestIndex};
+pub(crate) use requests::{AliasKind, AuthUsers, HostRequests, Mode, ModeRequest, ProtectedPath, RequestIndex};
 use reservations::Reservations;
 
 use super::rules::FleetView;
@@ -25,6 +25,8 @@ pub(crate) trait HostView: FleetView {
     fn host(&self, key: &HostKey) -> Option<&HostState>;
     /// Returns the hosts that request `key` as an additional name, best claim first.
     fn alias_claims(&self, key: &HostKey) -> Option<&SmallSet<AliasClaim>>;
+    /// Returns the Ingresses whose `auth-url` names `key` or, if it is a wildcard, a name that it covers.
+    fn auth_users(&self, key: &HostKey) -> Option<&AuthUsers>;
     /// Returns whether the certificate in `secret` is valid for `name`.
     fn covers(&self, secret: &NamespacedName, name: &Domain) -> bool;
 }
@@ -71,12 +73,22 @@ pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<HostState> {
     let ownership = owner::decide(key, listeners, claims, wildcard.map(|host| &host.ownership))?;
     let (namespace, none) = (ownership.namespace(), HostRequests::default());
     let (of_owner, requests) = (claims.of(namespace), requests.unwrap_or(&none));
-    let shared = view.rules(&key.fleet)?.settings.tenancy.cross_namespace_paths && claims.is_shared();
+    let rules = view.rules(&key.fleet)?;
+    let shared = rules.settings.tenancy.cross_namespace_paths && claims.is_shared();
     let size = if shared { claims.size() } else { of_owner.map_or(0, |claims| claims.size) };
     let mut modes = requests.get(namespace).map(|requests| Modes::of(requests, size)).unwrap_or_default();
     if shared {
         let has_root = of_owner.is_some_and(NamespaceClaims::has_root);
-        modes.reservations = Some(Box::new(Reservations::new(requests, namespace, has_root, modes.regex.is_some())));
+        let mut reservations = Reservations::new(requests, namespace, has_root, modes.regex.is_some());
+        // An alias serves the paths of non-owners too.
+        let aliases = modes.names.iter().filter(|(_, (_, kind))| kind.copies_routes()).map(|(name, _)| key.with(name));
+        let names: Vec<_> = aliases.chain([key.clone()]).collect();
+        let named = names.iter().filter_map(|name| view.auth_users(name)).flat_map(AuthUsers::keys);
+        reservations.reserve_auth_paths(claims, requests, named);
+        let is_served = |host: HostKey| names.contains(&host) || host.parent().is_some_and(|one| names.contains(&one));
+        let global = rules.global_auth.iter().find(|auth| auth.host.iter().all(|host| is_served(key.with(host))));
+        reservations.global_auth_path = global.map(|auth| auth.path.clone());
+        modes.reservations = Some(Box::new(reservations));
     }
     Some(HostState { ownership, modes: modes.boxed() })
 }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use config::{ClientAuth, Domain, UrlTemplate};
 
-use crate::collections::{SmallMap, Table};
+use crate::collections::{SmallMap, SmallSet, Table};
+use crate::ingress::annotations::AuthPath;
 use crate::model::{Claimant, HostKey, SecretFile};
 
 /// The host-wide modes that one Ingress requests.
@@ -19,8 +20,8 @@ pub(crate) struct ModeRequest {
     pub(crate) app_root: Option<UrlTemplate>,
     pub(crate) names: Vec<(Domain, AliasKind)>,
     pub(crate) protected: Vec<ProtectedPath>,
-    /// See [`crate::ingress::annotations::External::path_on_host`].
-    pub(crate) auth_path: Option<(String, bool)>,
+    /// The path of its authentication service, if that is on `$host`.
+    pub(crate) auth_path: Option<AuthPath>,
 }
 
 /// A path of an Ingress that has access control or is rejected.
@@ -29,6 +30,8 @@ pub(crate) struct ProtectedPath {
     /// The lowercase prefix of every path that it matches.
     pub(crate) prefix: String,
     pub(crate) exact: bool,
+    /// Whether it is a default backend.
+    pub(crate) is_default: bool,
     /// The literal prefix and the text length, if the path is a regex or looks like one.
     pub(crate) pattern: Option<(String, usize)>,
     /// Whether the path is matched as text.
@@ -84,6 +87,9 @@ impl NamespaceRequests {
 
 /// The requests for one host, by namespace.
 pub(crate) type HostRequests = SmallMap<Box<str>, NamespaceRequests>;
+
+/// The Ingresses whose `auth-url` names one host, each with the path of that URL. They do not claim the host.
+pub(crate) type AuthUsers = SmallSet<(AuthPath, Claimant)>;
 
 /// The requests for all hosts. Most hosts have no entry.
 #[derive(Clone, Debug, Default)]

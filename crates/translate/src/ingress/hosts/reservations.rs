@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::requests::{HostRequests, Mode};
+use crate::ingress::annotations::AuthPath;
 use crate::model::Claimant;
+use crate::tenancy::claims::HostClaims;
 
 /// The protected paths of a shared host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,8 +19,12 @@ pub(crate) struct Reservations {
     prefixes: BTreeMap<String, Reservation>,
     /// The protected regexes of non-owners, by literal prefix without trailing slashes.
     patterns: BTreeMap<String, Vec<ReservedPattern>>,
-    /// The paths of authentication services on `$host`, each with the Ingresses that use it, oldest first.
-    pub(crate) auth_paths: BTreeMap<(String, bool), BTreeSet<Claimant>>,
+    /// The paths of authentication services on this host, each with the oldest users of two namespaces, oldest first.
+    auth_paths: BTreeMap<AuthPath, Vec<Claimant>>,
+    /// The path of the fleet's authentication service, if that is on this host.
+    pub(crate) global_auth_path: Option<AuthPath>,
+    /// The oldest claim of each namespace that is older than a user of an authentication service.
+    older_namespaces: BTreeMap<Box<str>, Claimant>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +32,8 @@ pub(crate) struct Reservation {
     pub(crate) claimant: Claimant,
     /// Whether the path belongs to an Ingress of the owning namespace that is not rejected.
     pub(crate) served_by_owner: bool,
+    /// Whether a default backend of such an Ingress is among the routes with this prefix.
+    pub(crate) has_default: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,9 +52,6 @@ impl Reservations {
         for (claimant, request) in all {
             let non_owner = !is_owner(claimant);
             reservations.non_owner_protected |= non_owner;
-            if let Some(path) = &request.auth_path {
-                reservations.auth_paths.entry(path.clone()).or_default().insert(claimant.clone());
-            }
             // Outside regex mode, an exact path has nothing below it.
             for path in request.protected.iter().filter(|path| regex_mode || !path.exact || !path.literal) {
                 let pattern = path.pattern.as_ref().filter(|_| regex_mode || !path.literal);
@@ -54,8 +59,10 @@ impl Reservations {
                 // The owner's `/` takes all requests of a non-owner's, which then has nothing to protect.
                 if !(non_owner && owner_has_root && prefix == "/") {
                     let served_by_owner = !non_owner && !request.rejected;
-                    let reservation = || Reservation { claimant: claimant.clone(), served_by_owner };
-                    reservations.prefixes.entry(prefix.clone()).or_insert_with(reservation);
+                    let reservation =
+                        || Reservation { claimant: claimant.clone(), served_by_owner, has_default: false };
+                    let entry = reservations.prefixes.entry(prefix.clone()).or_insert_with(reservation);
+                    entry.has_default |= served_by_owner && path.is_default;
                 }
                 if let Some((prefix, length)) = pattern.filter(|_| non_owner) {
                     let trimmed = Some(prefix.trim_end_matches('/')).filter(|trimmed| !trimmed.is_empty());
@@ -65,6 +72,47 @@ impl Reservations {
             }
         }
         reservations
+    }
+
+    /// Reserves the paths of authentication services: those on `$host`, and those of `named`, whose URL names this host.
+    pub(super) fn reserve_auth_paths<'a>(
+        &mut self,
+        claims: &HostClaims,
+        requests: &'a HostRequests,
+        named: impl Iterator<Item = &'a (AuthPath, Claimant)>,
+    ) {
+        let protected = requests.values().flat_map(|namespace| namespace.requests(Mode::Protected));
+        let on_host = protected.filter_map(|(user, request)| Some((request.auth_path.as_ref()?, user)));
+        let users: BTreeSet<_> = on_host.chain(named.map(|(path, user)| (path, user))).collect();
+        for (path, user) in users {
+            // One of the two is in another namespace than any route. More would only rebuild the host more often.
+            let kept = self.auth_paths.entry(path.clone()).or_default();
+            if kept.len() < 2 && kept.iter().all(|other| other.source.namespace != user.source.namespace) {
+                kept.push(user.clone());
+            }
+        }
+        let Some(newest) = self.auth_paths.values().flatten().max() else { return };
+        for claimant in claims.all().take_while(|claimant| *claimant < newest) {
+            self.older_namespaces.entry(claimant.source.namespace.clone()).or_insert_with(|| claimant.clone());
+        }
+    }
+
+    /// Returns the oldest Ingress whose authentication requests a route of `own` with this literal prefix may not take.
+    pub(crate) fn auth_user(&self, own: &Claimant, prefix: &str) -> Option<&Claimant> {
+        let users = self.auth_paths.iter().filter(|(path, _)| path.is_served_by(prefix)).flat_map(|(_, users)| users);
+        users.filter(|user| *user < own && user.source.namespace != own.source.namespace).min()
+    }
+
+    /// Returns whether `namespace` claimed the host before `user`, a result of [`Reservations::auth_user`], was created.
+    pub(crate) fn claimed_before(&self, namespace: &str, user: &Claimant) -> bool {
+        self.older_namespaces.get(namespace).is_some_and(|oldest| oldest < user)
+    }
+
+    /// Returns the prefixes of the owner's protected paths, and the paths of authentication services.
+    pub(crate) fn served_paths(&self) -> impl Iterator<Item = &str> {
+        let protected = self.prefixes.iter().filter(|(_, one)| one.served_by_owner).map(|(prefix, _)| prefix);
+        let auth = self.auth_paths.keys().chain(&self.global_auth_path).map(|path| &path.text);
+        protected.chain(auth).map(String::as_str)
     }
 
     /// Returns the reserved prefixes that cover the lowercase `path`, shortest first.

@@ -152,8 +152,9 @@ impl Builder<'_> {
                 shorten(above),
                 reservation.claimant.source
             );
-            let yields_to = reservation.served_by_owner.then(|| order::length(above, modes.regex.is_some()));
-            conflicts.push(Conflict { why, yields_to });
+            let length =
+                if reservation.has_default { order::BELOW_ALL } else { order::length(above, modes.regex.is_some()) };
+            conflicts.push(Conflict { why, yields_to: reservation.served_by_owner.then_some(length) });
         }
         if route.kind != PathKind::Default
             && let Some(other) = reservations.bypassed(&own, &path, route.kind == PathKind::Exact, route.path.len())
@@ -165,14 +166,15 @@ impl Builder<'_> {
             conflicts.push(Conflict { why, yields_to: None });
         }
         // Whoever serves the path of an authentication service decides which requests pass.
-        let serves = |(auth, is_open): &(String, bool)| auth.starts_with(&path) || (*is_open && path.starts_with(auth));
-        let mut users = reservations.auth_paths.iter().filter(|(auth, _)| serves(auth)).flat_map(|(_, users)| users);
-        let user = users.find(|user| **user < own && user.source.namespace != own.source.namespace);
-        let global = self.rules.and_then(|rules| rules.global_auth_path.as_ref());
-        let is_global = global.is_some_and(serves) && site.key.fleet.namespace != own.source.namespace;
-        if let Some(user) = user.map(|user| &user.source).or(is_global.then_some(owner)) {
-            let why = format!("would receive the authentication requests of Ingress {user}; use another path");
-            conflicts.push(Conflict { why, yields_to: None });
+        let (claimed, namespace) = (order::claimed_prefix(route), &own.source.namespace);
+        let user = reservations.auth_user(&own, &claimed);
+        let global = reservations.global_auth_path.as_ref().filter(|_| site.key.fleet.namespace != *namespace);
+        let is_global = global.is_some_and(|path| path.is_served_by(&claimed));
+        if let Some(source) = user.map(|user| &user.source).or(is_global.then_some(owner)) {
+            let why = format!("would receive the authentication requests of Ingress {source}; use another path");
+            // The service must stay reachable, unless the path could then fall to a wider route of its own namespace.
+            let yields = is_global || user.is_some_and(|user| !reservations.claimed_before(namespace, user));
+            conflicts.push(Conflict { why, yields_to: yields.then_some(order::BELOW_ALL) });
         }
         if path.starts_with(ACME) || (path != "/" && ACME.starts_with(&path)) {
             let why = format!("would intercept the ACME challenges of its owner, Ingress {owner}; use another path");

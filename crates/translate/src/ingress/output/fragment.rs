@@ -1,5 +1,7 @@
 //! A fragment holds the matches of one Ingress on one host and, unless it is disabled, their actions.
 
+use std::collections::BTreeSet;
+
 use config::{
     Action, Body, Claims, ClientVerify, Disabled, Envelope, FragmentBody, FragmentName, Kind, ListenerName, Match,
     PathMatch, Piece, Resource, ResourceId, RouteAction, State, Template, UrlTemplate,
@@ -8,8 +10,10 @@ use config::{
 use super::Builder;
 use super::conflicts::PlacedRoute;
 use super::host::ServedHost;
-use super::order::{self, RankContext};
-use crate::ingress::parse::Route;
+use super::order::{self, RankContext, claimable};
+use crate::ingress::hosts::SIZE_MAX;
+use crate::ingress::parse::{ACME, Route};
+use crate::ingress::path_claims::PathKind;
 use crate::ingress::{object_ref, regex};
 use crate::model::{Claimant, Finding, reasons, shorten};
 
@@ -19,9 +23,6 @@ const LARGE_ROUTES: usize = 1_000;
 
 /// The maximum number of canaries in the origin of a fragment.
 const CANARIES_NAMED: usize = 16;
-
-/// The maximum length of the prefix that replaces an oversized path.
-const CLAIMABLE_BYTES: usize = 4 << 10;
 
 impl Builder<'_> {
     pub(super) fn fragment(&mut self, site: ServedHost<'_>, placed: &[PlacedRoute<'_>], disabled: Option<&Disabled>) {
@@ -34,11 +35,16 @@ impl Builder<'_> {
             self.passthrough_hosts.extend(tls.map(|tls| (site.name.clone(), tls)));
         }
         let (mut matches, mut actions) = (Vec::new(), Vec::new());
-        for &PlacedRoute { route, shadowed, yields_to } in placed {
+        let reserved = reserved_paths_if_oversized(site);
+        for &PlacedRoute { route, shadowed, mut yields_to } in placed {
             let at = RankContext { shadowed, ..rank_context(site, &claimant) };
             let (mut own, valid) = self.matches(site, route, at);
             let valid_matches = own.len();
             own.extend(self.report_regex_lookalike(route, at));
+            if let Some(prefix) = reserved.as_ref().and_then(|reserved| unreserved_prefix(route, reserved)) {
+                own = vec![order::merged_for_non_owner(&prefix, at)];
+                yields_to = yields_to.filter(|length| *length < prefix.len());
+            }
             yields_to.iter().for_each(|length| order::rank_below(&mut own, *length));
             if disabled.is_none() && !(shadowed && site.non_owner) {
                 let mut action = self.route(site, route, valid && whole && !shadowed);
@@ -54,15 +60,16 @@ impl Builder<'_> {
                 actions.resize_with(matches.len(), || RouteAction::of(Action::Respond(503)));
             }
         }
-        if let Some((_, url)) =
-            modes.app_root.as_ref().filter(|(source, _)| *source == self.parsed.key && disabled.is_none())
-        {
-            let action = Action::RedirectTo { status: 302, url: url.clone() };
-            actions.push(RouteAction {
-                action,
-                tls_only: needs_certificate(site),
-                ..self.base_action(&Route::root(), site.host)
-            });
+        if reserved.is_some() {
+            let mut seen = BTreeSet::new();
+            matches.retain(|one| seen.insert(serde_json::to_vec(&(&one.path, &one.key.rank)).unwrap_or_default()));
+        }
+        if let Some((_, url)) = modes.app_root.as_ref().filter(|(source, _)| *source == self.parsed.key) {
+            if disabled.is_none() {
+                let action = Action::RedirectTo { status: 302, url: url.clone() };
+                let base = self.base_action(&Route::root(), site.host);
+                actions.push(RouteAction { action, tls_only: needs_certificate(site), ..base });
+            }
             matches.push(order::exact_root(&claimant));
         }
         if !matches.is_empty() {
@@ -193,6 +200,19 @@ impl Builder<'_> {
     }
 }
 
+/// Returns the paths that must keep their requests when the paths of an oversized non-owner are merged.
+fn reserved_paths_if_oversized(site: ServedHost<'_>) -> Option<BTreeSet<&str>> {
+    let reservations = site.host.modes().reservations.as_ref()?;
+    (site.non_owner && site.claim.size() > SIZE_MAX).then(|| reservations.served_paths().chain([ACME]).collect())
+}
+
+/// Returns the shortest prefix of a route's path that is not also the start of a reserved path.
+fn unreserved_prefix(route: &Route, reserved: &BTreeSet<&str>) -> Option<String> {
+    let path = Some(route.literal_prefix()).filter(|_| route.kind != PathKind::Default)?;
+    let is_free = |prefix: &&str| reserved.range(*prefix..).next().is_none_or(|next| !next.starts_with(prefix));
+    (1..=path.len()).filter_map(|end| path.get(..end)).find(is_free).map(str::to_owned)
+}
+
 fn rank_context<'a>(site: ServedHost<'_>, claimant: &'a Claimant) -> RankContext<'a> {
     RankContext { claimant, regex_mode: site.host.modes().regex.is_some(), non_owner: site.non_owner, shadowed: false }
 }
@@ -211,16 +231,4 @@ fn needs_certificate(site: ServedHost<'_>) -> bool {
         .client_auth
         .iter()
         .any(|(_, auth, _)| auth.verify == ClientVerify::Required || auth.subject.is_some())
-}
-
-/// Truncates an oversized path at a slash, so that the result covers it as a prefix.
-fn claimable(path: &str) -> String {
-    let mut end = path.len().min(CLAIMABLE_BYTES);
-    while !path.is_char_boundary(end) {
-        end -= 1;
-    }
-    match path[..end].rfind('/') {
-        Some(slash) if slash > 0 && path.starts_with('/') => path[..slash].trim_end_matches('/').to_owned(),
-        _ => "/".to_owned(),
-    }
 }

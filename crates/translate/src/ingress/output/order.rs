@@ -1,12 +1,18 @@
 //! Each route becomes matches whose order keys rank it among all routes of the host (ADR 0059).
 
-use config::limits::RANK_NUMBERS_MAX;
+use config::limits::{MATCH_TEXT_BYTES_MAX, RANK_NUMBERS_MAX};
 use config::{Match, OrderKey, PathMatch};
 
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
-use crate::ingress::regex::{Expression, literal_prefix, pcre};
+use crate::ingress::regex::{Expression, literal_prefix, looks_like_regex, pcre};
 use crate::model::Claimant;
+
+/// The maximum length of the prefix that replaces an oversized path.
+const CLAIMABLE_BYTES: usize = 4 << 10;
+
+/// The length to yield to in order to rank below every route of an Ingress, including default backends.
+pub(crate) const BELOW_ALL: usize = 0;
 
 /// The first number of a rank; the greatest is tried first.
 enum Tier {
@@ -80,19 +86,57 @@ pub(crate) fn lookalike_placeholder(route: &Route, at: RankContext<'_>) -> Match
 
 /// Returns the match that replaces all paths with a common prefix. It outranks every route that one of them could.
 pub(crate) fn merged(prefix: &str, at: RankContext<'_>) -> Match {
-    let (path, rank) = placeholder(prefix, prefix, TieBreak::Placeholder, at);
-    keyed((path, if at.non_owner { rank } else { vec![Tier::Exact as u32, u32::MAX] }), at.claimant, 0)
+    let (path, _) = placeholder(prefix, prefix, TieBreak::Placeholder, at);
+    keyed((path, vec![Tier::Exact as u32, u32::MAX]), at.claimant, 0)
+}
+
+/// Returns the match that replaces the paths of a non-owner below a literal prefix. Only exact paths outrank it.
+pub(crate) fn merged_for_non_owner(prefix: &str, at: RankContext<'_>) -> Match {
+    let path = PathMatch::Regex(format!("(?i){}", pcre::quote(prefix)));
+    keyed((path, vec![Tier::Path as u32, u32::MAX]), at.claimant, 0)
+}
+
+/// Returns the lowercase prefix of every request that a route or its placeholders may match.
+pub(crate) fn claimed_prefix(route: &Route) -> String {
+    let mut prefix = route.literal_prefix();
+    if route.expression.is_none() && looks_like_regex(route.written()) {
+        prefix = literal_prefix(route.written());
+    }
+    if route.expression.is_some() || looks_like_regex(route.written()) {
+        prefix.truncate(prefix.find('%').unwrap_or(prefix.len()));
+    }
+    // Escaping at most triples the length of a path.
+    if route.path.len() > MATCH_TEXT_BYTES_MAX / 4 {
+        prefix.truncate(prefix.floor_char_boundary(claimable(&route.path).len()));
+    }
+    prefix
+}
+
+/// Truncates an oversized path at a slash, so that the result covers it as a prefix.
+pub(crate) fn claimable(path: &str) -> String {
+    let mut end = path.len().min(CLAIMABLE_BYTES);
+    while !path.is_char_boundary(end) {
+        end -= 1;
+    }
+    match path[..end].rfind('/') {
+        Some(slash) if slash > 0 && path.starts_with('/') => path[..slash].trim_end_matches('/').to_owned(),
+        _ => "/".to_owned(),
+    }
 }
 
 /// Returns the length by which a prefix is ranked.
 pub(crate) fn length(prefix: &str, regex_mode: bool) -> usize {
-    if regex_mode { config::decoded(prefix).len() } else { prefix.len() }
+    let length = if regex_mode { config::decoded(prefix).len() } else { prefix.len() };
+    length.max(1)
 }
 
 /// Ranks the matches of one route below all paths of `length` bytes and above all shorter ones.
 pub(crate) fn rank_below(matches: &mut [Match], length: usize) {
     for (i, one) in matches.iter_mut().enumerate() {
-        one.key.rank = vec![Tier::Path as u32, number(length.saturating_sub(1)), u32::MAX, number(i)];
+        one.key.rank = match length {
+            BELOW_ALL => vec![Tier::DefaultBackend as u32, 0, number(i)],
+            _ => vec![Tier::Path as u32, number(length - 1), u32::MAX, number(i)],
+        };
     }
 }
 

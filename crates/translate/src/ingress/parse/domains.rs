@@ -14,7 +14,7 @@ use crate::objects::{Backend, Ingress, NamespacedName};
 
 pub(super) fn domains(
     ingress: &Ingress,
-    Annotations { routing, access, .. }: &Annotations,
+    Annotations { routing, access, rejections, .. }: &Annotations,
     findings: &mut Vec<Finding>,
 ) -> SmallMap<Domain, DomainClaim> {
     let spec = &ingress.spec;
@@ -103,8 +103,7 @@ pub(super) fn domains(
             domains.or_insert_with(Domain::any(), || DomainClaim { field, weak, ..DomainClaim::default() });
         }
         if protected {
-            let message = "the default backend is not served for unknown hosts, because the access control of this \
-                           Ingress would apply to all of them; use a rule with the path /";
+            let message = default_backend_not_served(&domains, spec.rules.is_empty());
             findings.push(Finding::warning(reasons::DEFAULT_BACKEND_NOT_SERVED, field.to_string(), message));
         }
         let route = Route { kind: PathKind::Default, number, service: service(backend), field, ..Route::root() };
@@ -115,13 +114,11 @@ pub(super) fn domains(
             }
         }
     }
+    let is_redirect = |name: &str| name.ends_with("/permanent-redirect") || name.ends_with("/temporal-redirect");
+    let redirects = routing.redirect.is_some() || rejections.iter().any(|rejection| is_redirect(&rejection.annotation));
     for (domain, claim) in domains.iter_mut() {
         // A redirect needs no backend, so its rule often has no paths.
-        if claim.routes.is_empty()
-            && routing.redirect.is_some()
-            && matches!(claim.field, Field::Host(_))
-            && !domain.is_any()
-        {
+        if claim.routes.is_empty() && redirects && matches!(claim.field, Field::Host(_)) && !domain.is_any() {
             claim.routes.push(Route { kind: PathKind::Default, number, field: claim.field, ..Route::root() });
         }
         claim.routes.shrink_to_fit();
@@ -131,12 +128,35 @@ pub(super) fn domains(
     domains
 }
 
+/// Returns the message for the default backend of an Ingress with access control.
+///
+/// Without rules, the Ingress keeps the catch-all. Otherwise an invalid annotation, which hides the access control,
+/// would move the catch-all from another namespace to this one.
+fn default_backend_not_served(domains: &SmallMap<Domain, DomainClaim>, has_no_rules: bool) -> String {
+    let mut rules = domains.values().filter(|claim| matches!(claim.field, Field::Host(_)));
+    let is_root = |route: &Route| route.kind == PathKind::Prefix && &*route.path == "/";
+    let advice = if has_no_rules {
+        ", but it still claims the catch-all host, so newer default backends in other namespaces get HostConflict; \
+         replace spec.defaultBackend with a rule that has a host and the path /"
+    } else if rules.all(|claim| claim.routes.iter().any(is_root)) {
+        "; remove spec.defaultBackend, which is unused because every host has the path /"
+    } else {
+        "; remove spec.defaultBackend, and add the path / to each rule that needs it"
+    };
+    format!(
+        "the default backend is not served for unknown hosts, because the access control of this Ingress would apply \
+         to all of them{advice}"
+    )
+}
+
 /// Returns whether a `spec.tls` host is not claimed. Many namespaces list the same wildcard for their own hosts, and
 /// the oldest must not take them all. Claiming a name below a wildcard rule would hide that rule's paths.
 fn only_names_the_certificate(name: &Domain, domains: &SmallMap<Domain, DomainClaim>, routing: &Routing) -> bool {
     let has_rule = |claim: &DomainClaim| matches!(claim.field, Field::Host(_));
     if name.is_wildcard() {
-        return !domains.contains(&Domain::any()) && !routing.aliases.contains(name) && domains.values().any(has_rule);
+        return !domains.contains(&Domain::any())
+            && routing.aliases.binary_search(name).is_err()
+            && domains.values().any(has_rule);
     }
     let wildcard = name.as_str().split_once('.').and_then(|(_, rest)| format!("*.{rest}").parse::<Domain>().ok());
     wildcard.and_then(|wildcard| domains.get(&wildcard)).is_some_and(has_rule)

@@ -268,7 +268,7 @@ pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed
         parsed.reject_invalid_regex(texts, &rules.settings.annotations_prefix);
         parsed.add_aliases(&rules.settings.annotations_prefix);
         parsed.add_tls_hosts();
-        parsed.reject_oversized();
+        parsed.reject_oversized(rules.settings.tenancy.cross_namespace_paths);
     }
     Some(parsed)
 }

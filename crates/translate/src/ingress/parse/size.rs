@@ -69,7 +69,10 @@ impl Parsed {
     /// Rejects an Ingress above [`SIZE_MAX`], and reduces its claims to fewer, wider ones that return 503.
     ///
     /// Every host stays claimed, or its requests would reach the default backend of another namespace.
-    pub(super) fn reject_oversized(&mut self) {
+    ///
+    /// If the fleet `shares_hosts`, the paths are not merged. The Ingress may be a non-owner, and one prefix cannot both
+    /// cover its paths and leave the owner's protected paths alone.
+    pub(super) fn reject_oversized(&mut self, shares_hosts: bool) {
         let size = self.size(|claim| claim.copies().min(NAMES_MAX));
         if size <= SIZE_MAX {
             return;
@@ -78,7 +81,10 @@ impl Parsed {
         for (_, claim) in self.domains.iter_mut() {
             let copies = claim.names.iter_mut().filter(|(_, kind)| kind.copies_routes());
             copies.for_each(|(_, kind)| *kind = AliasKind::Unavailable);
-            if merges {
+            if merges && shares_hosts {
+                let expressions = claim.routes.iter_mut().filter_map(|route| route.expression.as_mut());
+                expressions.filter(|one| !one.is_plain).for_each(|one| Arc::make_mut(one).disable());
+            } else if merges {
                 claim.merge_paths();
             }
         }

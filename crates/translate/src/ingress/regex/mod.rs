@@ -24,6 +24,13 @@ pub(crate) struct Expression {
     pub(crate) bytes: usize,
 }
 
+impl Expression {
+    /// Replaces a compiled expression with its literal prefix, which costs a proxy nothing.
+    pub(crate) fn disable(&mut self) {
+        self.text = Err("the Ingress is too large".to_owned());
+    }
+}
+
 /// Compiles the expressions of one Ingress within the proxy's memory limit.
 #[derive(Default)]
 pub(crate) struct Expressions {
@@ -38,6 +45,8 @@ impl Expressions {
         let is_plain = literal_prefix.len() < PREFIX_BYTES_MAX && LiteralPrefix::of(&text).rest == Rest::Anything;
         let before = self.bytes;
         let text = if is_plain { Ok(text) } else { self.check(text) };
+        // The conversion does not understand all unsupported syntax, such as a parenthesis in a comment.
+        let literal_prefix = if text.is_ok() { literal_prefix } else { self::literal_prefix(written) };
         Expression { bytes: if text.is_ok() { self.bytes - before } else { 0 }, text, literal_prefix, is_plain }
     }
 

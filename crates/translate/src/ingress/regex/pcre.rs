@@ -12,18 +12,14 @@ pub(super) fn convert(written: &str) -> String {
     converter.out
 }
 
-/// Escapes a literal path as an expression.
+/// Converts a literal path to an expression. The router also tries it on the [`config::compared`] form of a request.
 pub(crate) fn literal(path: &str) -> String {
-    let mut out = String::new();
-    for c in config::compared(path).chars() {
-        match c {
-            '.' => out.push_str("\\."),
-            // A request may or may not percent-encode these.
-            '!' | '$' | '&'..=',' | ':' | ';' | '=' | '@' => out.push_str(&format!("(?:\\{c}|%{:02X})", u32::from(c))),
-            _ => out.push(c),
-        }
-    }
-    out
+    quote(&config::compared(path))
+}
+
+/// Escapes text in [`config::compared`] form. The router matches the result as text, without compiling it.
+pub(crate) fn quote(text: &str) -> String {
+    text.chars().flat_map(|c| ".$()*+".contains(c).then_some('\\').into_iter().chain([c])).collect()
 }
 
 /// Returns the percent-encoding of a character that is always encoded in a normalized path.

@@ -104,12 +104,18 @@ impl Proxy {
         Response { outcome, owner, route: found.map(|(route, _)| route) }
     }
 
+    /// Returns the host that serves `name`, unless the name was free for the intruder to claim.
+    fn claimed_host(&self, name: &str) -> Option<&HostTable<Routes, HostBody>> {
+        let table = self.router.find_host(ListenerName::tcp(80), name)?;
+        (!table.name().domain.is_any() && table.host()?.owner != INTRUDER).then_some(table)
+    }
+
     fn deny(&self, table: &HostTable<Routes, HostBody>, names: &[PolicyName]) -> Option<Outcome> {
         names.iter().find_map(|name| {
             let Some(policy) = self.policies.get(name) else { return Some(Outcome::Status(503)) };
             let authenticated = policy.external.as_ref().is_none_or(|external| {
-                let path = external.target.literal().filter(|_| external.pool.is_none());
-                let route = path.and_then(|path| find(table, path)?.1);
+                let table = external.host.as_ref().map_or(Some(table), |name| self.claimed_host(name));
+                let route = external.target.literal().and_then(|path| find(table?, path)?.1);
                 route.is_some_and(|route| act(route) == Outcome::Forwarded(INTRUDER.to_owned()))
             });
             (policy.allow.is_some() || policy.basic.is_some() || !authenticated).then_some(Outcome::Denied)

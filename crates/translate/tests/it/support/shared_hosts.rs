@@ -7,7 +7,7 @@ use translate::Change;
 
 use super::{NAMESPACES, contents, object, time, tls};
 
-const ANNOTATIONS: [(&str, &str); 17] = [
+const ANNOTATIONS: [(&str, &str); 19] = [
     ("use-regex", "true"),
     ("rewrite-target", "/$1"),
     ("app-root", "/one"),
@@ -21,6 +21,8 @@ const ANNOTATIONS: [(&str, &str); 17] = [
     ("ssl-passthrough", "true"),
     ("ssl-passthrough", "true"),
     ("allowlist-source-range", "10.0.0.0/8"),
+    ("auth-url", "http://h1.x.io/p/q"),
+    ("auth-url", "http://only.x.io/p/q"),
     ("server-snippet", "deny all;"),
     ("custom-headers", "m0"),
     ("canary", "true"),
