@@ -124,7 +124,7 @@ pub(super) async fn run_standalone(file: &Path, common: &Common) -> anyhow::Resu
 fn buffers(common: &Common) -> Arc<Buffers> {
     let directory = common.buffer_dir.clone().unwrap_or_else(std::env::temp_dir);
     // Not fatal, because most requests need no file.
-    if let Err(error) = tempfile::tempfile_in(&directory) {
+    if let Err(error) = rustix::fs::access(&directory, rustix::fs::Access::WRITE_OK) {
         tracing::warn!(%error, "--buffer-dir is not writable; large chunked uploads will return 503");
     }
     Buffers::new(Buffers::MEMORY_BYTES, directory, u64::from(common.buffer_size_mib) << 20)
