@@ -165,7 +165,7 @@ impl Builder<'_> {
             );
             conflicts.push(Conflict { why, yields_to: None });
         }
-        // Whoever serves the path of an authentication service decides which requests pass.
+        // The backend that serves the path of an authentication service decides which requests pass.
         let (claimed, namespace) = (order::claimed_prefix(route), &own.source.namespace);
         let user = reservations.auth_user(&own, &claimed);
         let global = reservations.global_auth_path.as_ref().filter(|_| site.key.fleet.namespace != *namespace);
