@@ -6,6 +6,7 @@ mod cases;
 mod ci;
 mod cluster;
 mod command;
+mod conformance;
 mod deny;
 mod docs;
 mod fuzz;
@@ -44,6 +45,8 @@ enum Verb {
     Cases(cases::Options),
     /// Build, start, stop or enter a real Kubernetes cluster on this machine
     Cluster(cluster::Options),
+    /// Run the Gateway API conformance suite against the chart on a real cluster
+    Conformance(conformance::Options),
     /// Check crate layers, module cycles, file headers and sizes, terms, links and planted bugs
     Tidy,
     /// Check the licenses and sources of dependencies, and banned crates
@@ -78,6 +81,7 @@ fn run(verb: Verb) -> Result<()> {
         Verb::Test(options) => test::run(&options),
         Verb::Cases(options) => cases::run(&options),
         Verb::Cluster(options) => cluster::run(&options),
+        Verb::Conformance(options) => conformance::run(&options),
         Verb::Tidy => tidy::run(),
         Verb::Deny => deny::run(),
         Verb::Fmt { check } => fmt(check),

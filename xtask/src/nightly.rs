@@ -9,12 +9,14 @@ use crate::command::{self, cargo, program_at_root};
 use crate::steps::{self, Step};
 use crate::test::discovery;
 use crate::test::runner::Runner;
-use crate::{cluster, fuzz, mutants};
+use crate::{cluster, conformance, fuzz, mutants};
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum Part {
     /// The tests of every tier at full size: all seeds, the full model check, long faults and the soak
     Tests,
+    /// The Gateway API conformance suite
+    Conformance,
     /// The planted bugs in e2e/mutants, each of which must make a test fail
     Mutants,
     /// Instruction and allocation counts of a release build, compared with docs/counts.tsv
@@ -37,8 +39,9 @@ pub(crate) struct Options {
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     eprint!("commit {}", command::output(program_at_root("git", ["describe", "--always", "--dirty"]))?);
-    let parts: [(Part, Step); 4] = [
+    let parts: [(Part, Step); 5] = [
         (Part::Tests, ("tests", &|| tests(&options.filter))),
+        (Part::Conformance, ("conformance", &|| conformance::run(&conformance::Options::default()))),
         (Part::Mutants, ("mutants", &|| mutants::run(&options.filter))),
         (Part::Counts, ("counts", &counts)),
         (Part::Fuzz, ("fuzz", &|| fuzz::run(&fuzz::Options::default()))),

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail};
 
 use super::key::BuildInputs;
 use super::machine::Go;
-use super::programs::{ENVIRONMENT, FOLDER, Mode, Program};
+use super::programs::{ENVIRONMENT, FOLDER, Mode};
 use crate::command;
 use crate::repository;
 
@@ -49,7 +49,9 @@ pub(super) fn run(go: &Go, mode: Mode) -> Result<PathBuf> {
         let to = bin.join(program.path);
         if !to.is_file() {
             let name = format!("[{}/{}] {}", index + 1, programs.len(), program.path);
-            build(go, &inputs, program, &to, &name)?;
+            let mut command = Command::new(&go.program);
+            command.current_dir(sources.join(program.module)).envs(ENVIRONMENT).args(&inputs.arguments);
+            build(command, program.package, &to, &name)?;
             built += 1;
         }
     }
@@ -59,16 +61,15 @@ pub(super) fn run(go: &Go, mode: Mode) -> Result<PathBuf> {
     Ok(bin)
 }
 
-/// Builds one binary under a temporary name, so that the cache never holds a partial file.
-fn build(go: &Go, inputs: &BuildInputs, program: &Program, to: &Path, name: &str) -> Result<()> {
+/// Builds `package` with a `go` command, under a temporary name so that the cache never holds a partial file.
+pub(crate) fn build(mut command: Command, package: &str, to: &Path, name: &str) -> Result<()> {
     let folder = to.parent().context("the binary has no parent directory")?;
     std::fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
-    let partial = folder.with_file_name(format!(".{}-{}", program.path.replace('/', "-"), std::process::id()));
-    let mut command = Command::new(&go.program);
-    command.current_dir(repository::root().join(FOLDER).join(program.module)).envs(ENVIRONMENT);
-    command.args(&inputs.arguments).arg("-o").arg(&partial).arg(program.package);
+    // The directory of an image's binary must hold nothing else.
+    let partial = folder.with_file_name(format!(".{}-{}", package.replace('/', "-"), std::process::id()));
+    command.arg("-o").arg(&partial).arg(package);
     let began = Instant::now();
-    let child = command.spawn().with_context(|| format!("starting go for {}", program.path))?;
+    let child = command.spawn().with_context(|| format!("starting go for {name}"))?;
     let status = wait(child, name)?;
     if !status.success() {
         let _ = std::fs::remove_file(&partial);

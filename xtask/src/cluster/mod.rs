@@ -1,10 +1,11 @@
 //! `cargo xtask cluster`: runs a real Kubernetes cluster on this machine, built from pinned Go modules.
 
-mod build;
+pub(crate) mod build;
+pub(crate) mod gateway_api;
 mod key;
 mod machine;
 mod programs;
-mod scripts;
+pub(crate) mod scripts;
 
 use std::path::PathBuf;
 
@@ -31,8 +32,8 @@ enum Verb {
   cargo xtask cluster build --control-plane   enough for the tests that run no containers
   cargo xtask cluster build                   also the node components, h2spec and Helm
 
-Binaries are cached in ~/.cache/scalws/cluster/<key>, to which target/cluster/current points. Needs Go; as root, Debian packages that are \
-missing are installed.
+Binaries are cached in ~/.cache/scalws/cluster/<key>, to which target/cluster/current points. The Gateway API CRDs \
+are copied to target/cluster/gateway-api. Needs Go; as root, Debian packages that are missing are installed.
 
 {CODES}"))]
     Build(BuildOptions),
@@ -139,8 +140,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             machine::require_root()?;
             // Fail before the long build.
             scripts::require_running(&state.folder())?;
-            binaries::build(false)?;
-            scripts::images(&state.folder())
+            scripts::images(&state.folder(), &binaries::build(false)?)
         }
         Verb::Down(state) => scripts::down(&state.folder()),
         Verb::Enter(EnterOptions { state, node, net_only, command }) => {
@@ -149,11 +149,18 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
 }
 
-/// Installs missing packages, then builds the binaries.
+/// Checks the prerequisites of a cluster with nodes, and builds it.
+pub(crate) fn prepare() -> Result<()> {
+    machine::require_root()?;
+    build_for(Mode::Nodes)
+}
+
+/// Installs missing packages, then builds the binaries and fetches the Gateway API CRDs.
 fn build_for(mode: Mode) -> Result<()> {
     let go = machine::go()?;
     machine::require_packages(mode, machine::is_root())?;
-    build::run(&go, mode).map(drop)
+    build::run(&go, mode)?;
+    gateway_api::fetch_crds()
 }
 
 /// Installs the Python clients and builds as much of a cluster as this machine can run. Tests that need more report
@@ -161,6 +168,9 @@ fn build_for(mode: Mode) -> Result<()> {
 pub(crate) fn build_for_tests() -> Result<()> {
     if let Err(why) = python::environment("clients", include_str!("../../../e2e/clients/requirements.txt")) {
         eprintln!("clients: failed to install the Python packages: {why:#}");
+    }
+    if let Err(why) = gateway_api::fetch_crds() {
+        eprintln!("cluster: tests that need the Gateway API CRDs will not run: {why:#}");
     }
     let ready = |mode| -> Result<_> {
         machine::require_root()?;

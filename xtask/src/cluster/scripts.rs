@@ -10,7 +10,8 @@ use super::machine;
 use super::programs::FOLDER;
 use crate::{command, repository};
 
-fn script(name: &str) -> Command {
+/// Returns a command that runs one of the scripts.
+pub(crate) fn script(name: &str) -> Command {
     let mut command = Command::new(repository::root().join(FOLDER).join(name));
     command.env("BIN", repository::target().join("cluster/current/bin"));
     command
@@ -44,12 +45,12 @@ pub(super) fn require_running(state: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Loads the debug binaries into the nodes as images tagged with the chart's `appVersion`, plus a demo backend.
-pub(super) fn images(state: &Path) -> Result<()> {
+/// Loads the binaries in a directory into the nodes as images tagged with the chart's `appVersion`, plus a demo backend.
+pub(crate) fn images(state: &Path, binaries: &Path) -> Result<()> {
     let chart = std::fs::read_to_string(repository::root().join("charts/scalws/Chart.yaml"))?;
     let tag = chart.lines().find_map(|line| line.strip_prefix("appVersion: ")).context("Chart.yaml: no appVersion")?;
     let mut images = script("images.sh");
-    images.arg(state).arg(repository::target().join("debug")).arg(tag.trim_matches('"'));
+    images.arg(state).arg(binaries).arg(tag.trim_matches('"'));
     command::succeed(images)?;
     let mut hello = script("image.sh");
     let folder = repository::target().join("cluster/current/bin/images/hello");
@@ -58,7 +59,7 @@ pub(super) fn images(state: &Path) -> Result<()> {
 }
 
 /// Stops the cluster.
-pub(super) fn down(state: &Path) -> Result<()> {
+pub(crate) fn down(state: &Path) -> Result<()> {
     if !state.join("pid").exists() {
         eprintln!("no cluster runs in {}", state.display());
         return Ok(());

@@ -1,0 +1,199 @@
+//! `cargo xtask conformance`: runs the official Gateway API suite against the chart, with one shared fleet.
+
+mod results;
+mod suite;
+
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Write};
+use std::path::{Path, PathBuf};
+use std::process::{ChildStdin, Command, Stdio};
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+
+use crate::cluster::{self, gateway_api, scripts};
+use crate::command::{self, program_at_root};
+use crate::{binaries, repository};
+
+const NAMESPACE: &str = "--namespace=scalws-system";
+/// An address that no Service has (RFC 5737).
+const UNUSABLE_ADDRESS: &str = "203.0.113.1";
+/// The suite's timeouts for a condition to become true.
+const TIMEOUTS: &str = "GatewayMustHaveAddress GatewayMustHaveCondition GatewayStatusMustHaveListeners \
+    GatewayListenersMustHaveConditions ListenerSetMustHaveCondition ListenerSetListenersMustHaveConditions \
+    GWCMustBeAccepted HTTPRouteMustNotHaveParents HTTPRouteMustHaveCondition RouteMustHaveParents \
+    MaxTimeToConsistency LatestObservedGenerationSet";
+
+#[derive(Args, Default)]
+#[command(after_help = "Examples:
+  cargo xtask conformance                                 the GATEWAY-HTTP and GATEWAY-GRPC profiles
+  cargo xtask conformance --only 'Redirect|CORS' --timeout 10
+  cargo xtask conformance --only HTTPRouteWeight --keep -- -cleanup-test-resources=false
+  cargo xtask cluster enter --state target/conformance/cluster -- kubectl get httproutes -A
+
+Every run starts a new cluster with the current binaries. The suite tests the features that the GatewayClass reports,
+except for the tests in e2e/conformance/skipped.txt. Its output, its report and the logs of the controller and the
+proxies are written to target/conformance. Needs root and Go.
+
+Exit codes: 0 passed, 1 a test failed, none ran or a prerequisite is missing, 2 invalid arguments.")]
+pub(crate) struct Options {
+    /// Run only the tests whose name matches this regular expression
+    #[arg(long, value_name = "REGEX")]
+    only: Option<String>,
+    /// Wait only this long for a status or a response, so that failing tests end sooner
+    #[arg(long, value_name = "SECONDS")]
+    timeout: Option<u16>,
+    /// Leave the cluster running until the next run
+    #[arg(long)]
+    keep: bool,
+    /// Test the binaries in this directory instead of a new debug build
+    #[arg(long, value_name = "DIR")]
+    binaries: Option<PathBuf>,
+    /// Flags for the suite
+    #[arg(last = true, value_name = "FLAG")]
+    flags: Vec<String>,
+}
+
+pub(crate) fn run(options: &Options) -> Result<()> {
+    cluster::prepare()?;
+    let suite = suite::binaries()?;
+    let binaries = options.binaries.clone().map_or_else(|| binaries::build(false), Ok)?;
+    let output = repository::target().join("conformance");
+    let began = Instant::now();
+    let cluster = Cluster::start(output.join("cluster"), options.keep)?;
+    let result = cluster.install(&binaries, &suite).and_then(|()| test(options, &cluster, &suite, &output));
+    for component in ["controller", "proxy"] {
+        let selector = format!("--selector=app.kubernetes.io/component={component}");
+        let mut logs = cluster.command("kubectl", &["logs", NAMESPACE, &selector, "--all-containers", "--tail=-1"]);
+        logs.stdout(File::create(output.join(format!("{component}.log")))?).status()?;
+    }
+    eprintln!("{} s; the logs and the report are in {}", began.elapsed().as_secs(), output.display());
+    if !options.keep {
+        scripts::down(&cluster.state)?;
+    }
+    result
+}
+
+/// A cluster with one node and load balancer addresses.
+struct Cluster {
+    state: PathBuf,
+    /// The cluster stops when this pipe closes, so it does not outlive an interrupted run.
+    _lifeline: Option<ChildStdin>,
+}
+
+impl Cluster {
+    /// Starts a cluster, replacing that of an earlier run.
+    fn start(state: PathBuf, keep: bool) -> Result<Cluster> {
+        if state.join("pid").exists() {
+            scripts::down(&state)?;
+        }
+        let mut up = scripts::script("up.sh");
+        up.arg(&state).envs([("NODE", "1"), ("LB", "1"), ("KEEP", "0"), ("LIFELINE", if keep { "0" } else { "1" })]);
+        let mut up = up.stdin(Stdio::piped()).spawn().context("starting up.sh")?;
+        let cluster = Cluster { state, _lifeline: up.stdin.take() };
+        ensure!(up.wait()?.success(), "the cluster did not start");
+        Ok(cluster)
+    }
+
+    /// Returns a command that runs in the cluster's network namespace.
+    fn command(&self, program: impl AsRef<Path>, arguments: &[&str]) -> Command {
+        let mut command = scripts::script("enter.sh");
+        command.current_dir(repository::root()).env("NET_ONLY", "1").env("HOME", &self.state);
+        command.arg(&self.state).arg(program.as_ref()).args(arguments);
+        command
+    }
+
+    /// Loads the images, installs the CRDs and the charts, and waits for the proxies.
+    fn install(&self, binaries: &Path, suite: &Path) -> Result<()> {
+        scripts::images(&self.state, binaries)?;
+        for name in suite::ECHO_IMAGES {
+            let mut image = scripts::script("image.sh");
+            image.arg(&self.state).arg(name).arg(suite.join(suite::ECHO).with_file_name("")).arg("/echo-basic");
+            command::output(image)?;
+        }
+        let crds = format!("--filename={}/experimental", gateway_api::crds(gateway_api::VERSION).display());
+        let values = format!("--values={}/values.yaml", suite::FOLDER);
+        let steps: [(&str, &[&str]); 6] = [
+            ("kubectl", &["apply", "--server-side", &crds]),
+            ("helm", &["install", "scalws-crds", "charts/scalws-crds", NAMESPACE, "--create-namespace"]),
+            ("kubectl", &["wait", "--for=condition=Established", "--all", "crds"]),
+            ("helm", &["install", "scalws", "charts/scalws", NAMESPACE, &values]),
+            // The suite reads the supported features before it waits for anything.
+            ("kubectl", &["wait", "--for=condition=Accepted", "gatewayclass/scalws", "--timeout=120s"]),
+            ("kubectl", &["rollout", "status", "deployment/scalws-default", NAMESPACE, "--timeout=120s"]),
+        ];
+        steps.into_iter().try_for_each(|(program, arguments)| {
+            eprintln!("$ {program} {}", arguments.join(" "));
+            command::output(self.command(program, arguments)).map(drop)
+        })
+    }
+}
+
+/// Returns the suite's flags.
+fn flags(options: &Options, cluster: &Cluster, report: &Path) -> Result<Vec<String>> {
+    let address = "--output=jsonpath={.status.loadBalancer.ingress[0].ip}";
+    let address = command::output(cluster.command("kubectl", &["get", "service/scalws-default", NAMESPACE, address]))?;
+    let version = command::output(program_at_root("git", ["describe", "--always", "--dirty"]))?;
+    let fixed = [
+        "-test.v=test2json",
+        "-test.timeout=2h",
+        "-gateway-class=scalws",
+        "-conformance-profiles=GATEWAY-HTTP,GATEWAY-GRPC",
+        // On a shared address, concurrent tests would receive each other's requests.
+        "-disable-parallel-tests",
+        "-cleanup-base-resources=false",
+        // The suite writes no report without these.
+        "-organization=scalws",
+        "-project=scalws",
+        "-url=https://example.com/scalws",
+        "-contact=scalws",
+    ];
+    let mut flags = Vec::from(fixed.map(str::to_owned));
+    flags.extend([
+        format!("-version={}", version.trim()),
+        format!("-report-output={}", report.display()),
+        format!("-usable-address={address}"),
+        format!("-unusable-address={UNUSABLE_ADDRESS}"),
+        format!("-skip-tests={}", suite::skipped().map(|(name, _)| name).collect::<Vec<_>>().join(",")),
+    ]);
+    flags.extend(options.only.iter().map(|only| format!("-test.run=TestConformance/({only})")));
+    flags.extend(options.timeout.map(|seconds| {
+        let overrides: String = TIMEOUTS.split(' ').map(|name| format!("{name}:{seconds};")).collect();
+        // This one also covers starting the pods.
+        format!("-timeout-config-overrides={overrides}NamespacesMustBeReady:{}", u32::from(seconds) + 60)
+    }));
+    flags.extend_from_slice(&options.flags);
+    Ok(flags)
+}
+
+/// Runs the suite, printing the result of each test and then the counts of each profile.
+fn test(options: &Options, cluster: &Cluster, suite: &Path, output: &Path) -> Result<()> {
+    let report = output.join("report.yaml");
+    File::create(&report)?;
+    let mut log = File::create(output.join("suite.log"))?;
+    let mut command = cluster.command(suite.join(suite::SUITE), &[]);
+    command.args(flags(options, cluster, &report)?).stdout(Stdio::piped());
+    eprintln!("starting the suite and its backends");
+    let mut child = command.spawn().context("starting the suite")?;
+    let (mut passed, mut failed) = (0, Vec::new());
+    for line in BufReader::new(child.stdout.take().context("the suite has no output")?).split(b'\n') {
+        let line = String::from_utf8_lossy(&line?).into_owned();
+        writeln!(log, "{}", line.trim_start_matches('\u{16}'))?;
+        let Some((outcome, name, duration)) = results::outcome(&line) else { continue };
+        match (outcome, suite::skipped().find(|(skipped, _)| *skipped == name)) {
+            ("SKIP", Some((_, reason))) => eprintln!("SKIP {name}: {reason}"),
+            // It needs a feature that is not claimed; most of these belong to other profiles.
+            ("SKIP", None) => {}
+            _ => eprintln!("{outcome} {name} {duration}"),
+        }
+        passed += usize::from(outcome == "PASS");
+        failed.extend((outcome == "FAIL").then(|| name.to_owned()));
+    }
+    let status = child.wait()?;
+    eprintln!("\n{}{passed} tests passed, {} failed", results::summary(&fs::read_to_string(report)?), failed.len());
+    ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
+    ensure!(status.success(), "the suite failed outside a test ({status}); see suite.log");
+    ensure!(passed > 0, "no test ran");
+    Ok(())
+}
