@@ -27,7 +27,9 @@ controller:
   # Namespaces to watch in addition to the release namespace; include those of other fleets. Empty means all namespaces.
   # RBAC permissions are cluster-wide in either case.
   watchNamespaces: []
-  # Watch Gateway API objects. Their CRDs do not have to be installed.
+  # The two inputs. One that is switched off gets no watches, RBAC rules or class.
+  ingress: true
+  # The chart never installs the Gateway API CRDs. The controllers pick them up when they appear.
   gatewayApi: true
   # Serve a read-only status page, reachable by forwarding port 9446 of a controller (docs/guides/monitoring.md).
   statusPage: false
@@ -40,7 +42,7 @@ controller:
   # Additional arguments for scalws-controller.
   extraArgs: []
 
-# The fleet that this chart installs: a ProxyFleet, its workload and its IngressClass.
+# The fleet that this chart installs: a ProxyFleet, its workload, its IngressClass and its GatewayClass.
 fleet:
   name: default
   # Deployment or DaemonSet.
@@ -51,6 +53,14 @@ fleet:
   imageTag: ""
   # Container ports of the proxies.
   ports: {http: 80, https: 443}
+  # More ports for the listeners of Gateways, such as {port: 8443, protocol: HTTPS}. `port` is that of the Service and the listener;
+  # `containerPort` defaults to it. Adding or removing one restarts no pod.
+  extraPorts: []
+  gatewayClass:
+    # -- Defaults to the name of the release.
+    name: ""
+    # true, false, or auto: only if the cluster has the Gateway API CRDs. `helm template` cannot detect them, so it needs true.
+    create: auto
   ingressClass:
     # -- Defaults to the name of the release.
     name: ""
@@ -66,7 +76,7 @@ fleet:
     externalTrafficPolicy: Local
     annotations: {}
     ports: {http: 80, https: 443}
-  # IP addresses or DNS names to publish in Ingress status instead of those of the Service.
+  # IP addresses or DNS names to publish in Ingress and Gateway status instead of those of the Service.
   addresses: []
   # A terminating proxy accepts connections for delaySeconds, so that load balancers can react, and then drains for up to timeoutSeconds.
   drain: {delaySeconds: 10, timeoutSeconds: 30}

@@ -1,4 +1,5 @@
-# A proxy on every node, exposed through node ports, without NetworkPolicies.
+# A proxy on every node, exposed through node ports, without NetworkPolicies or the Gateway API.
+controller: {gatewayApi: false}
 fleet:
   addresses: [192.0.2.1, edge.example.com]
   kind: DaemonSet

@@ -91,10 +91,6 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-# Ingress configuration.
-- apiGroups: [networking.k8s.io]
-  resources: [ingresses, ingressclasses]
-  verbs: [list, watch]
 # Fleet definitions.
 - apiGroups: [scalws.io]
   resources: [proxyfleets]
@@ -103,17 +99,13 @@ rules:
 - apiGroups: [scalws.io]
   resources: [proxyfleets/status]
   verbs: [patch]
-# Gateway API configuration.
-- apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
+# Ingress configuration.
+- apiGroups: [networking.k8s.io]
+  resources: [ingresses, ingressclasses]
   verbs: [list, watch]
 # Publishes Ingress addresses. This does not allow changing the spec.
 - apiGroups: [networking.k8s.io]
   resources: [ingresses/status]
-  verbs: [patch]
-# Gateway conditions and route parent status.
-- apiGroups: [gateway.networking.k8s.io]
-  resources: [gateways/status, httproutes/status, grpcroutes/status, tlsroutes/status, tcproutes/status, udproutes/status]
   verbs: [patch]
 # A new leader lists existing Events once to avoid duplicates.
 - apiGroups: [events.k8s.io]
@@ -470,6 +462,7 @@ spec:
         - --metrics-listen=0.0.0.0:9445
         - --status-listen=127.0.0.1:9446
         - --log=json
+        - --gateway-api=false
         env:
         - name: POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}

@@ -40,7 +40,7 @@ spec:
       app.kubernetes.io/component: proxy
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: http}, {port: https}, {port: metrics}]
+  - ports: [{port: http}, {port: https}, {port: metrics}, {port: 18080}, {port: 9443}]
 ---
 # Source: scalws/templates/controller.yaml
 apiVersion: policy/v1
@@ -149,10 +149,6 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-# Ingress configuration.
-- apiGroups: [networking.k8s.io]
-  resources: [ingresses, ingressclasses]
-  verbs: [list, watch]
 # Fleet definitions.
 - apiGroups: [scalws.io]
   resources: [proxyfleets]
@@ -161,17 +157,22 @@ rules:
 - apiGroups: [scalws.io]
   resources: [proxyfleets/status]
   verbs: [patch]
-# Gateway API configuration.
-- apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
+# Ingress configuration.
+- apiGroups: [networking.k8s.io]
+  resources: [ingresses, ingressclasses]
   verbs: [list, watch]
 # Publishes Ingress addresses. This does not allow changing the spec.
 - apiGroups: [networking.k8s.io]
   resources: [ingresses/status]
   verbs: [patch]
-# Gateway conditions and route parent status.
+# Gateway API configuration.
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gateways/status, httproutes/status, grpcroutes/status, tlsroutes/status, tcproutes/status, udproutes/status]
+  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
+  verbs: [list, watch]
+# Gateway API status.
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tlsroutes/status,
+    tcproutes/status, udproutes/status, backendtlspolicies/status]
   verbs: [patch]
 # A new leader lists existing Events once to avoid duplicates.
 - apiGroups: [events.k8s.io]
@@ -327,6 +328,8 @@ spec:
   ports:
   - {name: http, port: 80, targetPort: http}
   - {name: https, port: 443, targetPort: https}
+  - {name: http-8080, port: 8080, targetPort: 18080}
+  - {name: https-9443, port: 9443, targetPort: 9443}
 ---
 # Source: scalws/templates/controller.yaml
 apiVersion: apps/v1
@@ -393,13 +396,12 @@ spec:
         - --status-listen=127.0.0.1:9446
         - --status-page
         - --log=json
-        - --gateway-api=false
         - --namespace=shop
         - --namespace=blog
         - --namespace=scalws-system
         - --trace-endpoint=http://collector.monitoring:4317
         - --trace-sample-ratio=0.5
-        - "--ingress=true"
+        - "--gateway-api=true"
         env:
         - name: POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
@@ -629,6 +631,20 @@ spec:
   controller: scalws.io/ingress-controller
   parameters: {apiGroup: scalws.io, kind: ProxyFleet, scope: Namespace, namespace: scalws-system, name: edge}
 ---
+# Source: scalws/templates/fleet.yaml
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata:
+  name: public
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  controllerName: scalws.io/gateway-controller
+  parametersRef: {group: scalws.io, kind: ProxyFleet, namespace: scalws-system, name: edge}
+---
 # Source: scalws/templates/controller.yaml
 # A Lease without a holder is acquired immediately; a missing one only after a lease duration.
 apiVersion: coordination.k8s.io/v1
@@ -789,6 +805,12 @@ spec:
   listeners:
   - {name: http, port: 8080, protocol: HTTP}
   - {name: https, port: 8443, protocol: HTTPS}
+  extraPorts:
+  - containerPort: 18080
+    port: 8080
+    protocol: HTTP
+  - port: 9443
+    protocol: HTTPS
   ingress:
     defaults:
       proxyBodySize: 67108864

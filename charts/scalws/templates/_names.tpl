@@ -21,6 +21,15 @@
 {{- .Values.fleet.ingressClass.name | default .Release.Name -}}
 {{- end -}}
 
+{{/* The name of the GatewayClass, or nothing if the release has none. */}}
+{{- define "scalws.gatewayClass" -}}
+{{- $create := toString .Values.fleet.gatewayClass.create -}}
+{{- $defined := .Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1/GatewayClass" -}}
+{{- if and .Values.controller.gatewayApi (or (eq $create "true") (and (eq $create "auto") $defined)) -}}
+{{- .Values.fleet.gatewayClass.name | default .Release.Name -}}
+{{- end -}}
+{{- end -}}
+
 {{- define "scalws.labels" -}}
 app.kubernetes.io/name: scalws
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -49,4 +58,13 @@ app.kubernetes.io/component: proxy
 allowPrivilegeEscalation: false
 capabilities: {drop: [ALL]}
 readOnlyRootFilesystem: true
+{{- end -}}
+
+{{/* Takes (list PORTS PORT VALUE). Records in the map PORTS that VALUE uses PORT, or fails if another value does. */}}
+{{- define "scalws.reservePort" -}}
+{{- $port := index . 1 | int | toString -}}
+{{- with get (first .) $port -}}
+{{- fail (printf "%s is %s, which collides with %s; choose another port" (last $) $port .) -}}
+{{- end -}}
+{{- $_ := set (first .) $port (last .) -}}
 {{- end -}}

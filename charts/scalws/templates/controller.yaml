@@ -55,6 +55,9 @@ spec:
         - --status-page
         {{- end }}
         - --log=json
+        {{- if not .Values.controller.ingress }}
+        - --ingress=false
+        {{- end }}
         {{- if not .Values.controller.gatewayApi }}
         - --gateway-api=false
         {{- end }}

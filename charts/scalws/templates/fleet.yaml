@@ -2,6 +2,23 @@
 {{- if and .Values.fleet.autoscaling.enabled (ne .Values.fleet.kind "Deployment") -}}
 {{- fail "fleet.autoscaling.enabled requires fleet.kind Deployment; a DaemonSet has one proxy on each node" -}}
 {{- end -}}
+{{- if not (or .Values.controller.ingress .Values.controller.gatewayApi) -}}
+{{- fail "controller.ingress and controller.gatewayApi are both false; enable at least one" -}}
+{{- end -}}
+{{- /* Redirects must use the Service port, not the container port. */ -}}
+{{- $ingress := mergeOverwrite (dict "publicPorts" (deepCopy .Values.fleet.service.ports)) (.Values.fleet.ingress | default dict) -}}
+{{- /* Maps from each port in use to the value that uses it. */ -}}
+{{- $public := dict -}}
+{{- $container := dict "9446" "the agent's metrics port" -}}
+{{- range $scheme, $port := .Values.fleet.ports -}}
+{{- include "scalws.reservePort" (list $container $port (print "fleet.ports." $scheme)) -}}
+{{- $_ := set $public (get $ingress.publicPorts $scheme | int | toString) (print "fleet.ingress.publicPorts." $scheme) -}}
+{{- $_ := set $public (get $.Values.fleet.service.ports $scheme | int | toString) (print "fleet.service.ports." $scheme) -}}
+{{- end -}}
+{{- range $index, $extra := .Values.fleet.extraPorts -}}
+{{- include "scalws.reservePort" (list $public .port (printf "fleet.extraPorts[%d].port" $index)) -}}
+{{- include "scalws.reservePort" (list $container (.containerPort | default .port) (printf "fleet.extraPorts[%d].containerPort" $index)) -}}
+{{- end -}}
 apiVersion: scalws.io/v1alpha1
 kind: ProxyFleet
 metadata:
@@ -16,8 +33,22 @@ spec:
   listeners:
   - {name: http, port: {{ .Values.fleet.ports.http }}, protocol: HTTP}
   - {name: https, port: {{ .Values.fleet.ports.https }}, protocol: HTTPS}
-  {{- /* Redirects must use the Service port, not the container port. */}}
-  ingress: {{- mergeOverwrite (dict "publicPorts" (deepCopy .Values.fleet.service.ports)) (.Values.fleet.ingress | default dict) | toYaml | nindent 4 }}
+  {{- with .Values.fleet.extraPorts }}
+  extraPorts: {{- toYaml . | nindent 2 }}
+  {{- end }}
+  ingress: {{- toYaml $ingress | nindent 4 }}
+{{- with include "scalws.gatewayClass" . }}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata:
+  name: {{ . }}
+  labels: {{- include "scalws.labels" $ | nindent 4 }}
+spec:
+  controllerName: scalws.io/gateway-controller
+  parametersRef: {group: scalws.io, kind: ProxyFleet, namespace: {{ $.Release.Namespace }}, name: {{ $.Values.fleet.name }}}
+{{- end }}
+{{- if .Values.controller.ingress }}
 ---
 # A fleet receives configuration only if a class references it.
 apiVersion: networking.k8s.io/v1
@@ -31,6 +62,7 @@ metadata:
 spec:
   controller: scalws.io/ingress-controller
   parameters: {apiGroup: scalws.io, kind: ProxyFleet, scope: Namespace, namespace: {{ .Release.Namespace }}, name: {{ .Values.fleet.name }}}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: {{ .Values.fleet.kind }}
@@ -169,6 +201,10 @@ spec:
   ports:
   - {name: http, port: {{ .Values.fleet.service.ports.http }}, targetPort: http}
   - {name: https, port: {{ .Values.fleet.service.ports.https }}, targetPort: https}
+  {{- /* By number: a named port would be part of the pod template, so a change would replace the pods. */}}
+  {{- range .Values.fleet.extraPorts }}
+  - {name: {{ lower .protocol }}-{{ .port }}, port: {{ .port }}, targetPort: {{ .containerPort | default .port }}}
+  {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

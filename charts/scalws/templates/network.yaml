@@ -26,5 +26,5 @@ spec:
     matchLabels: {{- include "scalws.proxySelector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: http}, {port: https}, {port: metrics}]
+  - ports: [{port: http}, {port: https}, {port: metrics}{{ range .Values.fleet.extraPorts }}, {port: {{ .containerPort | default .port }}}{{ end }}]
 {{- end }}

@@ -40,10 +40,6 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-# Ingress configuration.
-- apiGroups: [networking.k8s.io]
-  resources: [ingresses, ingressclasses]
-  verbs: [list, watch]
 # Fleet definitions.
 - apiGroups: [scalws.io]
   resources: [proxyfleets]
@@ -52,18 +48,27 @@ rules:
 - apiGroups: [scalws.io]
   resources: [proxyfleets/status]
   verbs: [patch]
-# Gateway API configuration.
-- apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
+{{- if .Values.controller.ingress }}
+# Ingress configuration.
+- apiGroups: [networking.k8s.io]
+  resources: [ingresses, ingressclasses]
   verbs: [list, watch]
 # Publishes Ingress addresses. This does not allow changing the spec.
 - apiGroups: [networking.k8s.io]
   resources: [ingresses/status]
   verbs: [patch]
-# Gateway conditions and route parent status.
+{{- end }}
+{{- if .Values.controller.gatewayApi }}
+# Gateway API configuration.
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gateways/status, httproutes/status, grpcroutes/status, tlsroutes/status, tcproutes/status, udproutes/status]
+  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
+  verbs: [list, watch]
+# Gateway API status.
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tlsroutes/status,
+    tcproutes/status, udproutes/status, backendtlspolicies/status]
   verbs: [patch]
+{{- end }}
 # A new leader lists existing Events once to avoid duplicates.
 - apiGroups: [events.k8s.io]
   resources: [events]

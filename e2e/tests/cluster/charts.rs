@@ -88,6 +88,12 @@ fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
         ("fleet.kind=StatefulSet", "fleet.kind"),
         ("fleet.name=controller", "fleet.name"),
         ("fleet.ports.http=0", "fleet.ports.http"),
+        ("fleet.ports.http=443", "fleet.ports.https"),
+        ("fleet.ports.http=9446", "fleet.ports.http"),
+        ("fleet.extraPorts[0].port=81", "protocol"),
+        ("fleet.extraPorts[0].port=81,fleet.extraPorts[0].protocol=TCP", "fleet.extraPorts.protocol"),
+        ("fleet.gatewayClass.create=yes", "fleet.gatewayClass.create"),
+        ("controller.ingress=false,controller.gatewayApi=false", "controller.gatewayApi"),
         ("fleet.ingress.blockedSource={10.0.0.0/8}", "fleet.ingress.blockedSource"),
         ("fleet.ingress.redirectCode=200", "fleet.ingress.redirectCode"),
         ("controller.certificateLifetime=1day", "controller.certificateLifetime"),
@@ -104,6 +110,67 @@ fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
                 ensure!(parts, "--set {wrong} is refused without its name: {message}");
             }
         }
+    }
+    Ok(())
+}
+
+/// Returns the objects of the default release, or Helm's error. `None` means that Helm is not built.
+fn release(arguments: &[&str]) -> Option<Result<Vec<Value>>> {
+    let rendered = render(NAMES, arguments).inspect_err(|why| not_run("the charts", &format!("{why:#}"))).ok()?;
+    Some(rendered.map_err(anyhow::Error::msg).and_then(|text| objects(&text)))
+}
+
+#[test]
+fn only_enabled_inputs_get_a_class_and_rbac_rules() -> Result<()> {
+    const CRDS: &str = "--api-versions=gateway.networking.k8s.io/v1/GatewayClass";
+    for (arguments, expected) in [
+        (&[][..], &["IngressClass"][..]),
+        (&[CRDS], &["GatewayClass", "IngressClass"]),
+        (&["--set=fleet.gatewayClass.create=true"], &["GatewayClass", "IngressClass"]),
+        (&[CRDS, "--set=fleet.gatewayClass.create=false"], &["IngressClass"]),
+        (&[CRDS, "--set=controller.gatewayApi=false,fleet.gatewayClass.create=true"], &["IngressClass"]),
+        (&[CRDS, "--set=controller.ingress=false"], &["GatewayClass"]),
+    ] {
+        let Some(objects) = release(arguments).transpose()? else { return Ok(()) };
+        let kinds = objects.iter().filter_map(|object| object["kind"].as_str());
+        let classes: BTreeSet<_> = kinds.filter(|kind| kind.ends_with("Class")).collect();
+        ensure!(classes.iter().eq(expected), "{arguments:?}: {classes:?}");
+        let (rules, text) = (rules(&objects, "ClusterRole")?, Value::from(objects).to_string());
+        for (value, flag, resource) in
+            [("ingress=false", "--ingress=false", "ingresses"), ("gatewayApi=false", "--gateway-api=false", "gateways")]
+        {
+            let is_off = arguments.iter().any(|argument| argument.contains(value));
+            ensure!(text.contains(flag) == is_off, "{arguments:?}: {flag}");
+            ensure!(rules.iter().any(|rule| rule.contains(resource)) != is_off, "{arguments:?}: {rules:#?}");
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn extra_ports_restart_no_pod_and_must_not_collide() -> Result<()> {
+    let with = |ports: &str| {
+        let ports = ports.replace('}', r#","protocol":"HTTP"}"#);
+        let values = "--set=fleet.ports.http=8080,fleet.ingress.publicPorts.https=30443";
+        release(&[values, &format!("--set-json=fleet.extraPorts=[{ports}]")])
+    };
+    let Some(before) = with("").transpose()? else { return Ok(()) };
+    let after = with(r#"{"port":81},{"port":8080,"containerPort":80}"#).context("no helm")??;
+    let changed = after.iter().filter(|object| !before.contains(object));
+    let changed: BTreeSet<_> = changed.filter_map(|object| object["kind"].as_str()).collect();
+    ensure!(changed == ["NetworkPolicy", "ProxyFleet", "Service"].into(), "{changed:?}");
+
+    for (ports, other) in [
+        (r#"{"port":80,"containerPort":81}"#, "fleet.service.ports.http"),
+        (r#"{"port":30443}"#, "fleet.ingress.publicPorts.https"),
+        (r#"{"port":8080}"#, "fleet.ports.http"),
+        (r#"{"port":81,"containerPort":443}"#, "fleet.ports.https"),
+        (r#"{"port":9446}"#, "metrics port"),
+        (r#"{"port":81},{"port":81,"containerPort":82}"#, "fleet.extraPorts[0].port"),
+        (r#"{"port":81},{"port":82,"containerPort":81}"#, "fleet.extraPorts[0].containerPort"),
+    ] {
+        let error = with(ports).context("no helm")?.err().with_context(|| format!("{ports} was accepted"))?;
+        ensure!(error.to_string().contains(other), "{ports}: {error}");
     }
     Ok(())
 }
