@@ -1,47 +1,28 @@
-//! This crate defines the subset of the Gateway API v1 types that the controller uses.
+//! This crate defines the specs of the Gateway API v1.7, with every field of the experimental channel.
 //!
-//! Names and meanings follow the API reference. All other fields, including filters, are dropped when decoding.
+//! Names and meanings follow the API reference. Enums are strings and defaults are not applied, so that a value from a
+//! newer version affects only the rule or listener that has it. Unknown fields are ignored here; the caller must record
+//! them.
 
+mod filter;
 mod gateway;
-mod grant;
+mod policy;
+mod reference;
 mod route;
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer};
 
-pub use gateway::{
-    AllowedRoutes, GatewayClassSpec, GatewaySpec, Listener, ListenerTls, ParametersReference, RouteNamespaces,
-    SecretReference,
-};
-pub use grant::{BackendTlsPolicySpec, BackendValidation, GrantFrom, GrantTo, PolicyTarget, ReferenceGrantSpec};
-pub use route::{
-    BackendReference, GrpcMethodMatch, GrpcRouteMatch, GrpcRouteRule, GrpcRouteSpec, HttpPathMatch, HttpRouteMatch,
-    HttpRouteRule, HttpRouteSpec, OtherRouteSpec, ParentReference, RouteTimeouts, ValueMatch,
-};
+pub use filter::*;
+pub use gateway::*;
+pub use policy::*;
+pub use reference::*;
+pub use route::*;
 
 /// The API group of all kinds.
 pub const GROUP: &str = "gateway.networking.k8s.io";
 
-/// The `controllerName` of the GatewayClasses that this controller serves.
+/// The `controllerName` of the GatewayClasses that this controller serves by default.
 pub const GATEWAY_CONTROLLER: &str = "scalws.io/gateway-controller";
-
-/// A status condition (`metav1.Condition`).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Condition {
-    /// The type, such as `Accepted`.
-    #[serde(rename = "type")]
-    pub kind: String,
-    /// `True`, `False` or `Unknown`.
-    pub status: String,
-    /// A machine-readable reason.
-    pub reason: String,
-    /// A human-readable message.
-    #[serde(default)]
-    pub message: String,
-    /// The `metadata.generation` that the condition is based on.
-    #[serde(default)]
-    pub observed_generation: i64,
-}
 
 /// A null is the same as an absent field everywhere in the Kubernetes API.
 pub(crate) fn or_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>

@@ -1,130 +1,99 @@
-//! These types model HTTPRoute, GRPCRoute and the common fields of the other routes.
+//! Defines HTTPRoute and GRPCRoute, which differ mainly in their matches.
 
-use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
+use crate::filter::Filter;
 use crate::or_default;
+use crate::reference::{ParentReference, ServiceReference};
 
-/// `spec.parentRefs[]` of every route.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ParentReference {
-    /// The API group. Defaults to [`crate::GROUP`].
-    #[serde(default)]
-    pub group: Option<String>,
-    /// The kind. Defaults to `Gateway`.
-    #[serde(default)]
-    pub kind: Option<String>,
-    /// The namespace. Defaults to that of the route.
-    #[serde(default)]
-    pub namespace: Option<String>,
-    /// The name.
-    pub name: String,
-    /// The listener name. Unset selects all listeners.
-    #[serde(default)]
-    pub section_name: Option<String>,
-    /// The listener port. Unset selects all ports.
-    #[serde(default)]
-    pub port: Option<u16>,
-}
+/// The spec of an HTTPRoute.
+pub type HttpRouteSpec = RouteSpec<HttpMatch>;
 
-/// `spec.rules[].backendRefs[]`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub struct BackendReference {
-    /// The API group. Defaults to the core group.
-    #[serde(default, deserialize_with = "or_default")]
-    pub group: String,
-    /// The kind. Defaults to `Service`.
-    #[serde(default)]
-    pub kind: Option<String>,
-    /// The namespace. Defaults to that of the route.
-    #[serde(default)]
-    pub namespace: Option<String>,
-    /// The name.
-    pub name: String,
-    /// The port of the Service.
-    #[serde(default)]
-    pub port: Option<u16>,
-    /// The relative share of requests. Defaults to 1.
-    #[serde(default)]
-    pub weight: Option<u32>,
-}
+/// The spec of a GRPCRoute.
+pub type GrpcRouteSpec = RouteSpec<GrpcMatch>;
 
-/// `HTTPRoute.spec`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct HttpRouteSpec {
-    /// The parents to attach to.
+/// The spec of a route whose matches have type `M`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", bound(deserialize = "M: DeserializeOwned"))]
+pub struct RouteSpec<M> {
+    /// The Gateways and ListenerSets to attach to.
     #[serde(default, deserialize_with = "or_default")]
     pub parent_refs: Vec<ParentReference>,
-    /// The hostnames to match. Empty matches all hosts.
+    /// DNS names, or `*.` and a suffix. Defaults to the hostname of each listener.
     #[serde(default, deserialize_with = "or_default")]
     pub hostnames: Vec<String>,
-    /// The rules.
-    #[serde(default, deserialize_with = "or_default")]
-    pub rules: Vec<HttpRouteRule>,
+    /// The rules. An HTTPRoute defaults to one without matches or backends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rules: Option<Vec<Rule<M>>>,
+    /// `All` also attaches the route to default Gateways.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub use_default_gateways: Option<String>,
 }
 
-/// `HTTPRoute.spec.rules[]`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct HttpRouteRule {
-    /// Alternative matches. Empty matches all requests.
+/// A rule of a route.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", bound(deserialize = "M: DeserializeOwned"))]
+pub struct Rule<M> {
+    /// The name, unique within the route.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The rule applies if any of these does, or if there are none.
     #[serde(default, deserialize_with = "or_default")]
-    pub matches: Vec<HttpRouteMatch>,
-    /// The backends that receive matching requests.
+    pub matches: Vec<M>,
+    /// The filters.
     #[serde(default, deserialize_with = "or_default")]
-    pub backend_refs: Vec<BackendReference>,
-    /// The timeouts of matching requests.
+    pub filters: Vec<Filter>,
+    /// The backends.
     #[serde(default, deserialize_with = "or_default")]
-    pub timeouts: RouteTimeouts,
+    pub backend_refs: Vec<Backend>,
+    /// The timeouts. HTTPRoute only.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeouts: Option<Box<Timeouts>>,
+    /// When to retry. HTTPRoute only.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry: Option<Box<Retry>>,
+    /// Keeps a client on one endpoint.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub session_persistence: Option<Box<SessionPersistence>>,
 }
 
-/// `timeouts` of a rule, as durations of GEP-2257.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+/// Conditions on an HTTP request, all of which must hold.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct RouteTimeouts {
-    /// The timeout of the whole request.
-    #[serde(default)]
-    pub request: Option<String>,
-    /// The timeout of one attempt at a backend.
-    #[serde(default)]
-    pub backend_request: Option<String>,
-}
-
-/// `HTTPRoute.spec.rules[].matches[]`. All fields must match.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct HttpRouteMatch {
-    /// The path. Defaults to the prefix `/`.
-    #[serde(default)]
-    pub path: Option<HttpPathMatch>,
-    /// The method.
-    #[serde(default)]
-    pub method: Option<String>,
-    /// Headers.
+pub struct HttpMatch {
+    /// Defaults to the prefix `/`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub path: Option<PathMatch>,
+    /// Conditions on headers.
     #[serde(default, deserialize_with = "or_default")]
     pub headers: Vec<ValueMatch>,
-    /// Query parameters.
+    /// Conditions on query parameters.
     #[serde(default, deserialize_with = "or_default")]
     pub query_params: Vec<ValueMatch>,
+    /// The method.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub method: Option<String>,
 }
 
-/// A path match.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub struct HttpPathMatch {
-    /// `Exact`, `PathPrefix` (the default) or `RegularExpression`.
-    #[serde(default, rename = "type")]
+/// A condition on the path.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PathMatch {
+    /// `PathPrefix` (the default), `Exact` or `RegularExpression`.
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// The path to match. Defaults to `/`.
-    #[serde(default)]
+    /// Defaults to `/`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
 }
 
-/// A header or a query parameter.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+/// A condition on a header or query parameter.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct ValueMatch {
     /// `Exact` (the default) or `RegularExpression`.
-    #[serde(default, rename = "type")]
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
     /// The name.
     pub name: String,
@@ -132,63 +101,147 @@ pub struct ValueMatch {
     pub value: String,
 }
 
-/// `GRPCRoute.spec`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+/// Conditions on a gRPC request, all of which must hold.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct GrpcRouteSpec {
-    /// The parents to attach to.
-    #[serde(default, deserialize_with = "or_default")]
-    pub parent_refs: Vec<ParentReference>,
-    /// The hostnames to match. Empty matches all hosts.
-    #[serde(default, deserialize_with = "or_default")]
-    pub hostnames: Vec<String>,
-    /// The rules.
-    #[serde(default, deserialize_with = "or_default")]
-    pub rules: Vec<GrpcRouteRule>,
-}
-
-/// `GRPCRoute.spec.rules[]`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct GrpcRouteRule {
-    /// Alternative matches. Empty matches all requests.
-    #[serde(default, deserialize_with = "or_default")]
-    pub matches: Vec<GrpcRouteMatch>,
-    /// The backends that receive matching requests.
-    #[serde(default, deserialize_with = "or_default")]
-    pub backend_refs: Vec<BackendReference>,
-}
-
-/// `GRPCRoute.spec.rules[].matches[]`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub struct GrpcRouteMatch {
-    /// Service and method.
-    #[serde(default)]
-    pub method: Option<GrpcMethodMatch>,
-    /// Headers.
+pub struct GrpcMatch {
+    /// Defaults to every method.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub method: Option<MethodMatch>,
+    /// Conditions on headers.
     #[serde(default, deserialize_with = "or_default")]
     pub headers: Vec<ValueMatch>,
 }
 
-/// A gRPC service, a method, or both.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub struct GrpcMethodMatch {
+/// A condition on the gRPC service and method.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MethodMatch {
     /// `Exact` (the default) or `RegularExpression`.
-    #[serde(default, rename = "type")]
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// The fully qualified service name.
-    #[serde(default)]
+    /// Defaults to every service.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
-    /// The method.
-    #[serde(default)]
+    /// Defaults to every method.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
 }
 
-/// The common fields of TLSRoute, TCPRoute and UDPRoute.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+/// A backend of a rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct OtherRouteSpec {
-    /// The parents to attach to.
+pub struct Backend {
+    /// The API group. Defaults to the core group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+    /// Defaults to `Service`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    /// The name.
+    pub name: String,
+    /// Defaults to the namespace of the route.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// The port, which is required for a Service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
+    /// The relative share of requests. Defaults to 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weight: Option<u32>,
+    /// Filters for the requests to this backend.
+    #[serde(default, deserialize_with = "or_default")]
+    pub filters: Vec<Filter>,
+}
+
+impl Backend {
+    /// Returns the reference without the weight and filters.
+    pub fn reference(&self) -> ServiceReference {
+        let Backend { group, kind, name, namespace, port, .. } = self;
+        let (group, kind, name, namespace) = (group.clone(), kind.clone(), name.clone(), namespace.clone());
+        ServiceReference { group, kind, name, namespace, port: *port }
+    }
+}
+
+/// Timeouts as durations (GEP-2257). `0s` means unlimited.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Timeouts {
+    /// For the whole request, including retries.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub request: Option<String>,
+    /// For one attempt.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backend_request: Option<String>,
+}
+
+/// When to retry a request.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Retry {
+    /// The response statuses to retry, in addition to connection errors.
+    #[serde(default, deserialize_with = "or_default")]
+    pub codes: Vec<u16>,
+    /// The maximum number of retries. Defaults to 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub attempts: Option<u32>,
+    /// The base interval between attempts, as a duration.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backoff: Option<String>,
+}
+
+/// Session persistence (GEP-1619), in the layouts of both v1.6 and v1.7.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SessionPersistence {
+    /// `Cookie` (the default) or `Header`.
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    /// The lifetime of a session, as a duration.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub absolute_timeout: Option<String>,
+    /// The cookie.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cookie: Option<SessionCookie>,
+    /// The header.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub header: Option<SessionHeader>,
+    /// The name of the cookie or header in v1.6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub session_name: Option<String>,
+    /// The lifetime of the cookie in v1.6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cookie_config: Option<SessionCookie>,
+}
+
+/// The cookie of a session.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SessionCookie {
+    /// Defaults to a generated name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// Defaults to `/`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
+    /// `Session` (the default) or `Permanent`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lifetime_type: Option<String>,
+}
+
+/// The header of a session.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SessionHeader {
+    /// The name.
+    pub name: String,
+}
+
+/// The part of a TLSRoute, TCPRoute or UDPRoute that is needed to report that it is not served.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StreamRouteSpec {
+    /// The Gateways and ListenerSets to attach to.
     #[serde(default, deserialize_with = "or_default")]
     pub parent_refs: Vec<ParentReference>,
 }

@@ -6,11 +6,12 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use config::ObjectRef;
+use gateway_types::ReferenceGrantSpec;
 
 use crate::collections::{SmallSet, Table};
 use crate::objects::{
-    ConfigMap, EndpointSlice, Ingress, IngressClass, NameParts, Namespace, NamespacedName, Object, ObjectId,
-    ProxyFleet, Secret, Service,
+    ConfigMap, EndpointSlice, GatewayObject, GatewayObjectSpec, Ingress, IngressClass, NameParts, Namespace,
+    NamespacedName, Object, ObjectId, ProxyFleet, Secret, Service,
 };
 
 /// The `spec.controller` of the IngressClasses that this controller serves.
@@ -18,6 +19,9 @@ pub const INGRESS_CONTROLLER: &str = "scalws.io/ingress-controller";
 
 /// The IngressClass that exists implicitly when there is no API server.
 pub const BUILTIN_CLASS: &str = "nginx";
+
+/// The GatewayClasses that exist implicitly when there is no API server.
+pub const BUILTIN_GATEWAY_CLASSES: [&str; 2] = ["scalws", "edge"];
 
 /// The namespace and name of a fleet's ProxyFleet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -76,8 +80,13 @@ pub struct Settings {
     pub ingress_controller: String,
     /// Whether endpoints in 127.0.0.0/8 and `::1` get traffic.
     pub allow_loopback_endpoints: bool,
-    /// Whether [`BUILTIN_CLASS`] exists implicitly unless an IngressClass has that name.
+    /// Whether [`BUILTIN_CLASS`] and [`BUILTIN_GATEWAY_CLASSES`] exist implicitly unless a class has their name.
     pub builtin_classes: bool,
+    /// The `spec.controllerName` of the GatewayClasses to serve, by default [`gateway_types::GATEWAY_CONTROLLER`].
+    pub gateway_controller: String,
+    /// Whether the proxies run without a Service, as under `scalwsctl up`. They then open any port that a Gateway asks
+    /// for, and its ports 80 and 443 stand for the fleet's HTTP and HTTPS ports.
+    pub opens_ports: bool,
 }
 
 impl Settings {
@@ -92,6 +101,8 @@ impl Settings {
             ingress_controller: INGRESS_CONTROLLER.to_owned(),
             allow_loopback_endpoints: false,
             builtin_classes: true,
+            gateway_controller: gateway_types::GATEWAY_CONTROLLER.to_owned(),
+            opens_ports: true,
         }
     }
 }
@@ -136,6 +147,8 @@ pub struct ClusterState {
     slices_of: Table<NamespacedName, SmallSet<NamespacedName>>,
     default_classes: BTreeSet<String>,
     gateway_classes: BTreeSet<ObjectId>,
+    /// The ReferenceGrants, by [`grant_pairs`].
+    grants: Table<NamespacedName, SmallSet<ObjectId>>,
 }
 
 impl ClusterState {
@@ -155,6 +168,7 @@ impl ClusterState {
             slices_of: Table::default(),
             default_classes: BTreeSet::new(),
             gateway_classes: BTreeSet::new(),
+            grants: Table::default(),
         }
     }
 
@@ -206,6 +220,11 @@ impl ClusterState {
                 self.default_classes.insert(class.metadata.name().to_owned());
             }
             Object::Gateway(class) if class.kind() == GATEWAY_CLASS => drop(self.gateway_classes.insert(object.id())),
+            Object::Gateway(grant) => {
+                for pair in grant_pairs(grant) {
+                    self.grants.or_default(&pair).insert(object.id(), ());
+                }
+            }
             _ => {}
         }
     }
@@ -216,6 +235,11 @@ impl ClusterState {
         }
         if kind == GATEWAY_CLASS {
             self.gateway_classes.remove(&ObjectId::new(kind, key.clone()));
+        }
+        if kind == "ReferenceGrant" {
+            let id = ObjectId::new(kind, key.clone());
+            let pairs = self.gateway_object(&id).map(grant_pairs).unwrap_or_default();
+            pairs.iter().for_each(|pair| self.grants.remove_nested(pair, &id));
         }
         if kind == "EndpointSlice"
             && let Some(service) = self.slice(key).and_then(EndpointSlice::service)
@@ -291,6 +315,27 @@ impl ClusterState {
     /// Returns all Gateway API objects, sorted.
     pub fn gateway_objects(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.gateway.sorted().into_iter().map(|(_, object)| object)
+    }
+
+    pub(crate) fn gateway_object(&self, id: &ObjectId) -> Option<&GatewayObject> {
+        match self.gateway.get(id).map(Arc::as_ref) {
+            Some(Object::Gateway(o)) => Some(o),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn gateway_class(&self, name: &str) -> Option<&GatewayObject> {
+        self.gateway_object(&ObjectId::new(GATEWAY_CLASS, NamespacedName::new("", name)))
+    }
+
+    /// Returns the ReferenceGrants in namespace `to` that mention namespace `from`.
+    pub(crate) fn grants(&self, from: &str, to: &str) -> Vec<&ReferenceGrantSpec> {
+        let ids = self.grants.get(&NamespacedName::new(from, to)).into_iter().flat_map(SmallSet::keys);
+        let specs = ids.filter_map(|id| match &self.gateway_object(id)?.spec {
+            GatewayObjectSpec::ReferenceGrant(spec) => Some(spec),
+            _ => None,
+        });
+        specs.collect()
     }
 
     pub(crate) fn ingress(&self, key: &NamespacedName) -> Option<&Ingress> {
@@ -375,6 +420,17 @@ impl ClusterState {
 }
 
 const GATEWAY_CLASS: &str = "GatewayClass";
+
+/// Returns the source and target namespaces of a ReferenceGrant, each pair as one name. A grant with an unknown field
+/// has none, because the field may restrict it.
+pub(crate) fn grant_pairs(grant: &GatewayObject) -> Vec<NamespacedName> {
+    match &grant.spec {
+        GatewayObjectSpec::ReferenceGrant(spec) if grant.unknown.is_empty() => {
+            spec.from.iter().map(|from| NamespacedName::new(&from.namespace, grant.metadata.namespace())).collect()
+        }
+        _ => Vec::new(),
+    }
+}
 
 fn is_default_class(class: &IngressClass) -> bool {
     class.metadata.annotations.get("ingressclass.kubernetes.io/is-default-class") == Some("true")

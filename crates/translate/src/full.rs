@@ -6,22 +6,24 @@ use std::sync::Arc;
 use config::CertificateName;
 
 use crate::cluster::ClusterState;
-use crate::gateway;
+use crate::gateway::class;
 use crate::ingress::claims::Registration;
 use crate::ingress::{admission, canary, hosts, output, parse};
-use crate::model::{Draft, FleetConfig, HostKey, SharedResources, Translation};
+use crate::model::{BackendRef, Draft, FleetConfig, HostKey, Served, SharedResources, Translation};
 use crate::objects::{NamespacedName, ObjectId};
 use crate::references::certificate::{self, CertificateState};
 use crate::references::files::Files;
 use crate::references::pool;
-use crate::stages::{Key, Stages, Unit, View, annotation_reads, emit, fleet_reads};
+use crate::stages::{DecidedHost, Key, Stages, Unit, View, annotation_reads, emit, fleet_reads};
 
 /// Translates a cluster state from scratch. [`crate::Engine`] reaches the same result incrementally.
 pub fn translate(cluster: &ClusterState) -> Translation {
     let mut stages = Stages::default();
     let mut translation = Translation::default();
     fleets(cluster, &mut stages, &mut translation);
+    attach_all(cluster, &mut stages);
     parse_all(cluster, &mut stages);
+    resolve_gateway_api(cluster, &mut stages);
     claim_all(cluster, &mut stages);
     assign_aliases(cluster, &mut stages);
     // Canaries run last because they read the decisions of their main Ingresses.
@@ -43,19 +45,36 @@ pub fn translate(cluster: &ClusterState) -> Translation {
             fleet.resources.extend(output.fragments.into_iter().map(|resource| (resource.id.clone(), resource)));
             add_shared(fleet, &stages, &output.shared);
         }
-        for backend in output.backends {
-            let service = NamespacedName::new(&backend.namespace, &backend.service);
-            translation.backends.insert(backend.clone(), stages.members(&service, backend.port));
-        }
+        output.backends.iter().for_each(|backend| add_backend(&mut translation, &stages, backend));
         let draft: Arc<Draft> = output.draft;
         translation.drafts.insert(ObjectId::new("Ingress", key.clone()), draft);
     }
     fleet_outputs(cluster, &mut stages, &mut translation);
     serve_all(&stages, &mut translation);
-    for object in cluster.gateway_objects() {
-        translation.drafts.extend(gateway::draft(object).map(|draft| (object.id(), draft)));
-    }
+    gateway_outputs(cluster, &mut stages, &mut translation);
     translation
+}
+
+/// Reads the Services and Secrets among `keys`.
+fn read_references(cluster: &ClusterState, stages: &mut Stages, keys: impl IntoIterator<Item = Key>) {
+    for key in keys {
+        match key {
+            Key::Backend(key) if !stages.backends.contains_key(&key) => {
+                let state = View::new(cluster, stages, &Unit::Backend(key.clone())).read_backend(&key);
+                stages.backends.insert(key, state);
+            }
+            Key::Certificate(key) if !stages.certificates.contains_key(&key) => {
+                stages.certificates.insert(key.clone(), certificate::read(cluster.secret(&key)));
+            }
+            Key::Files(key) => drop(stages.files.set(&key, cluster.secret(&key).map(Files::read))),
+            _ => {}
+        }
+    }
+}
+
+fn add_backend(translation: &mut Translation, stages: &Stages, backend: &BackendRef) {
+    let service = NamespacedName::new(&backend.namespace, &backend.service);
+    translation.backends.insert(backend.clone(), stages.members(&service, backend.port));
 }
 
 fn add_shared(fleet: &mut FleetConfig, stages: &Stages, shared: &SharedResources) {
@@ -107,32 +126,23 @@ fn parse_all(cluster: &ClusterState, stages: &mut Stages) {
             None => stages.ingresses.or_default(key).parsed = Some(parsed),
         }
     }
-    for (tenant, _) in stages.admission.sorted() {
-        for parsed in View::new(cluster, stages, &Unit::Caps(tenant.clone())).admit(tenant) {
+    let of_ingresses = stages.admission.sorted().into_iter().map(|(tenant, _)| tenant);
+    let of_routes = stages.gateway.admission.sorted().into_iter().map(|(tenant, _)| tenant);
+    for tenant in of_ingresses.chain(of_routes).cloned().collect::<BTreeSet<_>>() {
+        let admitted = View::new(cluster, stages, &Unit::Caps(tenant.clone())).admit(&tenant);
+        for parsed in admitted.ingresses {
             stages.ingresses.or_default(&parsed.key).parsed = Some(Arc::clone(&parsed));
         }
-    }
-    let services: BTreeSet<_> = stages.ours().flat_map(|(_, parsed)| parsed.services()).collect();
-    for key in services {
-        let state = View::new(cluster, stages, &Unit::Backend(key.clone())).read_backend(&key);
-        stages.backends.insert(key, state);
-    }
-    let mut secrets: BTreeSet<_> = stages.ours().flat_map(|(_, parsed)| parsed.secrets()).collect();
-    let named: BTreeSet<_> = stages.ours().flat_map(|(_, parsed)| annotation_reads(&parsed.annotations)).collect();
-    for key in named {
-        if let Key::Certificate(key) = key {
-            secrets.insert(key);
-        } else if let Key::Files(key) = key
-            && let Some(secret) = cluster.secret(&key)
-        {
-            stages.files.insert(key, Files::read(secret));
+        for (route, why) in admitted.routes.into_iter().filter_map(|(route, why)| Some((route, why?))) {
+            stages.gateway.exceeded_caps.or_default(&route).insert(tenant.fleet.clone(), why);
         }
     }
-    for key in secrets {
-        let view = View::new(cluster, stages, &Unit::Certificate(key.clone()));
-        let state = certificate::read(view.secret(&key));
-        stages.certificates.insert(key, state);
-    }
+    let reads = stages.ours().flat_map(|(_, parsed)| {
+        let direct = parsed.services().map(Key::Backend).chain(parsed.secrets().map(Key::Certificate));
+        direct.chain(annotation_reads(&parsed.annotations))
+    });
+    let reads: BTreeSet<_> = reads.collect();
+    read_references(cluster, stages, reads);
     let keys: Vec<NamespacedName> = stages.ours().map(|(key, _)| key.clone()).collect();
     for key in keys {
         let unit = Unit::Tls(key.clone());
@@ -159,12 +169,13 @@ fn claim_all(cluster: &ClusterState, stages: &mut Stages) {
             stages.paths.add_path(slot, contender);
         }
     }
-    let units: BTreeSet<Unit> = stages.claims.host_keys().cloned().map(Unit::host).collect();
-    for unit in units {
+    let keys = stages.claims.host_keys().chain(stages.gateway.claims.host_keys());
+    for unit in keys.cloned().map(Unit::host).collect::<BTreeSet<_>>() {
         let Unit::Host(_, key) = &unit else { continue };
-        if let Some(state) = hosts::decide(&View::new(cluster, stages, &unit), key) {
-            stages.hosts.insert(key.clone(), Arc::new(state));
-        }
+        let DecidedHost { ingress, owners, listeners } = View::new(cluster, stages, &unit).decide_host(key);
+        stages.hosts.set(key, ingress.map(Arc::new));
+        stages.gateway.owners.set(key, owners);
+        stages.gateway.hosts.set(key, listeners);
     }
 }
 
@@ -181,21 +192,11 @@ fn assign_aliases(cluster: &ClusterState, stages: &mut Stages) {
 
 fn fleet_outputs(cluster: &ClusterState, stages: &mut Stages, translation: &mut Translation) {
     for name in cluster.fleet_names() {
-        for key in fleet_reads(&name, stages.fleets.get(&name)) {
-            if let Key::Backend(key) = key {
-                let state = View::new(cluster, stages, &Unit::Backend(key.clone())).read_backend(&key);
-                stages.backends.insert(key, state);
-            } else if let Key::Certificate(key) = key {
-                stages.certificates.insert(key.clone(), certificate::read(cluster.secret(&key)));
-            }
-        }
+        read_references(cluster, stages, fleet_reads(&name, stages.fleets.get(&name)));
         let (output, draft) = View::new(cluster, stages, &Unit::FleetOutput(name.clone())).fleet_output(&name);
         translation.drafts.extend(draft.map(|draft| (ObjectId::new("ProxyFleet", name.key().clone()), draft)));
+        output.iter().flat_map(|output| &output.backend).for_each(|backend| add_backend(translation, stages, backend));
         let (Some(output), Some(fleet)) = (output, translation.fleets.get_mut(&name)) else { continue };
-        if let Some(backend) = &output.backend {
-            let service = NamespacedName::new(&backend.namespace, &backend.service);
-            translation.backends.insert(backend.clone(), stages.members(&service, backend.port));
-        }
         add_shared(fleet, stages, &output.shared);
         stages.fleet_outputs.insert(name.clone(), output.clone());
         let resources = output.listeners.into_iter().chain(emit::host(stages, &HostKey::any(&name)));
@@ -208,5 +209,84 @@ fn serve_all(stages: &Stages, translation: &mut Translation) {
         let (Some(fleet), Some(state)) = (translation.fleets.get_mut(&key.fleet), stages.served(key)) else { continue };
         add_shared(fleet, stages, &state.shared());
         fleet.resources.extend(emit::host(stages, key).into_iter().map(|r| (r.id.clone(), r)));
+    }
+}
+
+/// Returns the Gateway API objects of some kinds, sorted by kind and name.
+fn gateway_ids(cluster: &ClusterState, is_kind: impl Fn(&str) -> bool) -> Vec<ObjectId> {
+    cluster.gateway_objects().map(|object| object.id()).filter(|id| is_kind(id.kind())).collect()
+}
+
+fn attach_all(cluster: &ClusterState, stages: &mut Stages) {
+    for id in gateway_ids(cluster, |kind| kind == "Gateway" || kind == "ListenerSet") {
+        let Some(parent) = View::new(cluster, stages, &Unit::Parent(id.clone())).parse_parent(&id) else { continue };
+        stages.gateway.index_ports(&parent, true);
+        stages.gateway.parents.insert(id, parent);
+    }
+    for id in gateway_ids(cluster, |kind| kind.ends_with("Route")) {
+        let Some(route) = View::new(cluster, stages, &Unit::Route(id.clone())).attach_route(&id) else { continue };
+        route.entries().iter().for_each(|entry| stages.gateway.claims.add(entry));
+        stages.gateway.index_admission(&route, true);
+        stages.gateway.routes.insert(id, route);
+    }
+}
+
+/// Returns the view of a unit, after reading the Services and Secrets that it declares.
+fn prepared<'a>(cluster: &'a ClusterState, stages: &'a mut Stages, unit: Unit) -> View<'a> {
+    read_references(cluster, stages, unit.declared_reads(cluster, stages));
+    View::new(cluster, stages, &unit)
+}
+
+fn resolve_gateway_api(cluster: &ClusterState, stages: &mut Stages) {
+    for id in gateway_ids(cluster, |kind| kind == "Gateway" || kind == "ListenerSet") {
+        let Some(resolved) = prepared(cluster, stages, Unit::Listeners(id.clone())).resolve_parent(&id) else {
+            continue;
+        };
+        resolved.entries().for_each(|entry| stages.gateway.claims.add(entry));
+        stages.gateway.resolved.insert(id, resolved);
+    }
+    for id in gateway_ids(cluster, |kind| kind == "BackendTLSPolicy") {
+        let Some(policy) = prepared(cluster, stages, Unit::TlsPolicy(id.clone())).resolve_policy(&id) else { continue };
+        stages.gateway.index_policy(&policy, true);
+        stages.gateway.policies.insert(id.key().clone(), policy);
+    }
+}
+
+fn gateway_outputs(cluster: &ClusterState, stages: &mut Stages, translation: &mut Translation) {
+    for (key, hosts) in stages.gateway.hosts.sorted() {
+        let Some(fleet) = translation.fleets.get_mut(&key.fleet) else { continue };
+        add_shared(fleet, stages, &hosts.shared);
+        fleet.resources.extend(hosts.resources.iter().map(|resource| (resource.id.clone(), resource.clone())));
+    }
+    for id in gateway_ids(cluster, |kind| kind.ends_with("Route")) {
+        let Some(output) = prepared(cluster, stages, Unit::RouteOutput(id.clone())).route_output(&id) else { continue };
+        for (name, fleet) in &mut translation.fleets {
+            let fragments = output.fragments.iter().filter(|(of, _)| of == name);
+            fleet.resources.extend(fragments.map(|(_, resource)| (resource.id.clone(), resource.clone())));
+            output.shared.iter().filter(|(of, _)| of == name).for_each(|(_, shared)| add_shared(fleet, stages, shared));
+        }
+        output.backends.iter().for_each(|backend| add_backend(translation, stages, backend));
+        stages.gateway.count_route(&output, true);
+        translation.drafts.insert(id, Arc::clone(&output.draft));
+    }
+    // A Gateway counts its accepted ListenerSets, so they come first.
+    for id in gateway_ids(cluster, |kind| kind == "Gateway" || kind == "ListenerSet").into_iter().rev() {
+        let Some(draft) = View::new(cluster, stages, &Unit::parent_status(id.clone())).parent_draft(&id) else {
+            continue;
+        };
+        if let Some(set) =
+            stages.gateway.parents.get(&id).filter(|_| id.kind() == "ListenerSet" && draft.served != Served::Refused)
+        {
+            stages.gateway.attached_sets.or_default(&set.gateway_id()).insert(id.clone());
+        }
+        translation.drafts.insert(id, draft);
+    }
+    for id in gateway_ids(cluster, |kind| kind == "BackendTLSPolicy") {
+        let draft = prepared(cluster, stages, Unit::PolicyStatus(id.clone())).policy_draft(&id);
+        translation.drafts.extend(draft.map(|draft| (id, draft)));
+    }
+    for id in gateway_ids(cluster, |kind| kind == "GatewayClass") {
+        let draft = class::draft(&View::new(cluster, stages, &Unit::ClassStatus(id.clone())), &id.key().name);
+        translation.drafts.extend(draft.map(|draft| (id, draft)));
     }
 }

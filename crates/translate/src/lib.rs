@@ -8,7 +8,7 @@
 //! - `cluster`: the input, all objects and the settings.
 //! - `model`: host claims, findings, drafts and the output.
 //! - `references`: Services and Secrets as pools, certificates and policies.
-//! - `tenancy`: host ownership and namespace caps.
+//! - `tenancy`: host ownership and namespace caps, across both inputs.
 //! - `ingress` and `gateway`: the two inputs, which never import each other. Annotations are listed in
 //!   `ingress/annotations/table.rs`.
 //! - `fleet`: ports, listeners and the default backend.
@@ -28,14 +28,17 @@ mod references;
 mod stages;
 mod tenancy;
 
-pub use cluster::{BUILTIN_CLASS, Change, ClusterState, FleetName, FleetSettings, INGRESS_CONTROLLER, Settings};
+pub use cluster::{
+    BUILTIN_CLASS, BUILTIN_GATEWAY_CLASSES, Change, ClusterState, FleetName, FleetSettings, INGRESS_CONTROLLER,
+    Settings,
+};
 pub use engine::Engine;
 pub use fleet::{Addresses, default_backend_fragment};
 pub use full::translate;
 pub use ingress::annotations;
 pub use model::{
-    BackendRef, Condition, Delta, Draft, Finding, FleetConfig, FleetDelta, Members, Served, Severity, Translation,
-    reasons,
+    BackendRef, Condition, Delta, Draft, Finding, FleetConfig, FleetDelta, GatewayDraft, GatewayStatus, ListenerDraft,
+    Members, ParentDraft, Served, Severity, Translation, reasons,
 };
 pub use objects::{DecodeError, NamespacedName, Object, ObjectId, SecretBytes};
 pub use references::pool::set_name;

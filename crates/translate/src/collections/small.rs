@@ -171,6 +171,17 @@ impl<K: Ord, V> SmallMap<K, V> {
     }
 }
 
+impl<K: Ord, I: Ord, V> SmallMap<K, SmallMap<I, V>> {
+    /// Removes `inner` from the map at `key`, and the map itself if that leaves it empty.
+    pub fn remove_nested(&mut self, key: &K, inner: &I) {
+        let Some(map) = self.get_mut(key) else { return };
+        map.remove(inner);
+        if map.is_empty() {
+            self.remove(key);
+        }
+    }
+}
+
 impl<K: Ord, V> FromIterator<(K, V)> for SmallMap<K, V> {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> SmallMap<K, V> {
         let mut map = SmallMap::default();

@@ -35,6 +35,17 @@ impl<K: Ord + Hash, V> Table<K, V> {
         self.0.remove(key)
     }
 
+    /// Inserts or removes a value, and returns the previous one.
+    pub(crate) fn set(&mut self, key: &K, value: Option<V>) -> Option<V>
+    where
+        K: Clone,
+    {
+        match value {
+            Some(value) => self.insert(key.clone(), value),
+            None => self.remove(key),
+        }
+    }
+
     pub(crate) fn or_default(&mut self, key: &K) -> &mut V
     where
         K: Clone,
@@ -62,6 +73,17 @@ impl<K: Ord + Hash, I: Ord, V> Table<K, SmallMap<I, V>> {
         map.remove(inner);
         if map.is_empty() {
             self.remove(key);
+        }
+    }
+}
+
+impl<K: Ord + Hash + Clone, I: Ord + Clone> Table<K, SmallMap<I, u32>> {
+    /// Increments or decrements a counter. One that reaches zero is removed.
+    pub(crate) fn count(&mut self, key: &K, inner: &I, add: bool) {
+        let number = self.or_default(key).or_default(inner.clone());
+        *number = if add { *number + 1 } else { number.saturating_sub(1) };
+        if *number == 0 {
+            self.remove_nested(key, inner);
         }
     }
 }

@@ -3,6 +3,7 @@
 mod ledger;
 mod readers;
 mod refcounts;
+mod subdomains;
 mod units;
 
 use std::collections::BTreeSet;
@@ -13,6 +14,7 @@ use crate::model::{Delta, Translation};
 use crate::stages::{Key, Stages, Unit};
 use ledger::Ledger;
 use refcounts::RefCounts;
+use subdomains::Subdomains;
 
 /// Keeps a cluster state and its translation up to date.
 ///
@@ -26,6 +28,7 @@ pub struct Engine {
     refcounts: RefCounts,
     readers: Table<Key, SmallSet<Unit>>,
     unit_reads: Table<Unit, Box<[Key]>>,
+    subdomains: Subdomains,
     queue: BTreeSet<Unit>,
     started: bool,
     units_run: usize,
@@ -41,6 +44,7 @@ impl Engine {
             refcounts: RefCounts::default(),
             readers: Table::default(),
             unit_reads: Table::default(),
+            subdomains: Subdomains::default(),
             queue: BTreeSet::new(),
             started: false,
             units_run: 0,
@@ -49,8 +53,8 @@ impl Engine {
 
     /// Applies changes in order, as one step, and returns what changed in the translation.
     ///
-    /// The cost depends on the dependents of the changed objects. An IngressClass or ProxyFleet affects all its
-    /// Ingresses; new settings cause a full translation.
+    /// The cost depends on the dependents of the changed objects. A class, Gateway or ProxyFleet affects all its
+    /// Ingresses and routes; new settings cause a full translation.
     pub fn apply(&mut self, changes: Vec<Change>) -> Delta {
         self.units_run = 0;
         let rebuild = !self.started

@@ -1,4 +1,4 @@
-//! The external addresses of a fleet go into the status of its Ingresses; no configuration depends on them.
+//! The external addresses of a fleet go into the status of its Ingresses and Gateways.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -12,8 +12,18 @@ pub type Addresses = Result<Vec<String>, String>;
 impl ClusterState {
     /// Returns the addresses of every ProxyFleet. They depend only on ProxyFleets and Services.
     pub fn addresses(&self) -> BTreeMap<FleetName, Addresses> {
-        let of = |name| self.proxy_fleet(&name).map(|fleet| (name, self.addresses_of(fleet)));
+        let of = |name| self.fleet_addresses(&name).map(|addresses| (name, addresses));
         self.fleet_names().into_iter().filter_map(of).collect()
+    }
+
+    pub(crate) fn fleet_addresses(&self, name: &FleetName) -> Option<Addresses> {
+        self.proxy_fleet(name).map(|fleet| self.addresses_of(fleet))
+    }
+
+    /// Returns the names of the ProxyFleet and the Service that the addresses of a fleet come from.
+    pub(crate) fn address_sources(&self, name: &FleetName) -> impl Iterator<Item = NamespacedName> {
+        let service = self.proxy_fleet(name).and_then(|fleet| fleet.spec.service_name.as_ref());
+        service.map(|service| NamespacedName::new(&name.namespace, service)).into_iter().chain([name.key().clone()])
     }
 
     fn addresses_of(&self, fleet: &ProxyFleet) -> Addresses {
@@ -26,7 +36,7 @@ impl ClusterState {
             Some(_) => ("has no address yet", "see its events"),
             None => ("does not exist", "create it"),
         };
-        Err(format!("Service {name} {what}, so Ingresses get no address; {fix}, or set spec.addresses"))
+        Err(format!("Service {name} {what}, so Ingresses and Gateways get no address; {fix}, or set spec.addresses"))
     }
 }
 

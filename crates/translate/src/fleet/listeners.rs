@@ -1,4 +1,4 @@
-//! A fleet has one HTTP and one HTTPS listener, built from its settings.
+//! The listeners of a fleet are built from its settings.
 
 use std::collections::BTreeMap;
 
@@ -7,40 +7,45 @@ use config::{
     ListenerName, ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, Traces, UnknownName,
 };
 
-use crate::cluster::FleetSettings;
+use crate::gateway::fleet::Port;
 use crate::ingress::rules::Rules;
-use crate::objects::{AccessLog, ClientSettings, ForwardedSettings, Hsts, IngressSettings, TlsVersion};
+use crate::objects::{AccessLog, ClientSettings, FleetProtocol, ForwardedSettings, Hsts, IngressSettings, TlsVersion};
 
-/// Returns both listeners. They are open even if the fleet serves nothing.
+/// Returns one listener per port. `ports` starts with the two that also serve Ingresses.
 pub(super) fn listeners(
-    ports: &FleetSettings,
+    ports: impl Iterator<Item = Port>,
     rules: &Rules,
     default_certificate: Option<CertificateName>,
     traces: Option<Traces>,
-) -> [Resource; 2] {
+) -> Vec<Resource> {
     let tls = &rules.settings.tls;
     let options = options(&rules.settings, traces);
     let plain = ListenerBody { options: options.clone(), ..ListenerBody::of(ListenerProtocol::Http) };
     let secure = ListenerBody {
-        unknown_name: unknown_name(&rules.settings),
-        default_certificate,
+        unknown_name: UnknownName::Refuse,
         options: ListenerOptions { tls_versions: versions(&tls.versions), http1_only: !tls.http2, ..options },
         ..ListenerBody::of(ListenerProtocol::Tls)
     };
-    [(ports.http_port, rules.http_port, plain), (ports.https_port, rules.https_port, secure)].map(
-        |(port, public, mut body)| {
-            body.options.public_port = (public != port).then_some(public);
-            let id = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(port).to_name() };
-            Envelope::with_body(id, Vec::new(), None, &Body::Listener(body))
-        },
-    )
+    let for_ingresses =
+        ListenerBody { unknown_name: unknown_name(&rules.settings), default_certificate, ..secure.clone() };
+    let listener = |(at, Port { public, container, protocol })| {
+        let mut body = match protocol {
+            FleetProtocol::Http => plain.clone(),
+            FleetProtocol::Https if at < 2 => for_ingresses.clone(),
+            FleetProtocol::Https => secure.clone(),
+        };
+        body.options.public_port = (public != container).then_some(public);
+        let id = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(container).to_name() };
+        Envelope::with_body(id, Vec::new(), None, &Body::Listener(body))
+    };
+    ports.enumerate().map(listener).collect()
 }
 
 pub(super) fn unknown_name(settings: &IngressSettings) -> UnknownName {
     if settings.tls.reject_handshake { UnknownName::Refuse } else { UnknownName::Default }
 }
 
-/// Returns the options of both listeners. HSTS is among them because a trusted proxy may have terminated TLS.
+/// Returns the options of all listeners. HSTS is among them because a trusted proxy may have terminated TLS.
 fn options(settings: &IngressSettings, traces: Option<Traces>) -> ListenerOptions {
     ListenerOptions {
         proxy_protocol: settings.proxy_protocol.clone(),

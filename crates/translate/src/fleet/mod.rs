@@ -11,12 +11,13 @@ use std::sync::Arc;
 use config::ResourceId;
 
 pub use addresses::Addresses;
-pub(crate) use output::{FleetOutput, default_certificate, output};
+pub(crate) use output::{FleetOutput, PortUse, default_certificate, output};
 pub(crate) use unmatched::Unmatched;
 pub use unmatched::default_backend_fragment;
 
 use crate::cluster::{BUILTIN_CLASS, ClusterState, FleetName, FleetSettings, Settings};
 use crate::gateway;
+use crate::gateway::fleet::{FleetPorts, GatewayFleet};
 use crate::ingress::class;
 use crate::ingress::rules::{FleetView, Rules};
 use crate::model::{Condition, Draft, Finding, Served, reasons};
@@ -28,7 +29,7 @@ const DEFAULT: FleetSettings = FleetSettings { http_port: 80, https_port: 443 };
 /// The state of a declared fleet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FleetState {
-    Usable(FleetSettings, Arc<Rules>),
+    Usable(FleetSettings, Arc<Rules>, Arc<GatewayFleet>),
     /// The ProxyFleet is invalid, so the fleet gets no configuration.
     Refused,
 }
@@ -36,14 +37,21 @@ pub(crate) enum FleetState {
 impl FleetState {
     pub(crate) fn rules(&self) -> Option<&Rules> {
         match self {
-            FleetState::Usable(_, rules) => Some(rules),
+            FleetState::Usable(_, rules, _) => Some(rules),
+            FleetState::Refused => None,
+        }
+    }
+
+    pub(crate) fn gateway(&self) -> Option<&GatewayFleet> {
+        match self {
+            FleetState::Usable(.., gateway) => Some(gateway),
             FleetState::Refused => None,
         }
     }
 
     pub(crate) fn settings(&self) -> Option<&FleetSettings> {
         match self {
-            FleetState::Usable(settings, _) => Some(settings),
+            FleetState::Usable(settings, ..) => Some(settings),
             FleetState::Refused => None,
         }
     }
@@ -79,7 +87,11 @@ pub(crate) fn settings(fleet: &ProxyFleet) -> Result<FleetSettings, Finding> {
 pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetState> {
     let (global, object) = (cluster.settings(), cluster.proxy_fleet(name));
     let flags = global.fleets.get(name).copied();
-    let usable = |ports, public| FleetState::Usable(ports, Arc::new(Rules::new(global, name, object, public)));
+    let usable = |ports, public| {
+        let rules = Rules::new(global, name, object, public);
+        let gateway = gateway_fleet(global, object, ports, &rules);
+        FleetState::Usable(ports, Arc::new(rules), Arc::new(gateway))
+    };
     match (object.map(settings), flags) {
         (Some(Err(_)), _) => Some(FleetState::Refused),
         (Some(Ok(_)), Some(fixed)) if global.fleets_are_fixed => Some(usable(fixed, fixed)),
@@ -88,6 +100,24 @@ pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetSta
         // Falling back to default settings would drop the access control of a deleted ProxyFleet.
         (None, _) if *name == global.default_fleet && is_in_class_parameters(cluster, name) => None,
         (None, flags) => flags.map(|ports| usable(ports, ports)),
+    }
+}
+
+/// Routes are bound by the same access control as Ingresses, or tenants could avoid it by writing a route.
+fn gateway_fleet(global: &Settings, object: Option<&ProxyFleet>, own: FleetSettings, rules: &Rules) -> GatewayFleet {
+    let public = FleetSettings { http_port: rules.http_port, https_port: rules.https_port };
+    let extra = object.map_or(&[][..], |object| &object.spec.extra_ports);
+    // Any route that a listener admits could take that path and admit every request.
+    let on_request_host = rules.global_auth.as_ref().filter(|auth| auth.host.is_none()).map(|_| {
+        "the fleet's globalAuth.url uses $host, which cannot be enforced on routes; contact the fleet owner".to_owned()
+    });
+    GatewayFleet {
+        ports: FleetPorts::new(own, public, extra, global.opens_ports),
+        tenancy: rules.settings.tenancy.clone(),
+        address_policies: rules.policies.address_lists(),
+        global_auth: rules.policies.auth().cloned(),
+        no_auth_paths: rules.settings.no_auth_paths.clone(),
+        closed: rules.closed.as_ref().map(|rejection| rejection.why.clone()).or(on_request_host),
     }
 }
 
@@ -138,18 +168,13 @@ fn draft(
         ));
     }
     let accepted = match declared {
-        Ok(_) => condition("Accepted", true, "Accepted", "the fleet is accepted".to_owned()),
-        Err(finding) => condition("Accepted", false, "InvalidListeners", finding.message),
+        Ok(_) => Condition::new("Accepted", true, "Accepted", "the fleet is accepted"),
+        Err(finding) => Condition::new("Accepted", false, "InvalidListeners", finding.message),
     };
     let named = if consented {
-        condition("Consented", true, "NamedByClass", "a class references the fleet".to_owned())
+        Condition::new("Consented", true, "NamedByClass", "a class references the fleet")
     } else {
-        condition(
-            "Consented",
-            false,
-            reasons::NO_CLASS,
-            "no class references the fleet, so it serves nothing".to_owned(),
-        )
+        Condition::new("Consented", false, reasons::NO_CLASS, "no class references the fleet, so it serves nothing")
     };
     Arc::new(Draft {
         findings,
@@ -158,11 +183,8 @@ fn draft(
         fleets: usable.iter().map(|_| name.clone()).collect(),
         resources: resources.into_iter().map(|id| (name.clone(), id)).collect(),
         uncertified: Box::default(),
+        gateway: None,
     })
-}
-
-fn condition(kind: &'static str, status: bool, reason: &'static str, message: String) -> Condition {
-    Condition { kind, status, reason, message, parent: None }
 }
 
 /// Returns the fleet that `object` refers to, if it is an IngressClass or GatewayClass of this controller.
@@ -171,9 +193,7 @@ pub(crate) fn named_by(settings: &Settings, object: &Object) -> Option<FleetName
         Object::IngressClass(class) if class.spec.controller == settings.ingress_controller => {
             class::fleet_of(settings, class).ok()
         }
-        Object::Gateway(GatewayObject { spec: GatewayObjectSpec::GatewayClass(class), .. }) => {
-            gateway::fleet_of(settings, class)
-        }
+        Object::Gateway(class) => gateway::class::fleet_of(settings, class)?.ok(),
         _ => None,
     }
 }

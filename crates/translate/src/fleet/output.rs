@@ -1,6 +1,6 @@
 //! The last stage of a fleet resolves its default certificate and default backend.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use config::{Action, CertificateName, ForwardAction, Resource, RouteAction, Share, Traces};
@@ -8,10 +8,11 @@ use config::{Action, CertificateName, ForwardAction, Resource, RouteAction, Shar
 use super::listeners::{listeners, unknown_name};
 use super::{Unmatched, draft};
 use crate::cluster::FleetName;
+use crate::gateway::fleet::{FleetPorts, Port};
 use crate::ingress::policies;
 use crate::ingress::rules::{FleetView, Rules};
-use crate::model::{BackendRef, Draft, Finding, SharedResources, reasons};
-use crate::objects::{NamespacedName, ProxyFleet};
+use crate::model::{BackendRef, Draft, Finding, HostPorts, SharedResources, reasons};
+use crate::objects::{FleetProtocol, NamespacedName, ProxyFleet};
 use crate::references::backend;
 use crate::references::certificate::CertificateState;
 use crate::references::pool::{self, Server};
@@ -19,10 +20,19 @@ use crate::references::pool::{self, Server};
 /// The resources that a fleet has even without Ingresses.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct FleetOutput {
-    pub(crate) listeners: [Resource; 2],
+    pub(crate) listeners: Vec<Resource>,
     pub(crate) unmatched: Unmatched,
     pub(crate) shared: SharedResources,
     pub(crate) backend: Option<BackendRef>,
+}
+
+/// How the Gateway API uses the ports of a fleet.
+pub(crate) struct PortUse<'a> {
+    pub(crate) declared: &'a FleetPorts,
+    /// The ports that are opened because listeners ask for them.
+    pub(crate) requested: BTreeMap<u16, FleetProtocol>,
+    /// The ports on which a listener owns the catch-all host.
+    pub(crate) catch_all: Vec<u16>,
 }
 
 pub(crate) fn default_certificate(name: &FleetName, rules: &Rules) -> Option<NamespacedName> {
@@ -36,9 +46,10 @@ pub(crate) fn output(
     name: &FleetName,
     object: Option<&ProxyFleet>,
     consented: bool,
+    port_use: Option<PortUse<'_>>,
 ) -> (Option<FleetOutput>, Option<Arc<Draft>>) {
     let draft = |findings, ids| Some(draft(view, name, object?, consented, findings, ids));
-    let Some((ports, rules)) = view.fleet(name).zip(view.rules(name)) else {
+    let (Some(ports), Some(rules), Some(port_use)) = (view.fleet(name), view.rules(name), port_use) else {
         return (None, draft(Vec::new(), BTreeSet::new()));
     };
     let mut builder =
@@ -46,10 +57,21 @@ pub(crate) fn output(
     builder.bad_settings();
     // Permission to create a ProxyFleet must not grant access to a private key, so a class has to refer to it.
     let (certificate, route) = if consented { (builder.certificate(), builder.route()) } else { (None, None) };
-    let listeners = listeners(ports, rules, certificate, builder.traces());
+    builder.findings.extend(port_use.declared.findings.iter().cloned());
+    let offered = &port_use.declared.offered;
+    let requested =
+        port_use.requested.iter().map(|(&port, &protocol)| Port { public: port, container: port, protocol });
+    let listeners = listeners(offered.iter().copied().chain(requested), rules, certificate, builder.traces());
     let Builder { shared, backend, findings, .. } = builder;
-    let unmatched = Unmatched { ports: *ports, handshake: unknown_name(&rules.settings), route };
-    let ids = listeners.iter().map(|listener| listener.id.clone()).chain(shared.ids()).chain(unmatched.ids(name));
+    let ports = port_use.catch_all.into_iter().fold(HostPorts::of(*ports), HostPorts::without);
+    let unmatched = Unmatched { ports, handshake: unknown_name(&rules.settings), route };
+    // A requested port that cannot be opened is a problem of its Gateway only.
+    let ids = listeners
+        .iter()
+        .take(offered.len())
+        .map(|listener| listener.id.clone())
+        .chain(shared.ids())
+        .chain(unmatched.ids(name));
     let draft = draft(findings, ids.collect());
     (Some(FleetOutput { listeners, unmatched, shared, backend }), draft)
 }
@@ -67,7 +89,7 @@ impl Builder<'_> {
     fn bad_settings(&mut self) {
         self.findings.extend(self.rules.bad.iter().map(|bad| {
             let effect = if bad.guards {
-                "this is an access control setting, so every Ingress of the fleet returns 503"
+                "this is an access control setting, so every Ingress and route of the fleet returns 503"
             } else {
                 "the setting is ignored"
             };

@@ -1,18 +1,19 @@
 //! Requests that match no Ingress go to the default backend of the fleet.
 
 use config::{
-    Body, Claims, Domain, Envelope, FragmentBody, FragmentName, HostBody, HostTls, Kind, ListenerName, Match,
-    ObjectRef, OrderKey, PathMatch, Resource, ResourceId, RouteAction, UnknownName,
+    Body, Claims, Domain, Envelope, FragmentBody, FragmentName, HostTls, Kind, Match, ObjectRef, OrderKey, PathMatch,
+    Resource, ResourceId, RouteAction, UnknownName,
 };
 
-use crate::cluster::{FleetName, FleetSettings};
-use crate::model::{HostKey, host_ids};
+use crate::cluster::FleetName;
+use crate::model::{HostKey, HostPorts};
 use crate::objects::{NO_TIME, ObjectId};
 
 /// The fleet settings that affect host resources.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Unmatched {
-    pub(crate) ports: FleetSettings,
+    /// The ports on which no listener owns the catch-all host.
+    pub(crate) ports: HostPorts,
     /// How to handle an unknown SNI, even if an Ingress owns the catch-all host.
     pub(crate) handshake: UnknownName,
     /// The route to the default backend.
@@ -25,13 +26,16 @@ fn origin(fleet: &FleetName) -> ObjectRef {
 
 /// Returns the ID of the fragment that sends a host's unmatched requests to the fleet's default backend.
 pub fn default_backend_fragment(fleet: &FleetName, domain: &Domain) -> ResourceId {
-    ResourceId { kind: Kind::Fragment, name: FragmentName { source: origin(fleet), domain: domain.clone() }.to_name() }
+    ResourceId {
+        kind: Kind::Fragment,
+        name: FragmentName { source: origin(fleet), domain: domain.clone(), variant: String::new() }.to_name(),
+    }
 }
 
 impl Unmatched {
     /// Returns the fallback route of a host, which ranks below all Ingress routes.
-    pub(crate) fn fragment(&self, host: &HostKey) -> Option<Resource> {
-        let body = Body::Fragment(FragmentBody { actions: vec![self.route.clone()?] });
+    pub(crate) fn fragment(&self, host: &HostKey, ports: HostPorts) -> Option<Resource> {
+        let body = Body::Fragment(FragmentBody { actions: vec![self.route.clone().filter(|_| !ports.is_empty())?] });
         let key = OrderKey { rank: vec![0], created: NO_TIME + 1, tie: Default::default() };
         let all = Match {
             path: PathMatch::Prefix("/".to_owned()),
@@ -40,9 +44,8 @@ impl Unmatched {
             query: Vec::new(),
             key,
         };
-        let mut listeners = [self.ports.http_port, self.ports.https_port].map(ListenerName::tcp).to_vec();
-        listeners.sort();
-        let claims = Claims { listeners, host: host.domain.clone(), matches: vec![all] };
+        let (listeners, host_name) = (ports.listeners(), host.domain.clone());
+        let claims = Claims { listeners, host: host_name, hostname: None, exclusive: false, matches: vec![all] };
         let id = default_backend_fragment(&host.fleet, &host.domain);
         Some(Envelope::with_body(id, vec![origin(&host.fleet)], Some(claims), &body))
     }
@@ -53,11 +56,9 @@ impl Unmatched {
             return Vec::new();
         }
         let tls = HostTls::Terminate { certificates: Vec::new(), fallback: self.handshake, client_auth: None };
-        let hosts = host_ids(host, &self.ports).into_iter().zip([None, Some(tls)]).map(|(id, tls)| {
-            let body = HostBody { owner: host.fleet.namespace.to_string(), tls };
-            Envelope::with_body(id, vec![origin(&host.fleet)], None, &Body::Host(body))
-        });
-        hosts.chain(self.fragment(host)).collect()
+        let mut resources = self.ports.resources(host, &host.fleet.namespace, &[origin(&host.fleet)], tls);
+        resources.extend(self.fragment(host, self.ports));
+        resources
     }
 
     /// Returns the resources that must be live for unknown hosts to reach the default backend.

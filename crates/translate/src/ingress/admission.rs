@@ -30,23 +30,24 @@ pub(crate) fn config_maps(parsed: &Parsed) -> impl Iterator<Item = NamespacedNam
     access.external.iter().flat_map(|external| &external.headers).chain(&routing.custom_headers).cloned()
 }
 
-/// Admits Ingresses oldest first. Returns all of them, with those that do not fit marked as rejected.
-pub(crate) fn admit(view: &dyn FleetView, tenant: &Tenant, admission: &AdmissionQueue) -> Vec<Arc<Parsed>> {
-    let caps =
-        view.rules(&tenant.fleet).map(|rules| caps::of(&rules.settings.tenancy, &tenant.namespace)).unwrap_or_default();
-    let mut quota = Quota::default();
-    let admitted = admission.values().map(|parsed| match charge(&mut quota, view, parsed, caps) {
+/// Counts an Ingress against the quota. Returns it, marked as rejected if it does not fit.
+pub(crate) fn admit<'a>(
+    quota: &mut Quota<'a>,
+    view: &dyn FleetView,
+    parsed: &'a Arc<Parsed>,
+    caps: Caps,
+) -> Arc<Parsed> {
+    match charge(quota, view, parsed, caps) {
         Ok(()) => Arc::clone(parsed),
         Err(why) => Arc::new(reject(parsed, &why)),
-    });
-    admitted.collect()
+    }
 }
 
 /// Rejects an Ingress. It keeps all its claims, or its requests would reach another route or namespace.
 fn reject(requested: &Parsed, why: &str) -> Parsed {
     let mut parsed = requested.clone();
     let message = format!(
-        "{why}, and older Ingresses take precedence; remove some, or ask the fleet owner to raise the cap in spec.ingress.tenancy"
+        "{why}, and older Ingresses and routes take precedence; remove some, or ask the fleet owner to raise the cap in spec.ingress.tenancy"
     );
     parsed.findings.push(Finding::warning(reasons::CAP_EXCEEDED, "spec", message));
     Arc::make_mut(&mut parsed.annotations)

@@ -19,6 +19,15 @@ pub(crate) struct FleetPolicies {
 }
 
 impl FleetPolicies {
+    /// Returns the allow and deny lists, in the order in which they apply.
+    pub(crate) fn address_lists(&self) -> Vec<Policy> {
+        [&self.blocked, &self.deny, &self.allow].into_iter().flatten().cloned().collect()
+    }
+
+    pub(crate) fn auth(&self) -> Option<&Policy> {
+        self.auth.as_ref()
+    }
+
     pub(crate) fn new(fleet: &FleetName, settings: &IngressSettings, auth: Option<&External>) -> FleetPolicies {
         let (namespace, name) = (fleet.namespace.to_string(), fleet.name.to_string());
         let origin = ObjectRef { kind: "ProxyFleet".to_owned(), namespace, name };

@@ -122,7 +122,7 @@ impl<'a> Resolver<'a> {
         let missing = || Err("ca.crt is missing; add the client CA bundle".to_owned());
         let read = self.files(&secret)?.ca_bundle.clone().unwrap_or_else(missing);
         let file = read.map_err(|why| unusable(&secret, &why))?;
-        Ok((ClientAuth { ca_bundle: file.digest.clone(), verify, depth, subject }, file))
+        Ok((ClientAuth { ca_bundle: file.digest.clone(), verify, depth, subject, fail_handshake: false }, file))
     }
 
     fn response_headers(&mut self, map: &NamespacedName) -> Result<(), String> {

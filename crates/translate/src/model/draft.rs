@@ -1,6 +1,9 @@
 //! A draft is the status of an object before any proxy has acknowledged it.
 
+use std::borrow::Cow;
+
 use config::{Domain, ResourceId};
+use gateway_types::ParentReference;
 
 use super::Finding;
 use crate::cluster::FleetName;
@@ -27,9 +30,19 @@ pub struct Condition {
     /// A machine-readable reason.
     pub reason: &'static str,
     /// A human-readable message.
-    pub message: String,
-    /// For routes, the parent that the condition applies to: `namespace/gateway#section`.
-    pub parent: Option<String>,
+    pub message: Cow<'static, str>,
+}
+
+impl Condition {
+    /// Creates a condition.
+    pub fn new(
+        kind: &'static str,
+        status: bool,
+        reason: &'static str,
+        message: impl Into<Cow<'static, str>>,
+    ) -> Condition {
+        Condition { kind, status, reason, message: message.into() }
+    }
 }
 
 /// The status of an object as far as translation can determine it.
@@ -37,7 +50,7 @@ pub struct Condition {
 pub struct Draft {
     /// The findings to report as Events.
     pub findings: Vec<Finding>,
-    /// The status conditions. Ingresses have none.
+    /// The conditions of the object as a whole. Ingresses, routes and policies have none.
     pub conditions: Vec<Condition>,
     /// How much of the object is served.
     pub served: Served,
@@ -47,4 +60,86 @@ pub struct Draft {
     pub resources: Vec<(FleetName, ResourceId)>,
     /// The hosts that are candidates for automatic issuance, sorted, each with its missing Secret.
     pub uncertified: Box<[(Domain, NamespacedName)]>,
+    /// The rest of the status of a Gateway API object.
+    pub gateway: Option<Box<GatewayDraft>>,
+}
+
+/// The parts of a Gateway API status that depend on the kind.
+///
+/// Translation sets `Programmed` only to false. Where it is absent, it depends on the proxies' acknowledgments.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GatewayDraft {
+    /// The `metadata.generation` that was translated, for `observedGeneration`.
+    pub generation: i64,
+    /// The fields of the kind.
+    pub status: GatewayStatus,
+}
+
+/// The status fields of one Gateway API kind.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum GatewayStatus {
+    /// A GatewayClass.
+    Class {
+        /// The names for `supportedFeatures`, sorted.
+        supported_features: &'static [&'static str],
+    },
+    /// A Gateway.
+    Gateway {
+        /// Its own listeners, in the order of the spec.
+        listeners: Vec<ListenerDraft>,
+        /// The number of accepted ListenerSets.
+        attached_listener_sets: u32,
+        /// Those addresses of the fleet that `spec.addresses` asks for. If empty, it has all of them.
+        addresses: Vec<String>,
+    },
+    /// A ListenerSet.
+    ListenerSet {
+        /// Its listeners, in the order of the spec. Empty if the Gateway does not allow the ListenerSet.
+        listeners: Vec<ListenerDraft>,
+    },
+    /// An HTTPRoute or GRPCRoute, with one entry per `parentRef` that belongs to this controller.
+    Route(Vec<ParentDraft>),
+    /// A BackendTLSPolicy, with one entry per Gateway whose routes use one of its Services; at most 16.
+    Policy(Vec<ParentDraft>),
+}
+
+/// The status of one listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListenerDraft {
+    /// The name of the listener.
+    pub name: String,
+    /// The route kinds that it accepts, all in the group of the Gateway API.
+    pub supported_kinds: Vec<&'static str>,
+    /// The number of accepted routes.
+    pub attached_routes: u32,
+    /// `Accepted`, `ResolvedRefs` and `Conflicted`, and `Programmed` if it is false.
+    pub conditions: Vec<Condition>,
+    /// The resources of the object's fleet that the proxies must acknowledge for `Programmed` to be true, sorted.
+    pub resources: Vec<ResourceId>,
+}
+
+/// The status of a route for one parent, or of a policy for one ancestor.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ParentDraft {
+    /// The reference. For a route it is exactly as in the spec.
+    pub reference: ParentReference,
+    /// `Accepted` and `ResolvedRefs`, and `PartiallyInvalid` if it is true.
+    pub conditions: Vec<Condition>,
+    /// The fleet of the parent, if it has one.
+    pub fleet: Option<FleetName>,
+    /// The resources of `fleet` that must be live for the route to be live on this parent, sorted.
+    pub resources: Vec<ResourceId>,
+}
+
+impl ParentDraft {
+    /// Formats the reference of an object in `namespace` as `[Kind/]namespace/name[#section][:port]`, without the kind
+    /// `Gateway`.
+    pub fn name(&self, namespace: &str) -> String {
+        let ParentReference { kind, namespace: given, name, section_name, port, .. } = &self.reference;
+        let mut text: String = kind.iter().filter(|kind| *kind != "Gateway").map(|kind| format!("{kind}/")).collect();
+        text.extend([given.as_deref().unwrap_or(namespace), "/", name]);
+        text.extend(section_name.iter().map(|section| format!("#{section}")));
+        text.extend(port.map(|port| format!(":{port}")));
+        text
+    }
 }

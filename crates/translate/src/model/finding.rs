@@ -141,6 +141,16 @@ reasons! {
     ANNOTATION_IGNORED = "AnnotationIgnored";
     /// An annotation has an invalid value.
     ANNOTATION_INVALID = "AnnotationInvalid";
+    /// A listener of a Gateway or ListenerSet is not served.
+    LISTENER_INVALID = "ListenerInvalid";
+    /// One of several parents does not accept a route.
+    NOT_ATTACHED = "NotAttached";
+    /// A rule of a route is invalid or has an unknown field, so its requests fail.
+    RULE_INVALID = "RuleInvalid";
+    /// A Gateway API object refers to something that is missing, unusable or not granted.
+    REFERENCE_INVALID = "ReferenceInvalid";
+    /// A field of a Gateway API object has no effect.
+    FIELD_IGNORED = "FieldIgnored";
 }
 
 /// Truncates a string to 200 characters for use in a message.

@@ -1,6 +1,9 @@
 //! Objects claim hosts in this form, which does not depend on their kind.
 
-use config::{CertificateName, Domain, HostName, Kind, ListenerName, ResourceId};
+use config::{
+    Body, CertificateName, Domain, Envelope, HostBody, HostName, HostTls, Kind, ListenerName, ObjectRef, Resource,
+    ResourceId,
+};
 
 use crate::cluster::{FleetName, FleetSettings};
 use crate::objects::NamespacedName;
@@ -56,12 +59,84 @@ impl HostKey {
         let domain: Domain = format!("*.{rest}").parse().ok()?;
         Some(HostKey { fleet: self.fleet.clone(), domain })
     }
+
+    /// Returns the wildcards of the Gateway API that cover this host, from the most specific to `*`.
+    pub(crate) fn wildcards(&self) -> Vec<HostKey> {
+        let text = self.domain.as_str();
+        let wildcards = text.match_indices('.').filter_map(|(at, _)| format!("**{}", &text[at..]).parse().ok());
+        wildcards
+            .chain([Domain::any()])
+            .filter(|domain| *domain != self.domain)
+            .map(|domain| self.with(&domain))
+            .collect()
+    }
+
+    /// Returns a number that is greater than that of every wildcard that covers this host.
+    pub(crate) fn depth(&self) -> u16 {
+        let text = self.domain.as_str();
+        let labels = u16::try_from(text.matches('.').count()).unwrap_or_default();
+        if self.domain.is_wildcard() { 2 * labels + u16::from(text.starts_with("*.")) } else { u16::MAX }
+    }
+
+    pub(crate) fn resource_id(&self, port: u16) -> ResourceId {
+        let name = HostName { listener: ListenerName::tcp(port), domain: self.domain.clone() };
+        ResourceId { kind: Kind::Host, name: name.to_name() }
+    }
+
+    /// Names the host for a message, with a wildcard as users write it.
+    pub(crate) fn describe(&self) -> String {
+        match self.domain.is_any() {
+            true => "the catch-all host".to_owned(),
+            false => format!("host {}", self.domain.as_str().replace("**", "*")),
+        }
+    }
 }
 
-/// Returns the IDs of a host's resources on the HTTP and HTTPS listeners.
-pub(crate) fn host_ids(key: &HostKey, listeners: &FleetSettings) -> [ResourceId; 2] {
-    [listeners.http_port, listeners.https_port].map(|port| {
-        let name = HostName { listener: ListenerName::tcp(port), domain: key.domain.clone() };
-        ResourceId { kind: Kind::Host, name: name.to_name() }
-    })
+/// The ports on which Ingresses serve a host: those of the fleet, except where the Gateway API owns it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct HostPorts {
+    pub(crate) http: Option<u16>,
+    pub(crate) https: Option<u16>,
+}
+
+impl HostPorts {
+    pub(crate) fn of(fleet: FleetSettings) -> HostPorts {
+        HostPorts { http: Some(fleet.http_port), https: Some(fleet.https_port) }
+    }
+
+    pub(crate) fn has(self, port: u16) -> bool {
+        [self.http, self.https].contains(&Some(port))
+    }
+
+    pub(crate) fn is_empty(self) -> bool {
+        self.http.or(self.https).is_none()
+    }
+
+    pub(crate) fn without(self, port: u16) -> HostPorts {
+        let [http, https] = [self.http, self.https].map(|own| own.filter(|own| *own != port));
+        HostPorts { http, https }
+    }
+
+    /// Returns the listeners, sorted.
+    pub(crate) fn listeners(self) -> Vec<ListenerName> {
+        let mut listeners: Vec<_> = self.http.into_iter().chain(self.https).map(ListenerName::tcp).collect();
+        listeners.sort();
+        listeners.dedup();
+        listeners
+    }
+
+    /// Returns the IDs of a host's resources.
+    pub(crate) fn ids(self, key: &HostKey) -> Vec<ResourceId> {
+        self.http.into_iter().chain(self.https).map(|port| key.resource_id(port)).collect()
+    }
+
+    /// Returns the resources of a host. `tls` applies to the HTTPS port.
+    pub(crate) fn resources(self, key: &HostKey, owner: &str, origin: &[ObjectRef], tls: HostTls) -> Vec<Resource> {
+        let ports = self.http.map(|port| (port, None)).into_iter().chain(self.https.map(|port| (port, Some(tls))));
+        let resource = |(port, tls)| {
+            let body = HostBody { owner: owner.to_owned(), tls, gateway_listener: false };
+            Envelope::with_body(key.resource_id(port), origin.to_vec(), None, &Body::Host(body))
+        };
+        ports.map(resource).collect()
+    }
 }

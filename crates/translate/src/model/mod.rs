@@ -6,9 +6,9 @@ mod host;
 mod shared;
 mod translation;
 
-pub use draft::{Condition, Draft, Served};
+pub use draft::{Condition, Draft, GatewayDraft, GatewayStatus, ListenerDraft, ParentDraft, Served};
 pub(crate) use finding::shorten;
 pub use finding::{Finding, Severity, reasons};
-pub(crate) use host::{Claimant, HostClaim, HostKey, host_ids};
+pub(crate) use host::{Claimant, HostClaim, HostKey, HostPorts};
 pub(crate) use shared::{SecretFile, SharedResources};
 pub use translation::{BackendRef, Delta, FleetConfig, FleetDelta, Members, Translation};

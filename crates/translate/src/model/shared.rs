@@ -18,6 +18,10 @@ impl SecretFile {
         let digest = SecretDigest(blake3::hash(&bytes).to_hex().as_str().into());
         SecretFile { digest, bytes: SecretBytes::new(bytes) }
     }
+
+    pub(crate) fn concat(files: &[SecretFile]) -> SecretFile {
+        SecretFile::new(files.iter().map(|file| file.bytes.as_slice()).collect::<Vec<_>>().concat())
+    }
 }
 
 /// The shared resources of one unit. Units that use the same name must agree on the contents.

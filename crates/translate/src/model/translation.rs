@@ -7,7 +7,7 @@ use config::{MemberSetName, Resource, ResourceId, SecretDigest};
 
 use super::Draft;
 use crate::cluster::FleetName;
-use crate::objects::{ObjectId, SecretBytes};
+use crate::objects::{NamespacedName, ObjectId, SecretBytes};
 
 /// The members of a set as `address:port`, with IPv6 in brackets; sorted and unique.
 pub type Members = Arc<[Arc<str>]>;
@@ -43,6 +43,12 @@ pub struct BackendRef {
     pub service: String,
     /// The Service's port.
     pub port: u16,
+}
+
+impl BackendRef {
+    pub(crate) fn new(service: &NamespacedName, port: u16) -> BackendRef {
+        BackendRef { namespace: service.namespace.to_string(), service: service.name.to_string(), port }
+    }
 }
 
 impl std::fmt::Display for BackendRef {

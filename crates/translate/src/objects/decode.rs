@@ -40,7 +40,7 @@ pub enum DecodeError {
 /// A supported kind, its API versions (preferred first), and whether it is namespaced.
 type KnownKind = (&'static str, &'static [&'static str], bool);
 
-const KINDS: [KnownKind; 17] = [
+const KINDS: [KnownKind; 18] = [
     ("Ingress", &["networking.k8s.io/v1"], true),
     ("IngressClass", &["networking.k8s.io/v1"], false),
     ("Service", &["v1"], true),
@@ -51,6 +51,7 @@ const KINDS: [KnownKind; 17] = [
     ("ProxyFleet", &["scalws.io/v1alpha1"], true),
     ("GatewayClass", GATEWAY_VERSIONS, false),
     ("Gateway", GATEWAY_VERSIONS, true),
+    ("ListenerSet", GATEWAY_VERSIONS, true),
     ("HTTPRoute", GATEWAY_VERSIONS, true),
     ("GRPCRoute", GATEWAY_VERSIONS, true),
     ("TLSRoute", GATEWAY_VERSIONS, true),
@@ -125,6 +126,7 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
         "ProxyFleet" => proxy_fleet(value).map(Object::ProxyFleet),
         "GatewayClass" => gateway(value, GatewayObjectSpec::GatewayClass),
         "Gateway" => gateway(value, GatewayObjectSpec::Gateway),
+        "ListenerSet" => gateway(value, GatewayObjectSpec::ListenerSet),
         "HTTPRoute" => gateway(value, GatewayObjectSpec::HttpRoute),
         "GRPCRoute" => gateway(value, GatewayObjectSpec::GrpcRoute),
         "TLSRoute" => gateway(value, GatewayObjectSpec::TlsRoute),

@@ -1,10 +1,11 @@
 //! One type wraps all Gateway API kinds.
 
 use gateway_types::{
-    BackendTlsPolicySpec, GatewayClassSpec, GatewaySpec, GrpcRouteSpec, HttpRouteSpec, OtherRouteSpec, ParentReference,
-    ReferenceGrantSpec,
+    BackendTlsPolicySpec, GatewayClassSpec, GatewaySpec, GrpcRouteSpec, HttpRouteSpec, ListenerSetSpec,
+    ParentReference, ReferenceGrantSpec, StreamRouteSpec,
 };
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
+use serde_ignored::Path;
 
 use super::meta::ObjectMeta;
 
@@ -15,29 +16,34 @@ pub struct GatewayObject {
     pub metadata: ObjectMeta,
     /// The desired state.
     pub spec: GatewayObjectSpec,
+    /// The paths of the fields in `spec` that this version does not know, such as `spec.rules[0].filters[1].jwt`. Any
+    /// of them may restrict access, so whatever contains one is not served.
+    pub unknown: Box<[String]>,
 }
 
 /// The spec of an object of the Gateway API, by kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GatewayObjectSpec {
     /// The spec of a GatewayClass.
-    GatewayClass(GatewayClassSpec),
+    GatewayClass(Box<GatewayClassSpec>),
     /// The spec of a Gateway.
-    Gateway(GatewaySpec),
+    Gateway(Box<GatewaySpec>),
+    /// The spec of a ListenerSet.
+    ListenerSet(Box<ListenerSetSpec>),
     /// The spec of an HTTPRoute.
     HttpRoute(HttpRouteSpec),
     /// The spec of a GRPCRoute.
     GrpcRoute(GrpcRouteSpec),
     /// The spec of a TLSRoute.
-    TlsRoute(OtherRouteSpec),
+    TlsRoute(StreamRouteSpec),
     /// The spec of a TCPRoute.
-    TcpRoute(OtherRouteSpec),
+    TcpRoute(StreamRouteSpec),
     /// The spec of a UDPRoute.
-    UdpRoute(OtherRouteSpec),
+    UdpRoute(StreamRouteSpec),
     /// The spec of a ReferenceGrant.
     ReferenceGrant(ReferenceGrantSpec),
     /// The spec of a BackendTLSPolicy.
-    BackendTlsPolicy(BackendTlsPolicySpec),
+    BackendTlsPolicy(Box<BackendTlsPolicySpec>),
 }
 
 impl GatewayObject {
@@ -46,6 +52,7 @@ impl GatewayObject {
         match &self.spec {
             GatewayObjectSpec::GatewayClass(_) => "GatewayClass",
             GatewayObjectSpec::Gateway(_) => "Gateway",
+            GatewayObjectSpec::ListenerSet(_) => "ListenerSet",
             GatewayObjectSpec::HttpRoute(_) => "HTTPRoute",
             GatewayObjectSpec::GrpcRoute(_) => "GRPCRoute",
             GatewayObjectSpec::TlsRoute(_) => "TLSRoute",
@@ -67,17 +74,50 @@ impl GatewayObject {
             _ => None,
         }
     }
+
+    /// Returns the first unknown field inside `field`, such as `spec.rules[0]`.
+    pub(crate) fn unknown_in(&self, field: &str) -> Option<&str> {
+        let is_inside = |path: &&str| path.strip_prefix(field).is_some_and(|rest| rest.starts_with('.'));
+        self.unknown.iter().map(String::as_str).find(is_inside)
+    }
+
+    /// Returns the first unknown field that is not inside an element of the list `field`.
+    pub(crate) fn unknown_outside(&self, field: &str) -> Option<&str> {
+        let is_inside = |path: &str| path.strip_prefix(field).is_some_and(|rest| rest.starts_with('['));
+        self.unknown.iter().map(String::as_str).find(|path| !is_inside(path))
+    }
 }
 
 /// The JSON layout that all kinds share.
 #[derive(Deserialize)]
 pub(super) struct RawObject<S> {
     metadata: ObjectMeta,
-    spec: S,
+    #[serde(deserialize_with = "with_unknown_fields", bound = "S: Deserialize<'de>")]
+    spec: (S, Vec<String>),
 }
 
 impl<S> RawObject<S> {
     pub(super) fn object(self, wrap: fn(S) -> GatewayObjectSpec) -> GatewayObject {
-        GatewayObject { metadata: self.metadata, spec: wrap(self.spec) }
+        let (spec, unknown) = self.spec;
+        GatewayObject { metadata: self.metadata, spec: wrap(spec), unknown: unknown.into() }
+    }
+}
+
+fn with_unknown_fields<'de, D: Deserializer<'de>, S: Deserialize<'de>>(spec: D) -> Result<(S, Vec<String>), D::Error> {
+    let mut unknown = Vec::new();
+    let spec = serde_ignored::deserialize(spec, |path| unknown.push(field_path(&path)))?;
+    Ok((spec, unknown))
+}
+
+fn field_path(path: &Path<'_>) -> String {
+    match path {
+        Path::Root => "spec".to_owned(),
+        Path::Seq { parent, index } => format!("{}[{index}]", field_path(parent)),
+        Path::Map { parent, key } => {
+            // Otherwise a key such as `rules[0].x` would pass for a field of one rule.
+            let key = config::text::sanitize(key, 64).replace(['[', '.'], "_");
+            format!("{}.{key}", field_path(parent))
+        }
+        Path::Some { parent } | Path::NewtypeStruct { parent } | Path::NewtypeVariant { parent } => field_path(parent),
     }
 }

@@ -34,8 +34,8 @@ pub use listener_settings::{
 };
 pub use meta::{NO_TIME, NameParts, NamespacedName, ObjectMeta, StringMap};
 pub use proxy_fleet::{
-    FleetCondition, FleetListener, FleetProtocol, GROUP as FLEET_GROUP, ProxyFleet, ProxyFleetSpec, ProxyFleetStatus,
-    StuckAgent, VERSION as FLEET_VERSION, Workload, WorkloadKind,
+    ExtraPort, FleetCondition, FleetListener, FleetProtocol, GROUP as FLEET_GROUP, ProxyFleet, ProxyFleetSpec,
+    ProxyFleetStatus, StuckAgent, VERSION as FLEET_VERSION, Workload, WorkloadKind,
 };
 pub use secret::{ConfigMap, Namespace, Secret, SecretBytes};
 pub use service::{

@@ -46,6 +46,10 @@ pub struct ProxyFleetSpec {
         ]),
     )]
     pub listeners: Option<Vec<FleetListener>>,
+    /// More ports for the listeners of Gateways. Ingresses are not served on them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["port"]))]
+    pub extra_ports: Vec<ExtraPort>,
     /// The Service that exposes the proxies, in the namespace of the ProxyFleet. Its addresses are published in the
     /// status of the fleet's Ingresses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -125,6 +129,21 @@ pub struct FleetListener {
     /// The container port.
     #[schemars(range(min = 1, max = 65535), extend("format" = "int32"))]
     pub port: u16,
+    /// The protocol.
+    pub protocol: FleetProtocol,
+}
+
+/// A port that the listeners of Gateways may use.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ExtraPort {
+    /// The port of the Service, which a Gateway's listener names.
+    #[schemars(range(min = 1, max = 65535), extend("format" = "int32"))]
+    pub port: u16,
+    /// The port that the proxies listen on. Defaults to `port`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u16", range(min = 1, max = 65535), extend("format" = "int32"))]
+    pub container_port: Option<u16>,
     /// The protocol.
     pub protocol: FleetProtocol,
 }

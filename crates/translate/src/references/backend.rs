@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::address;
 use crate::collections::SmallMap;
-use crate::model::{Members, reasons};
+use crate::model::{Finding, Members, reasons};
 use crate::objects::{
     AddressType, EndpointConditions, EndpointSlice, IntOrString, NamespacedName, PortRef, Service, ServicePort,
 };
@@ -63,6 +63,30 @@ impl ServiceInfo {
         // An ExternalName Service does not have to declare ports.
         let undeclared = self.external.is_some() && wanted.name.is_empty();
         undeclared.then_some(PortMatch { port: wanted.number, by_target: false })
+    }
+
+    /// Reports the endpoints of a port that get no traffic. `name` is that of the Service.
+    pub(crate) fn endpoint_findings(
+        &self,
+        name: &NamespacedName,
+        port: u16,
+        field: impl Fn() -> String,
+    ) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        if let Some(excluded) = self.excluded.get(&port) {
+            let listed: Vec<String> =
+                excluded.iter().take(3).map(|(address, why)| format!("{address} ({why})")).collect();
+            let more = if excluded.len() > 3 { format!(" and {} more", excluded.len() - 3) } else { String::new() };
+            let message = format!("endpoints of Service {name} are excluded: {}{more}", listed.join(", "));
+            findings.push(Finding::warning(reasons::ENDPOINT_REFUSED, field(), message));
+        }
+        if self.mismatched.contains(&port) {
+            let message = format!(
+                "port {port} of Service {name} has no endpoints: no EndpointSlice has a TCP port with the same name"
+            );
+            findings.push(Finding::warning(reasons::ENDPOINT_PORT_MISMATCH, field(), message));
+        }
+        findings
     }
 
     /// Returns the port to connect to for an ExternalName Service: a numeric `targetPort`, or else `port`.

@@ -85,7 +85,7 @@ fn users<'a>(entries: impl Iterator<Item = (&'a [u8], &'a [u8])>, mut excluded: 
     Ok(Users { file: file(parts.concat())?, excluded })
 }
 
-fn ca_bundle(certificates: &[u8], revoked: Option<&[u8]>) -> Result<SecretFile, String> {
+pub(crate) fn ca_bundle(certificates: &[u8], revoked: Option<&[u8]>) -> Result<SecretFile, String> {
     let mut text = String::new();
     blocks("ca.crt", certificates, "CERTIFICATE", &mut text)?;
     if let Some(revoked) = revoked {

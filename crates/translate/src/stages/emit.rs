@@ -1,13 +1,20 @@
 //! Host resources combine the results of several units: owner, aliases, passthrough and default backend.
 
-use config::{Body, Envelope, HostBody, HostTls, Resource, UnknownName};
+use config::{HostTls, Resource, UnknownName};
 
 use super::Stages;
 use crate::ingress::object_ref;
-use crate::model::{HostKey, host_ids};
+use crate::model::HostKey;
 
-/// Returns the resources of a host. As in ingress-nginx, a host without TLS serves HTTPS with the default certificate.
+/// Returns the resources of a host, on the ports of Ingresses and on those of listeners.
 pub(crate) fn host(stages: &Stages, key: &HostKey) -> Vec<Resource> {
+    let mut resources = of_ingresses(stages, key);
+    resources.extend(stages.gateway.hosts.get(key).into_iter().flat_map(|hosts| hosts.resources.iter().cloned()));
+    resources
+}
+
+/// As in ingress-nginx, a host without TLS serves HTTPS with the default certificate.
+fn of_ingresses(stages: &Stages, key: &HostKey) -> Vec<Resource> {
     let unmatched = stages.unmatched(&key.fleet);
     let Some(state) = stages.served(key) else {
         return unmatched.map(|unmatched| unmatched.unclaimed(key)).unwrap_or_default();
@@ -25,10 +32,7 @@ pub(crate) fn host(stages: &Stages, key: &HostKey) -> Vec<Resource> {
     let tls = passing
         .and_then(|output| output.passthrough_hosts.get(&key.domain).cloned())
         .unwrap_or_else(|| HostTls::Terminate { certificates: state.certificates().to_vec(), fallback, client_auth });
-    let ids = host_ids(key, &state.listeners);
-    let resources = ids.into_iter().zip([None, Some(tls)]).map(|(id, tls)| {
-        let body = HostBody { owner: state.namespace().to_owned(), tls };
-        Envelope::with_body(id, origin.clone(), None, &Body::Host(body))
-    });
-    resources.chain(unmatched.and_then(|unmatched| unmatched.fragment(key))).collect()
+    let mut resources = state.ports.resources(key, state.namespace(), &origin, tls);
+    resources.extend(unmatched.and_then(|unmatched| unmatched.fragment(key, state.ports)));
+    resources
 }

@@ -3,7 +3,7 @@
 use crate::cluster::FleetName;
 use crate::ingress::path_claims::PathSlot;
 use crate::model::HostKey;
-use crate::objects::NamespacedName;
+use crate::objects::{NamespacedName, ObjectId};
 use crate::tenancy::caps::Tenant;
 
 /// An object or an earlier result. Observing that it is absent counts as a read.
@@ -48,6 +48,34 @@ pub(crate) enum Key {
     Alias(HostKey),
     /// The names covered by a certificate that an Ingress already reads.
     Coverage(NamespacedName),
-    /// The Ingresses of a capped namespace before admission.
+    /// The Ingresses and routes of a capped namespace before admission.
     AdmissionQueue(Tenant),
+    /// A Gateway API object, read by its own first unit.
+    Object(ObjectId),
+    GatewayClass(Box<str>),
+    /// The labels of a Namespace.
+    Namespace(Box<str>),
+    /// The ReferenceGrants for a pair of namespaces. See [`Key::grants`].
+    Grants(NamespacedName),
+    /// The addresses that a ProxyFleet or Service of this name gives to a fleet.
+    Addresses(NamespacedName),
+    /// A parsed Gateway or ListenerSet.
+    Parent(ObjectId),
+    /// The ports of a fleet that are opened on request.
+    Ports(FleetName),
+    /// The certificate that a Gateway presents to backends.
+    ClientCertificate(NamespacedName),
+    /// The BackendTLSPolicies of a Service.
+    TlsPolicies(NamespacedName),
+    ExceededCaps(ObjectId),
+    /// Who serves a host that the Gateway API claims, on each port.
+    PortOwners(HostKey),
+    /// The routes and ListenerSets of a parent, or the Gateways of a policy.
+    Attached(ObjectId),
+}
+
+impl Key {
+    pub(crate) fn grants(from: &str, to: &str) -> Key {
+        Key::Grants(NamespacedName::new(from, to))
+    }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::Key;
+use super::gateway_results::GatewayStages;
 use crate::cluster::FleetName;
 use crate::collections::{SmallSet, Table};
 use crate::fleet::{FleetOutput, FleetState, Unmatched};
@@ -41,6 +42,7 @@ pub(crate) struct Stages {
     pub(crate) aliases: Table<HostKey, AliasState>,
     /// Only namespaces with caps have an entry.
     pub(crate) admission: Table<Tenant, AdmissionQueue>,
+    pub(crate) gateway: GatewayStages,
 }
 
 /// The results of the units of one Ingress.
@@ -80,7 +82,12 @@ impl Stages {
         }
     }
 
-    /// Returns all claimed hosts and aliases.
+    /// Returns whether an object of either input claims a host.
+    pub(crate) fn is_claimed(&self, key: &HostKey) -> bool {
+        self.claims.host(key).is_some() || self.gateway.claims.get(key).is_some()
+    }
+
+    /// Returns all hosts and aliases that Ingresses claim.
     pub(crate) fn names(&self) -> impl Iterator<Item = &HostKey> {
         self.claims.host_keys().chain(self.aliases.sorted().into_iter().map(|(key, _)| key))
     }

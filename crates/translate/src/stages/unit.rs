@@ -1,6 +1,6 @@
 //! Translation is divided into units of work, each of which declares the keys that it reads.
 
-use super::{Key, Stages};
+use super::{Key, Stages, gateway_reads};
 use crate::cluster::{BUILTIN_CLASS, ClusterState, FleetName};
 use crate::collections::SmallMap;
 use crate::fleet::{self, FleetState};
@@ -9,7 +9,7 @@ use crate::ingress::annotations::Annotations;
 use crate::ingress::class::{self, ClassChoice};
 use crate::ingress::hosts::{AliasClaim, Mode};
 use crate::model::HostKey;
-use crate::objects::{NamespacedName, Object};
+use crate::objects::{NamespacedName, Object, ObjectId};
 use crate::references::certificate;
 use crate::tenancy::caps::Tenant;
 
@@ -18,9 +18,13 @@ use crate::tenancy::caps::Tenant;
 pub(crate) enum Unit {
     /// Computes the ports and rules of a fleet.
     Fleet(FleetName),
+    /// Parses a Gateway or, after all of them, a ListenerSet.
+    Parent(ObjectId),
+    /// Attaches a route to listeners and registers its claims.
+    Route(ObjectId),
     /// Parses an Ingress.
     Parse(NamespacedName),
-    /// Admits the Ingresses of a namespace with caps.
+    /// Admits the Ingresses and routes of a namespace with caps.
     Caps(Tenant),
     /// Resolves a Service and its EndpointSlices.
     Backend(NamespacedName),
@@ -30,14 +34,24 @@ pub(crate) enum Unit {
     Files(NamespacedName),
     /// Resolves the references of an Ingress, and registers its claims and canary routes.
     Tls(NamespacedName),
-    /// Decides the owner of a host. Wildcards (`false`) run before the hosts that they cover.
-    Host(bool, HostKey),
+    /// Resolves the certificates of a Gateway or ListenerSet, and registers the claims of its listeners.
+    Listeners(ObjectId),
+    /// Resolves a BackendTLSPolicy.
+    TlsPolicy(ObjectId),
+    /// Decides the owners of a host. The number is its depth, so wildcards run before the hosts that they cover.
+    Host(u16, HostKey),
     /// Assigns an alias to a host.
     Alias(HostKey),
     /// Builds the fragments and draft of an Ingress.
     Output(NamespacedName),
     /// Builds the output of a canary again, after all main Ingresses have decided.
     Canary(NamespacedName),
+    /// Builds the fragments and draft of a route.
+    RouteOutput(ObjectId),
+    /// Builds the draft of a ListenerSet or, after all of them (`true`), of a Gateway.
+    ParentStatus(bool, ObjectId),
+    PolicyStatus(ObjectId),
+    ClassStatus(ObjectId),
     /// Builds the listeners, default backend and draft of a fleet.
     FleetOutput(FleetName),
 }
@@ -64,6 +78,10 @@ impl Key {
         match self {
             Key::Class(_) | Key::DefaultClass | Key::Backend(_) | Key::Certificate(_) => true,
             Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) | Key::AuthUsers(_) => true,
+            Key::GatewayClass(_) | Key::Namespace(_) | Key::Grants(_) | Key::Addresses(_) | Key::Parent(_) => true,
+            Key::Ports(_) | Key::ClientCertificate(_) | Key::TlsPolicies(_) => true,
+            // The later units of a route are found through its first.
+            Key::Fleet(_) => matches!(reader, Unit::Parent(_) | Unit::Route(_) | Unit::ClassStatus(_)),
             Key::Host(_) => matches!(reader, Unit::Host(..) | Unit::Alias(_)),
             _ => false,
         }
@@ -92,7 +110,19 @@ impl Unit {
     }
 
     pub(crate) fn host(key: HostKey) -> Unit {
-        Unit::Host(!key.domain.is_wildcard(), key)
+        Unit::Host(key.depth(), key)
+    }
+
+    pub(crate) fn parent_status(id: ObjectId) -> Unit {
+        Unit::ParentStatus(id.kind() == "Gateway", id)
+    }
+
+    /// Returns the first unit of a Gateway, ListenerSet or route.
+    pub(crate) fn first_of(id: &ObjectId) -> Option<Unit> {
+        match id.kind() {
+            "Gateway" | "ListenerSet" => Some(Unit::Parent(id.clone())),
+            kind => kind.ends_with("Route").then(|| Unit::Route(id.clone())),
+        }
     }
 
     /// Returns every key that the unit may read, sorted and unique.
@@ -104,9 +134,22 @@ impl Unit {
                 keys.push(Key::Consent(name.clone()));
             }
             Unit::FleetOutput(name) => {
-                keys.extend([Key::ProxyFleet, Key::Consent, Key::Fleet].map(|key| key(name.clone())));
+                keys.extend([Key::ProxyFleet, Key::Consent, Key::Fleet, Key::Ports].map(|key| key(name.clone())));
+                keys.push(Key::PortOwners(HostKey::any(name)));
                 keys.extend(fleet_reads(name, stages.fleets.get(name)));
             }
+            Unit::Parent(id) => keys = gateway_reads::parent(cluster, stages, id),
+            Unit::Route(id) => keys = gateway_reads::route(cluster, stages, id),
+            Unit::Listeners(id) => {
+                keys.extend(stages.gateway.parents.get(id).into_iter().flat_map(|one| gateway_reads::listeners(one)))
+            }
+            Unit::TlsPolicy(id) => keys = gateway_reads::policy(cluster, id),
+            Unit::RouteOutput(id) => {
+                keys.extend(stages.gateway.routes.get(id).into_iter().flat_map(|one| gateway_reads::route_output(one)))
+            }
+            Unit::ParentStatus(_, id) => keys = gateway_reads::parent_status(stages, id),
+            Unit::PolicyStatus(id) => keys = gateway_reads::policy_status(cluster, id),
+            Unit::ClassStatus(id) => keys = gateway_reads::class(cluster, &id.key().name),
             Unit::Parse(key) => {
                 keys.push(Key::Ingress(key.clone()));
                 if let Some(ingress) = cluster.ingress(key) {
@@ -150,6 +193,9 @@ impl Unit {
                 keys.push(Key::Fleet(key.fleet.clone()));
                 keys.push(Key::Claims(key.clone()));
                 keys.extend(key.parent().map(Key::Host));
+                if !stages.gateway.claims.is_empty() {
+                    keys.extend(key.wildcards().into_iter().map(Key::PortOwners));
+                }
                 if stages.claims.host(key).is_some_and(|claims| claims.is_shared()) {
                     let namespaces = stages.requests.get(key).into_iter().flat_map(SmallMap::values);
                     let requests = namespaces.flat_map(|namespace| namespace.requests(Mode::Aliases));

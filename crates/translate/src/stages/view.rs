@@ -7,8 +7,7 @@ use config::Domain;
 use super::{Key, Stages, Unit};
 use crate::cluster::{ClusterState, FleetName, FleetSettings, Settings};
 use crate::collections::{SmallMap, SmallSet};
-use crate::fleet::{self, FleetOutput, FleetState};
-use crate::ingress::admission;
+use crate::fleet::{self, FleetOutput, FleetState, PortUse};
 use crate::ingress::canary::{Candidate, Decisions};
 use crate::ingress::class::ClassView;
 use crate::ingress::hosts::{AliasClaim, AliasState, AuthUsers, HostRequests, HostState, HostView};
@@ -23,13 +22,12 @@ use crate::references::ReferenceView;
 use crate::references::backend::{self, BackendState, ServiceInfo};
 use crate::references::certificate::CertificateState;
 use crate::references::files::Files;
-use crate::tenancy::caps::Tenant;
 use crate::tenancy::claims::HostClaims;
 
 /// The read access of one unit. It implements the view traits of all lower modules.
 pub(crate) struct View<'a> {
-    cluster: &'a ClusterState,
-    stages: &'a Stages,
+    pub(super) cluster: &'a ClusterState,
+    pub(super) stages: &'a Stages,
     declared: Option<(Unit, Vec<Key>)>,
 }
 
@@ -39,7 +37,7 @@ impl<'a> View<'a> {
         View { cluster, stages, declared }
     }
 
-    fn reads(&self, key: impl FnOnce() -> Key) {
+    pub(super) fn reads(&self, key: impl FnOnce() -> Key) {
         if let Some((unit, declared)) = &self.declared {
             let key = key();
             assert!(declared.binary_search(&key).is_ok(), "{unit:?} read {key:?}, which it does not declare");
@@ -49,11 +47,6 @@ impl<'a> View<'a> {
     fn proxy_fleet(&self, name: &FleetName) -> Option<&'a ProxyFleet> {
         self.reads(|| Key::ProxyFleet(name.clone()));
         self.cluster.proxy_fleet(name)
-    }
-
-    pub(crate) fn admit(&self, tenant: &Tenant) -> Vec<Arc<Parsed>> {
-        self.reads(|| Key::AdmissionQueue(tenant.clone()));
-        self.stages.admission.get(tenant).map(|admission| admission::admit(self, tenant, admission)).unwrap_or_default()
     }
 
     pub(crate) fn read_backend(&self, key: &NamespacedName) -> BackendState {
@@ -75,10 +68,19 @@ impl<'a> View<'a> {
 
     pub(crate) fn fleet_output(&self, name: &FleetName) -> (Option<FleetOutput>, Option<Arc<Draft>>) {
         self.reads(|| Key::Consent(name.clone()));
-        fleet::output(self, name, self.proxy_fleet(name), self.cluster.fleets_named_by_classes().contains(name))
+        self.reads(|| Key::Ports(name.clone()));
+        self.reads(|| Key::PortOwners(HostKey::any(name)));
+        let owners = self.stages.gateway.owners.get(&HostKey::any(name)).into_iter().flat_map(SmallMap::iter);
+        let port_use = self.fleet_state(name).and_then(FleetState::gateway).map(|gateway| PortUse {
+            declared: &gateway.ports,
+            requested: self.stages.gateway.requested_ports(name),
+            catch_all: owners.filter(|(_, owner)| owner.is_listener()).map(|(port, _)| *port).collect(),
+        });
+        let consented = self.cluster.fleets_named_by_classes().contains(name);
+        fleet::output(self, name, self.proxy_fleet(name), consented, port_use)
     }
 
-    fn fleet_state(&self, name: &FleetName) -> Option<&'a FleetState> {
+    pub(super) fn fleet_state(&self, name: &FleetName) -> Option<&'a FleetState> {
         self.reads(|| Key::Fleet(name.clone()));
         self.stages.fleets.get(name)
     }

@@ -33,6 +33,11 @@ impl NamespaceClaims {
         self.all.iter().find(|(_, has_rule)| **has_rule == self.has_rule()).map(|(claimant, _)| claimant)
     }
 
+    /// Returns the best claim.
+    pub(crate) fn oldest(&self) -> Option<&Claimant> {
+        self.all.keys().next()
+    }
+
     pub(crate) fn has_root(&self) -> bool {
         self.roots > 0
     }

@@ -1,16 +1,19 @@
-//! The oldest claim decides which namespace owns a host and which certificates it serves.
+//! Among Ingresses, the oldest claim decides which namespace owns a host and which certificates it serves.
 
 use config::{CertificateName, Domain};
 
 use super::claims::{HostClaims, NamespaceClaims};
+use super::port_owner::Conflict;
 use crate::cluster::FleetSettings;
-use crate::model::{Claimant, HostKey};
+use crate::model::{Claimant, HostKey, HostPorts};
 use crate::objects::NamespacedName;
 
 /// The owner and certificates of a claimed host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ownership {
-    pub(crate) listeners: FleetSettings,
+    pub(crate) ports: HostPorts,
+    /// The claim of the Gateway API to which a port was lost.
+    pub(crate) lost_to: Option<Box<Conflict>>,
     /// The winning claim, whose namespace owns the host.
     pub(crate) owner: Claimant,
     /// Set if the winning claim is for a wildcard that covers this host.
@@ -73,5 +76,5 @@ pub(crate) fn decide(
             Some(HostTlsChoice { inherited: parent_key.map(|key| key.domain), ..tls })
         }),
     };
-    Some(Ownership { listeners, owner, covered_by, first, has_rule, tls })
+    Some(Ownership { ports: HostPorts::of(listeners), lost_to: None, owner, covered_by, first, has_rule, tls })
 }

@@ -19,7 +19,7 @@ const REGEXES: [&str; 4] = ["/(.*)", "/p/.*", "/p/[a-z]+/r", "/p[0-9]"];
 
 const REQUEST_HOSTS: [&str; 7] =
     ["h.x.io", "g.x.io", "www.h.x.io", "alias.x.io", "other.x.io", "alias.y.io", "unknown.io"];
-const REQUEST_PATHS: [&str; 8] = ["/", "/p", "/P", "/p1", "/p/x", "/p/q", "/p/q/r", "/.well-known/x"];
+pub(crate) const REQUEST_PATHS: [&str; 8] = ["/", "/p", "/P", "/p1", "/p/x", "/p/q", "/p/q/r", "/.well-known/x"];
 
 /// Two certificates with their keys. Each is also a client CA.
 static PAIRS: LazyLock<[(String, String); 2]> =
@@ -114,7 +114,7 @@ impl Cluster {
 }
 
 /// Returns two each of Service, Secret and ConfigMap.
-fn referenced(namespace: &str) -> Vec<Value> {
+pub(crate) fn referenced(namespace: &str) -> Vec<Value> {
     let objects = PAIRS.iter().enumerate().flat_map(|(i, (chain, key))| {
         let secret = json!({"tls.crt": chain, "tls.key": key, "ca.crt": chain, "auth": "ann:{SHA}piGucRdTwGb7+i3S1svNik60+fw="});
         let parts = [
@@ -146,7 +146,7 @@ fn manifest(namespace: &str, name: &str, created: usize, annotations: &Value, mu
     })
 }
 
-fn ingress(rng: &mut Rng, hosts: &[&str], namespace: &str, name: &str, created: usize) -> Value {
+pub(crate) fn ingress(rng: &mut Rng, hosts: &[&str], namespace: &str, name: &str, created: usize) -> Value {
     let own = |rng: &mut Rng| *rng.pick(&["o0", "o0", "o1"]);
     let mut annotations = match rng.index(14) {
         0..=2 => json!({"allowlist-source-range": "10.0.0.0/8"}),
@@ -184,7 +184,7 @@ fn ingress(rng: &mut Rng, hosts: &[&str], namespace: &str, name: &str, created: 
 }
 
 /// Gets an Ingress rejected by an invalid value, an unsupported regex or an unknown annotation.
-fn refuse(rng: &mut Rng, ingress: &mut Value) -> String {
+pub(crate) fn refuse(rng: &mut Rng, ingress: &mut Value) -> String {
     let names = ["allowlist-source-range", "auth-tls-match-cn", "auth-tls-secret", "ssl-passthrough", "use-regex"];
     let present = names.map(|name| format!("nginx.ingress.kubernetes.io/{name}"));
     let present: Vec<_> =
@@ -219,7 +219,7 @@ fn enlarge(rng: &mut Rng, ingress: &mut Value) -> &'static str {
     "spec.tls"
 }
 
-fn requests<'a>(paths: &'a [&'a str]) -> impl Iterator<Item = Request<'a>> {
+pub(crate) fn requests<'a>(paths: &'a [&'a str]) -> impl Iterator<Item = Request<'a>> {
     let clients = [(false, None), (true, None), (true, Some(&*PAIRS[0].0)), (true, Some(&*PAIRS[1].0))];
     let targets = REQUEST_HOSTS.into_iter().flat_map(move |host| paths.iter().map(move |path| (host, *path)));
     targets.flat_map(move |(host, path)| clients.map(|(tls, ca)| Request { tls, host, path, ca }))

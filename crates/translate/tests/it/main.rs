@@ -7,6 +7,7 @@ mod equality;
 mod expansion;
 mod fail_closed;
 mod fleets;
+mod mixed;
 mod scale;
 mod stories;
 mod support;

@@ -4,7 +4,7 @@ use config::State;
 use serde_json::{Value, json};
 use translate::{Change, Delta, Engine, Settings, Translation};
 
-use crate::support::{self, object};
+use crate::support::{self, gateway_api, object};
 
 fn ingress(name: &str, host: &str, path: &str, service: &str, tls: bool) -> Value {
     let tls = if tls { json!([{"hosts": [host]}]) } else { json!([]) };
@@ -227,4 +227,55 @@ fn host_modes_and_unrelated_caps_keep_a_point_change_cheap() {
     let many = cost(300);
     assert_eq!(cost(10), many);
     assert_eq!(many[1].1, 2, "a changed path sends its fragment and the copy for the alias");
+}
+
+/// Returns the units run and resources sent for changes among `n` routes and `n / 10` ListenerSets on one Gateway.
+fn gateway_costs(n: usize, one_host: bool) -> Vec<(usize, usize)> {
+    let of = |kind, name: &str, spec| put(gateway_api::manifest(kind, "demo", name, 0, spec));
+    let route = |i: usize, path: &str| {
+        let host = if one_host { "all.x.io".to_owned() } else { format!("h{i}.x.io") };
+        let rule = json!({"matches": [{"path": {"value": path}}], "backendRefs": [{"name": "s", "port": 80}]});
+        of(
+            "HTTPRoute",
+            &format!("r{i:05}"),
+            json!({"parentRefs": [{"name": "g"}], "hostnames": [host], "rules": [rule]}),
+        )
+    };
+    let listener = |host: Option<String>| json!([{"name": "l", "port": 443, "protocol": "HTTPS", "hostname": host, "tls": {"certificateRefs": [{"name": "t"}]}}]);
+    let set = |i: usize| {
+        of(
+            "ListenerSet",
+            &format!("l{i}"),
+            json!({"parentRef": {"name": "g"}, "listeners": listener(Some(format!("*.l{i}.io")))}),
+        )
+    };
+    let secret = || {
+        let (chain, key) = support::certificate(&["*.x.io"]);
+        put(
+            json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "demo", "name": "t"}, "stringData": {"tls.crt": chain, "tls.key": key}}),
+        )
+    };
+    let gateway = json!({"gatewayClassName": "scalws", "listeners": listener(None), "allowedListeners": {"namespaces": {"from": "Same"}}});
+    let mut engine = Engine::new(Settings::local(80, 443));
+    let first = [of("Gateway", "g", gateway), put(service("s")), secret()];
+    engine.apply(first.into_iter().chain((0..n).map(|i| route(i, &format!("/{i}")))).collect());
+    // The ListenerSets come later, because they share the Secret.
+    let renewed = (resources(&engine.apply(vec![secret()])), engine.units_run());
+    engine.apply((0..n / 10).map(set).collect());
+    let deleted = config::ObjectRef { kind: "HTTPRoute".into(), namespace: "demo".into(), name: "r00007".into() };
+    let changes = [route(5, "/edited"), route(n, "/new"), Change::Delete(deleted), set(n), put(slice("s", "10.0.0.2"))];
+    changes
+        .into_iter()
+        .map(|change| (resources(&engine.apply(vec![change])), engine.units_run()))
+        .chain([renewed])
+        .collect()
+}
+
+#[test]
+fn a_route_or_listener_set_costs_the_same_on_a_large_gateway_and_sends_one_resource() {
+    for one_host in [false, true] {
+        let (few, many) = (gateway_costs(20, one_host), gateway_costs(testkit::scaled(500, 5_000), one_host));
+        assert_eq!(few, many);
+        assert!(many.iter().all(|(resources, _)| *resources == 1), "{many:?}");
+    }
 }

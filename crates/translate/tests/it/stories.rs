@@ -7,6 +7,8 @@
 //! - `secrets`, `configMaps`: values; `CERTIFICATE` and `KEY` are replaced by a generated pair, and `CA` by a
 //!   certificate without names.
 //! - `fleet` (`spec.ingress`), `ingresses` (short form, annotations without prefix) and `objects` (manifests).
+//! - `gatewayApi`: specs by `Kind/namespace/name`, each optionally with the day on which it was `created`.
+//! - `inCluster`: there are no built-in classes, and ports are not opened on request.
 //!
 //! Each part of `expect` must match exactly, and unlisted findings fail. `actions`, `resources` and `needs` match
 //! partially: `null` means absent, and a string or key that ends with `...` is a prefix.
@@ -17,7 +19,7 @@ use std::path::Path;
 use base64::Engine as _;
 use config::{Action, Body, HostTls, MemberSource, PathMatch, Share, State, TypedName};
 use serde_json::{Map, Value, json};
-use translate::{Change, ClusterState, Engine, Object, Severity, Translation, translate};
+use translate::{Change, ClusterState, Condition, Engine, GatewayStatus, Object, Severity, Translation, translate};
 
 use crate::support;
 
@@ -128,6 +130,45 @@ fn ingress(short: &Value) -> Value {
     })
 }
 
+fn gateway_api((name, mut spec): (String, Value)) -> Value {
+    let (kind, name) = halves(&name);
+    let (namespace, name) = halves(name);
+    let day = spec.as_object_mut().unwrap().remove("created").and_then(|day| day.as_u64());
+    let created = day.map(|day| format!("2024-01-{day:02}T00:00:00Z"));
+    json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "spec": spec,
+        "metadata": {"namespace": namespace, "name": name, "creationTimestamp": created},
+    })
+}
+
+/// Returns the conditions that report a problem, and the `attachedRoutes` of each listener.
+fn statuses(translation: &Translation) -> (Vec<String>, Map<String, Value>) {
+    let (mut conditions, mut attached) = (Vec::new(), Map::new());
+    for (object, draft) in &translation.drafts {
+        let mut add = |subject: String, all: &[Condition]| {
+            let is_healthy = |c: &&Condition| c.reason == c.kind || ["NoConflicts", "NamedByClass"].contains(&c.reason);
+            let problems = all.iter().filter(|c| !is_healthy(c));
+            conditions.extend(problems.map(|c| format!("{subject} {}={} {}", c.kind, c.status, c.reason)));
+        };
+        add(object.to_string(), &draft.conditions);
+        match draft.gateway.as_ref().map(|gateway| &gateway.status) {
+            Some(GatewayStatus::Gateway { listeners, .. } | GatewayStatus::ListenerSet { listeners }) => {
+                for listener in listeners {
+                    add(format!("{object}#{}", listener.name), &listener.conditions);
+                    attached.insert(format!("{object}#{}", listener.name), json!(listener.attached_routes));
+                }
+            }
+            Some(GatewayStatus::Route(parents) | GatewayStatus::Policy(parents)) => {
+                parents
+                    .iter()
+                    .for_each(|parent| add(format!("{object} on {}", parent.reference.name), &parent.conditions));
+            }
+            _ => {}
+        }
+    }
+    (conditions, attached)
+}
+
 fn route(path: &PathMatch, action: Option<&config::RouteAction>) -> String {
     let path = match path {
         PathMatch::Exact(path) => format!("exact {path}"),
@@ -166,23 +207,28 @@ fn summary(translation: &Translation) -> Map<String, Value> {
             bodies.insert(resource.id.to_string(), body);
             match (&loaded.name, &loaded.state) {
                 (TypedName::Host(name), State::Live(Body::Host(body))) => {
-                    let host = hosts.entry(place(&name.domain)).or_default();
+                    let port = if body.gateway_listener { format!(":{}", name.listener.port) } else { String::new() };
+                    let host = hosts.entry(place(&name.domain) + &port).or_default();
                     host.insert("owner".to_owned(), json!(body.owner));
                     if let Some(HostTls::Terminate { certificates, .. }) = &body.tls {
                         let names: Vec<String> = certificates.iter().map(ToString::to_string).collect();
                         host.insert("certificates".to_owned(), json!(names));
                     }
                 }
-                (TypedName::Fragment(_), state) => {
+                (TypedName::Fragment(name), state) => {
                     let claims = loaded.claims.as_ref().unwrap();
+                    // The fragments of routes are listed under the host of their first port.
+                    let port = name.variant.rfind(':').map_or("", |at| &name.variant[at..]);
+                    let only = if claims.exclusive { "only " } else { "" };
+                    let hostname = claims.hostname.as_ref().map_or(String::new(), |name| format!("{only}{name} "));
                     for (i, one) in claims.matches.iter().enumerate() {
                         let action = match state {
                             State::Live(Body::Fragment(body)) => Some(&body.actions[i]),
                             _ => None,
                         };
-                        let at = (place(&claims.host), one.key.clone());
+                        let at = (place(&claims.host) + port, one.key.clone(), hostname.clone());
                         assert!(
-                            routes.insert(at, (route(&one.path, action), json!(action))).is_none(),
+                            routes.insert(at, (hostname.clone() + &route(&one.path, action), json!(action))).is_none(),
                             "two matches with one key"
                         );
                     }
@@ -203,7 +249,7 @@ fn summary(translation: &Translation) -> Map<String, Value> {
             members.insert(format!("{}/{}:{}", set.namespace, set.service, set.port), json!(list));
         }
     }
-    for ((host, _), (route, action)) in routes {
+    for ((host, ..), (route, action)) in routes {
         let action = if action.is_null() { json!("disabled") } else { action };
         actions.entry(format!("{host} {}", route.split(" -> ").next().unwrap())).or_insert(action);
         let list = hosts.entry(host).or_default().entry("routes").or_insert_with(|| json!([]));
@@ -229,13 +275,9 @@ fn summary(translation: &Translation) -> Map<String, Value> {
     let backends = translation.backends.iter().map(|(backend, members)| {
         (backend.to_string(), json!(members.iter().map(AsRef::as_ref).collect::<Vec<&str>>()))
     });
-    let conditions = translation.drafts.iter().flat_map(|(object, draft)| {
-        draft.conditions.iter().map(move |c| {
-            let parent = c.parent.as_ref().map_or(String::new(), |parent| format!(" {parent}"));
-            json!(format!("{object}{parent} {}={} {}", c.kind, c.status, c.reason))
-        })
-    });
-    out.insert("conditions".to_owned(), Value::Array(conditions.collect()));
+    let (conditions, attached) = statuses(translation);
+    out.insert("conditions".to_owned(), json!(conditions));
+    out.insert("attached".to_owned(), Value::Object(attached));
     out.insert("backends".to_owned(), Value::Object(backends.collect()));
     out
 }
@@ -281,9 +323,13 @@ fn stories(file: &Path) -> Vec<(String, Value)> {
 fn translated(name: &str, story: &Value) -> Translation {
     let mut settings = support::settings(true, false);
     settings.allow_loopback_endpoints = story.get("loopback").is_some_and(|v| v == true);
+    if story.get("inCluster").is_some() {
+        (settings.builtin_classes, settings.opens_ports) = (false, false);
+    }
     let mut objects =
         [services(story), certificates(story), referenced_objects(story), list(story, "objects")].concat();
     objects.extend(story.get("fleet").map(fleet));
+    objects.extend(entries(story, "gatewayApi").into_iter().map(gateway_api));
     objects.extend(list(story, "ingresses").iter().map(ingress));
     let read = |value| Object::from_value(value).unwrap_or_else(|error| panic!("{name}: {error}"));
     let objects: Vec<Object> = objects.into_iter().map(read).collect();

@@ -71,7 +71,7 @@ stories:
     expect:
       actions:
         h.x.io prefix /a:
-          action: {forward: {options: {mirror: {pool: demo/copy.y.io/8443/dns-tls, host: [{text: "copy.y.io:8443"}], target: [target]}}}}
+          action: {forward: {options: {mirrors: [{pool: demo/copy.y.io/8443/dns-tls, host: [{text: "copy.y.io:8443"}], target: [target]}]}}}
       findings: [Ingress/demo/b Warning Rejected ... link-local]
   error pages come from the Ingress's own default backend, else from that of the fleet:
     fleet: {defaultBackend: {service: pages}}

@@ -9,7 +9,7 @@ expect:
   findings:
   - Ingress/demo/a Warning Rejected ... of ProxyFleet scalws/default is invalid
   - Ingress/demo/b Warning Rejected ... of ProxyFleet scalws/default is invalid
-  - ProxyFleet/scalws/default Warning SettingInvalid ... every Ingress of the fleet returns 503
+  - ProxyFleet/scalws/default Warning SettingInvalid ... every Ingress and route of the fleet returns 503
 stories:
   one bad entry of a list: {fleet: {blockedSources: [10.0.0.0/8, 10.0.0.0/33], defaultBackend: {service: pages}}}
   a string instead of a list: {fleet: {defaults: {allowlistSourceRange: 10.0.0.0/8}}}

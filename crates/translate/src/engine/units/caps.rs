@@ -26,14 +26,25 @@ impl Engine {
     }
 
     pub(super) fn caps(&mut self, unit: &Unit, tenant: &Tenant) {
-        let any = self.stages.admission.get(tenant).is_some_and(|admission| !admission.is_empty());
-        self.declare_while(unit, any);
-        if !any {
+        let has_ingresses = self.stages.admission.get(tenant).is_some_and(|admission| !admission.is_empty());
+        self.declare_while(unit, has_ingresses);
+        if !has_ingresses {
             self.stages.admission.remove(tenant);
         }
-        for parsed in View::new(&self.cluster, &self.stages, unit).admit(tenant) {
+        let admitted = View::new(&self.cluster, &self.stages, unit).admit(tenant);
+        for parsed in admitted.ingresses {
             let key = parsed.key.clone();
             self.set_parsed(&key, Some(parsed));
+        }
+        for (route, why) in admitted.routes {
+            let exceeded = &mut self.stages.gateway.exceeded_caps;
+            if exceeded.get(&route).and_then(|fleets| fleets.get(&tenant.fleet)) != why.as_ref() {
+                match why {
+                    Some(why) => drop(exceeded.or_default(&route).insert(tenant.fleet.clone(), why)),
+                    None => exceeded.remove_nested(&route, &tenant.fleet),
+                }
+                self.queue.insert(Unit::RouteOutput(route));
+            }
         }
     }
 }

@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use crate::engine::Engine;
 use crate::fleet;
+use crate::gateway::host::ListenerHosts;
 use crate::ingress::claims::Registration;
-use crate::ingress::hosts::{self, HostState, alias};
+use crate::ingress::hosts::{HostState, alias};
 use crate::ingress::parse::Parsed;
 use crate::ingress::tls::TlsChoices;
-use crate::model::{HostKey, host_ids};
+use crate::model::HostKey;
 use crate::objects::NamespacedName;
-use crate::stages::{Key, Unit, View, emit};
+use crate::stages::{DecidedHost, Key, Unit, View, emit};
 
 impl Engine {
     /// Updates the claim indexes for one Ingress.
@@ -65,9 +66,32 @@ impl Engine {
     }
 
     pub(super) fn host(&mut self, unit: &Unit, key: &HostKey) {
-        let claimed = self.stages.claims.host(key).is_some();
+        let claimed = self.stages.is_claimed(key);
         self.declare_while(unit, claimed);
-        let new = if claimed { hosts::decide(&View::new(&self.cluster, &self.stages, unit), key) } else { None };
+        self.subdomains.set(key, claimed);
+        let decided = claimed.then(|| View::new(&self.cluster, &self.stages, unit).decide_host(key));
+        let DecidedHost { ingress, owners, listeners } = decided.unwrap_or_default();
+        if self.stages.gateway.owners.get(key) != owners.as_ref() {
+            self.stages.gateway.owners.set(key, owners);
+            self.invalidate(&Key::PortOwners(key.clone()));
+        }
+        self.set_listener_hosts(key, listeners);
+        self.set_ingress_host(key, ingress);
+    }
+
+    fn set_listener_hosts(&mut self, key: &HostKey, new: Option<ListenerHosts>) {
+        if self.stages.gateway.hosts.get(key) == new.as_ref() {
+            return;
+        }
+        new.iter().for_each(|new| self.refcounts.update(&key.fleet, &new.shared, true));
+        if let Some(old) = self.stages.gateway.hosts.set(key, new) {
+            self.refcounts.update(&key.fleet, &old.shared, false);
+            old.resources.iter().for_each(|resource| self.ledger.resource(&key.fleet, &resource.id, None));
+        }
+        self.emit_host(key);
+    }
+
+    fn set_ingress_host(&mut self, key: &HostKey, new: Option<HostState>) {
         let old = self.stages.hosts.get(key).cloned();
         if old.as_deref() == new.as_ref() {
             return;
@@ -117,7 +141,7 @@ impl Engine {
             self.refcounts.update(&key.fleet, &old.shared(), false);
             let route = self.stages.unmatched(&key.fleet).and_then(|unmatched| unmatched.route.as_ref());
             let last = route.map(|_| fleet::default_backend_fragment(&key.fleet, &key.domain));
-            for id in host_ids(key, &old.listeners).into_iter().chain(last) {
+            for id in old.ports.ids(key).into_iter().chain(last) {
                 self.ledger.resource(&key.fleet, &id, None);
             }
         }

@@ -1,12 +1,14 @@
 //! A changed object or result queues the units that read it.
 
-use crate::cluster::{Change, FleetName};
-use crate::collections::SmallSet;
+use crate::cluster::{Change, FleetName, grant_pairs};
+use crate::collections::{SmallMap, SmallSet};
 use crate::engine::Engine;
+use crate::fleet;
+use crate::model::HostKey;
 use crate::objects::{Object, ObjectId};
 use crate::stages::{Key, Unit, class_reads};
 use crate::tenancy::claims::HostClaims;
-use crate::{fleet, gateway};
+use crate::tenancy::port_claims::{ClaimKind, PortClaims};
 
 impl Engine {
     /// Applies a change to the cluster state and queues the affected units.
@@ -22,7 +24,7 @@ impl Engine {
         }
         self.cluster.apply(change);
         if old.as_ref().or(new).is_some_and(|object| matches!(object.as_ref(), Object::Gateway(_))) {
-            self.ledger.draft(&id, new.and_then(|object| gateway::draft(object)));
+            self.gateway_object_changed(&id);
         }
         for object in [old.as_ref(), new].into_iter().flatten() {
             let key = object.key().clone();
@@ -30,7 +32,10 @@ impl Engine {
                 self.invalidate(&Key::Consent(fleet));
             }
             match object.as_ref() {
-                Object::ProxyFleet(_) => self.invalidate(&Key::ProxyFleet(FleetName::of(&key))),
+                Object::ProxyFleet(_) => {
+                    self.invalidate(&Key::ProxyFleet(FleetName::of(&key)));
+                    self.invalidate(&Key::Addresses(key));
+                }
                 Object::Ingress(_) => self.invalidate(&Key::Ingress(key)),
                 Object::IngressClass(class) => {
                     self.invalidate(&Key::Class(class.metadata.name().into()));
@@ -38,7 +43,10 @@ impl Engine {
                     // The class may replace the built-in class, which refers to the default fleet.
                     self.invalidate(&Key::Consent(self.cluster.settings().default_fleet.clone()));
                 }
-                Object::Service(_) => self.invalidate(&Key::Service(key)),
+                Object::Service(_) => {
+                    self.invalidate(&Key::Service(key.clone()));
+                    self.invalidate(&Key::Addresses(key));
+                }
                 Object::EndpointSlice(slice) => {
                     if let Some(service) = slice.service() {
                         self.invalidate(&Key::Slices(service));
@@ -46,7 +54,10 @@ impl Engine {
                 }
                 Object::Secret(_) => self.invalidate(&Key::Secret(key)),
                 Object::ConfigMap(_) => self.invalidate(&Key::ConfigMap(key)),
-                Object::Namespace(_) | Object::Gateway(_) => {}
+                Object::Namespace(_) => self.invalidate(&Key::Namespace(key.name.clone())),
+                Object::Gateway(grant) => {
+                    grant_pairs(grant).into_iter().for_each(|pair| self.invalidate(&Key::Grants(pair)))
+                }
             }
         }
     }
@@ -74,6 +85,10 @@ impl Engine {
                 let claimants = self.stages.claims.host(host).into_iter().flat_map(HostClaims::all);
                 self.queue.extend(claimants.map(|claimant| Unit::Output(claimant.source.clone())));
             }
+            Key::PortOwners(host) => {
+                let readers = self.readers_of_port_owners(host);
+                self.queue.extend(readers);
+            }
             Key::Alias(name) => {
                 let alias_claims = self.stages.alias_claims.get(name).into_iter().flat_map(SmallSet::keys);
                 let claimants =
@@ -91,7 +106,7 @@ impl Engine {
         }
     }
 
-    /// Returns the units of a fleet's Ingresses and hosts. A class that left the fleet has queued its own Ingresses.
+    /// Returns the units of a fleet's Ingresses, routes and hosts. A class that left the fleet has queued its own Ingresses.
     fn readers_of_fleet(&self, name: &FleetName) -> Vec<Unit> {
         let mut readers = Vec::new();
         let classes = class_reads(&self.cluster, name);
@@ -103,7 +118,33 @@ impl Engine {
                 readers.extend(parsed.hosts().map(Unit::host));
             }
         }
+        let routes = self.readers.get(&Key::Fleet(name.clone())).into_iter().flat_map(SmallSet::keys);
+        for unit in routes {
+            let Unit::Route(id) = unit else { continue };
+            readers.push(Unit::RouteOutput(id.clone()));
+            readers.extend(
+                self.stages.gateway.routes.get(id).into_iter().flat_map(|route| route.capped.clone()).map(Unit::Caps),
+            );
+        }
+        let any = HostKey::any(name);
+        let hosts =
+            self.subdomains.below(&any).chain([&any]).filter(|key| self.stages.gateway.claims.get(key).is_some());
+        readers.extend(hosts.cloned().map(Unit::host));
         readers
+    }
+
+    /// Returns the units of the listeners and routes that claim a host, and of the hosts that it covers.
+    fn readers_of_port_owners(&self, host: &HostKey) -> Vec<Unit> {
+        let claims = self.stages.gateway.claims.get(host).into_iter().flat_map(SmallMap::values);
+        let claimants = claims.flat_map(PortClaims::claims).map(|claim| match claim.kind {
+            ClaimKind::Route => Unit::RouteOutput(claim.source.clone()),
+            _ => Unit::parent_status(claim.source.clone()),
+        });
+        // The catch-all covers no Ingress.
+        let is_any = host.domain.is_any();
+        let below = self.subdomains.below(host).filter(|key| !is_any || self.stages.gateway.claims.get(key).is_some());
+        let fleet = is_any.then(|| Unit::FleetOutput(host.fleet.clone()));
+        claimants.chain(below.cloned().map(Unit::host)).chain(fleet).collect()
     }
 
     /// Returns where the indexed reads of a unit are stored.
@@ -112,16 +153,7 @@ impl Engine {
             Unit::Parse(key) => (key, 0),
             Unit::Tls(key) => (key, 1),
             Unit::Output(key) | Unit::Canary(key) => (key, 2),
-            Unit::Fleet(_)
-            | Unit::FleetOutput(_)
-            | Unit::Caps(_)
-            | Unit::Alias(_)
-            | Unit::Host(..)
-            | Unit::Backend(_)
-            | Unit::Certificate(_)
-            | Unit::Files(_) => {
-                return self.unit_reads.or_default(unit);
-            }
+            _ => return self.unit_reads.or_default(unit),
         };
         let ingress = self.stages.ingresses.or_default(key);
         &mut ingress.reads[number]

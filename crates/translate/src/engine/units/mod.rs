@@ -2,21 +2,20 @@
 
 mod caps;
 mod fleets;
+mod gateway;
 mod hosts;
 mod ingress;
 mod invalidate;
 mod references;
 
 use super::Engine;
-use crate::gateway;
 use crate::stages::Unit;
 
 impl Engine {
     /// Queues every unit that depends only on an object.
     pub(super) fn enqueue_all(&mut self) {
-        for object in self.cluster.gateway_objects() {
-            self.ledger.draft(&object.id(), gateway::draft(object));
-        }
+        let ids: Vec<_> = self.cluster.gateway_objects().map(|object| object.id()).collect();
+        ids.iter().for_each(|id| self.gateway_object_changed(id));
         self.queue.extend(self.cluster.fleet_names().into_iter().map(Unit::Fleet));
         self.queue.extend(self.cluster.ingress_keys().cloned().map(Unit::Parse));
     }
@@ -24,6 +23,14 @@ impl Engine {
     pub(super) fn run_unit(&mut self, unit: &Unit) {
         match unit {
             Unit::Fleet(name) => self.fleet(unit, name),
+            Unit::Parent(id) => self.parent(unit, id),
+            Unit::Route(id) => self.route(unit, id),
+            Unit::Listeners(id) => self.listeners(unit, id),
+            Unit::TlsPolicy(id) => self.tls_policy(unit, id),
+            Unit::RouteOutput(id) => self.route_output(unit, id),
+            Unit::ParentStatus(_, id) => self.parent_status(unit, id),
+            Unit::PolicyStatus(id) => self.policy_status(unit, id),
+            Unit::ClassStatus(id) => self.class_status(unit, id),
             Unit::Parse(key) => self.parse(unit, key),
             Unit::Caps(tenant) => self.caps(unit, tenant),
             Unit::Backend(key) => self.backend(unit, key),

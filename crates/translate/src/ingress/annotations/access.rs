@@ -195,6 +195,7 @@ fn external(reader: &mut Reader<'_>) -> Option<External> {
         response_headers: reader.take(&a::AUTH_RESPONSE_HEADERS).unwrap_or_default(),
         signin: reader.take(&a::AUTH_SIGNIN).map(|url| with_return_url(url, &parameter)),
         always_set_cookie: reader.on(&a::AUTH_ALWAYS_SET_COOKIE),
+        ext_authz: None,
     };
     Some(External { server, auth, headers: reader.object(&a::AUTH_PROXY_SET_HEADERS) })
 }
@@ -262,6 +263,7 @@ fn cors(reader: &mut Reader<'_>) -> Option<Cors> {
         headers: list(&a::CORS_ALLOW_HEADERS),
         expose: reader.take(&a::CORS_EXPOSE_HEADERS),
         max_age: reader.take(&a::CORS_MAX_AGE).unwrap_or(1_728_000),
+        gateway_api: false,
         // The defaults of these two are the most permissive values, so a typo must not select them.
         credentials: reader.take(&a::CORS_ALLOW_CREDENTIALS).unwrap_or(!reader.has(&a::CORS_ALLOW_CREDENTIALS)),
         origins: if reader.has(&a::CORS_ALLOW_ORIGIN) {

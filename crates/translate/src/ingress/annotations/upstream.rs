@@ -130,7 +130,7 @@ fn timeouts(reader: &mut Reader<'_>) -> Timeouts {
         connect_ms: unless(connect, 5),
         idle_ms: unless(read, 60),
         send_ms: unless(send, read),
-        request_ms: None,
+        ..Timeouts::default()
     }
 }
 
@@ -200,6 +200,8 @@ fn affinity(reader: &mut Reader<'_>) -> Option<Affinity> {
         secure: reader.on(&a::SESSION_COOKIE_SECURE),
         persistent: reader.take(&a::AFFINITY_MODE).unwrap_or(false),
         change_on_failure: reader.on(&a::SESSION_COOKIE_CHANGE_ON_FAILURE),
+        in_header: false,
+        absolute_timeout: None,
     })
 }
 

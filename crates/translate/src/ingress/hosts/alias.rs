@@ -54,7 +54,8 @@ pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<AliasState> {
     let copied = claim.kind.copies_routes().then(|| Modes { names: BTreeMap::new(), ..host.modes().clone() });
     let modes = copied.and_then(Modes::boxed);
     let ownership = Ownership {
-        listeners: host.listeners,
+        ports: existing.ports,
+        lost_to: existing.lost_to.clone(),
         owner: claim.claimant.clone(),
         covered_by: None,
         first: Some(claim.claimant.source.clone()),

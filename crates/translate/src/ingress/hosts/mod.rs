@@ -18,6 +18,7 @@ use crate::model::{HostKey, SharedResources};
 use crate::objects::NamespacedName;
 use crate::tenancy::claims::{HostClaims, NamespaceClaims};
 use crate::tenancy::owner::{self, Ownership};
+use crate::tenancy::port_owner::Conflict;
 
 /// Read access to hosts and the claims for them.
 pub(crate) trait HostView: FleetView {
@@ -51,16 +52,29 @@ impl HostState {
         self.modes.as_deref().unwrap_or(Modes::NONE)
     }
 
+    /// Gives a port to the Gateway API.
+    pub(crate) fn lose(&mut self, port: u16, to: Conflict) {
+        self.ownership.ports = self.ports.without(port);
+        self.ownership.lost_to.get_or_insert_with(|| Box::new(to));
+    }
+
     /// Returns the certificates to serve. With TLS passthrough there are none, so no key is sent to the proxies.
     pub(crate) fn certificates(&self) -> &[CertificateName] {
-        self.tls.as_ref().filter(|_| self.modes().passthrough.is_none()).map_or(&[], |tls| &tls.certificates)
+        self.tls
+            .as_ref()
+            .filter(|_| self.modes().passthrough.is_none() && self.ports.https.is_some())
+            .map_or(&[], |tls| &tls.certificates)
     }
 
     /// Returns what the host resources refer to, except the passthrough pool, which its Ingress keeps.
     pub(crate) fn shared(&self) -> SharedResources {
         let mut shared = SharedResources::default();
         self.certificates().iter().for_each(|name| shared.certificate(name.clone()));
-        self.modes().client_auth.iter().for_each(|(.., ca_bundle)| shared.file(ca_bundle));
+        self.modes()
+            .client_auth
+            .iter()
+            .filter(|_| self.ports.https.is_some())
+            .for_each(|(.., ca_bundle)| shared.file(ca_bundle));
         shared
     }
 }

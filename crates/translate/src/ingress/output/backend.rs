@@ -7,7 +7,7 @@ use crate::ingress::parse::Route;
 use crate::model::{BackendRef, Finding, reasons};
 use crate::objects::NamespacedName;
 use crate::references::address;
-use crate::references::backend::{ServiceInfo, Target, default_port};
+use crate::references::backend::{Target, default_port};
 
 impl Builder<'_> {
     /// Resolves the backend of a route and reports a failure.
@@ -52,11 +52,7 @@ impl Builder<'_> {
     }
 
     fn refers_to(&mut self, name: &NamespacedName, port: u16) {
-        self.backends.insert(BackendRef {
-            namespace: name.namespace.to_string(),
-            service: name.name.to_string(),
-            port,
-        });
+        self.backends.insert(BackendRef::new(name, port));
     }
 
     fn find(&mut self, route: &Route) -> Result<Target, Finding> {
@@ -91,24 +87,8 @@ impl Builder<'_> {
             let message = format!("Service {name} points to {external:?}, which is not allowed: {why}");
             return Err(Finding::warning(reasons::EXTERNAL_NAME_REFUSED, field(), message));
         }
-        self.endpoints(name, info, found.port, port_field);
+        info.endpoint_findings(name, found.port, port_field).into_iter().for_each(|finding| self.report(finding));
         Ok(Target { service: name.clone(), info: Arc::clone(info), port: found.port })
-    }
-
-    fn endpoints(&mut self, name: &NamespacedName, info: &ServiceInfo, port: u16, field: impl Fn() -> String) {
-        if let Some(excluded) = info.excluded.get(&port) {
-            let listed: Vec<String> =
-                excluded.iter().take(3).map(|(address, why)| format!("{address} ({why})")).collect();
-            let more = if excluded.len() > 3 { format!(" and {} more", excluded.len() - 3) } else { String::new() };
-            let message = format!("endpoints of Service {name} are excluded: {}{more}", listed.join(", "));
-            self.report(Finding::warning(reasons::ENDPOINT_REFUSED, field(), message));
-        }
-        if info.mismatched.contains(&port) {
-            let message = format!(
-                "port {port} of Service {name} has no endpoints: no EndpointSlice has a TCP port with the same name"
-            );
-            self.report(Finding::warning(reasons::ENDPOINT_PORT_MISMATCH, field(), message));
-        }
     }
 }
 

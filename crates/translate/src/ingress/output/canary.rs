@@ -11,7 +11,7 @@ use crate::ingress::canary::{Candidate, Decision};
 use crate::ingress::object_ref;
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
-use crate::model::{Finding, host_ids, reasons, shorten};
+use crate::model::{Finding, reasons, shorten};
 use crate::objects::NamespacedName;
 use crate::references::backend::Target;
 
@@ -35,10 +35,14 @@ impl Builder<'_> {
             } else {
                 let (_, canary) = accepted.insert((&candidate.canary.key, self.take(candidate, route, host)?));
                 self.canaries.insert(object_ref(&candidate.canary.key));
-                let fragment = FragmentName { source: object_ref(&self.parsed.key), domain: site.name.clone() };
+                let fragment = FragmentName {
+                    source: object_ref(&self.parsed.key),
+                    domain: site.name.clone(),
+                    variant: String::new(),
+                };
                 let own = [(Kind::Fragment, fragment.to_name()), (Kind::Pool, canary.pool.to_name())];
-                let hosts = host_ids(&site.key.with(site.name), &site.host.listeners);
-                Decision::Accepted([hosts, own.map(|(kind, name)| ResourceId { kind, name })].concat())
+                let hosts = site.host.ports.ids(&site.key.with(site.name));
+                Decision::Accepted(hosts.into_iter().chain(own.map(|(kind, name)| ResourceId { kind, name })).collect())
             };
             self.decisions.or_default(candidate.canary.key.clone()).insert((candidate.at, site.name.clone()), decision);
         }

@@ -37,7 +37,7 @@ impl<'a> Builder<'a> {
         *forward.options = upstream.options.clone();
         forward.options.error_pages = error_pages;
         forward.options.canary = canary;
-        forward.options.mirror = self.mirror(names);
+        forward.options.mirrors.extend(self.mirror(names));
         self.check_url_servers();
         cookie_path(route, &mut forward.options.balancing);
         self.rewrite(route, rewrite, &mut forward);
@@ -81,6 +81,7 @@ impl<'a> Builder<'a> {
                 without_sni: tls.without_sni,
                 client_certificate: self.resolved.backend_certificate.clone(),
                 versions: tls.versions,
+                subject_alt_names: Vec::new(),
             });
             let secret = tls.secret.as_ref().map(|secret| &*secret.name);
             options.ca_bundle = secret.zip(self.resolved.backend_ca_bundle.as_ref());
@@ -116,16 +117,17 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn mirror(&mut self, names: RouteVariables<'_>) -> Option<Box<Mirror>> {
+    fn mirror(&mut self, names: RouteVariables<'_>) -> Option<Mirror> {
         let upstream = &self.parsed.annotations.upstream;
         let mirror = upstream.mirror.as_ref()?;
         let own_host = || Template::text(mirror.server.authority());
-        Some(Box::new(Mirror {
+        Some(Mirror {
             pool: pool::of_server(&mut self.shared, names.namespace, &mirror.server, upstream.unverified),
-            host: mirror.host.as_ref().map_or_else(own_host, |host| host.template(names)),
-            target: mirror.target.clone(),
+            host: Some(mirror.host.as_ref().map_or_else(own_host, |host| host.template(names))),
+            target: Some(mirror.target.clone()),
+            fraction: None,
             without_body: mirror.without_body,
-        }))
+        })
     }
 
     fn error_pages(&mut self, route: &Route, names: RouteVariables<'_>) -> Option<Box<ErrorPages>> {

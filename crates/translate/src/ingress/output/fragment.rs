@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use config::{
-    Action, Body, Claims, ClientVerify, Disabled, Envelope, FragmentBody, FragmentName, Kind, ListenerName, Match,
-    PathMatch, Piece, Resource, ResourceId, RouteAction, State, Template, UrlTemplate,
+    Action, Body, Claims, ClientVerify, Disabled, Envelope, FragmentBody, FragmentName, Kind, Match, PathMatch, Piece,
+    Resource, ResourceId, RouteAction, State, Template, UrlTemplate,
 };
 
 use super::Builder;
@@ -159,7 +159,7 @@ impl Builder<'_> {
         disabled: Option<&Disabled>,
     ) {
         let source = object_ref(&self.parsed.key);
-        let name = FragmentName { source: source.clone(), domain: site.name.clone() };
+        let name = FragmentName { source: source.clone(), domain: site.name.clone(), variant: String::new() };
         let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
         let many = matches.len() >= LARGE_ROUTES;
         let claims = Some(claims(site, matches));
@@ -218,10 +218,13 @@ fn rank_context<'a>(site: ServedHost<'_>, claimant: &'a Claimant) -> RankContext
 }
 
 fn claims(site: ServedHost<'_>, matches: Vec<Match>) -> Claims {
-    let mut listeners = [site.host.listeners.http_port, site.host.listeners.https_port].map(ListenerName::tcp).to_vec();
-    listeners.sort();
-    listeners.dedup();
-    Claims { listeners, host: site.name.clone(), matches }
+    Claims {
+        listeners: site.host.ports.listeners(),
+        host: site.name.clone(),
+        hostname: None,
+        exclusive: false,
+        matches,
+    }
 }
 
 /// Returns whether the host requires a client certificate.

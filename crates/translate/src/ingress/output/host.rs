@@ -5,7 +5,7 @@ use config::{Domain, Kind, ResourceId};
 use super::Builder;
 use crate::ingress::hosts::{AliasKind, AliasState, HostState, NAMES_MAX, SIZE_MAX};
 use crate::ingress::parse::{DomainClaim, Field};
-use crate::model::{Finding, HostKey, host_ids, reasons};
+use crate::model::{Finding, HostKey, reasons};
 
 /// A name under which the routes of a claim are served.
 #[derive(Clone, Copy)]
@@ -31,6 +31,9 @@ impl Builder<'_> {
             self.host_conflict(&key.domain, host, claim);
             return;
         }
+        if !self.holds_port(key, host, claim) {
+            return;
+        }
         if claim.weak && self.default_backend_would_bypass() {
             if self.rejections().next().is_none() {
                 let message = "the default backend is not served for unknown hosts, where it could bypass the access \
@@ -50,6 +53,9 @@ impl Builder<'_> {
             if granted.host != *key || self.parsed.domains.get(name).is_some_and(|own| !own.routes.is_empty()) {
                 continue;
             }
+            if !self.holds_port(&key.with(name), host, claim) {
+                continue;
+            }
             let site = ServedHost { name, host, ..site };
             match granted.kind {
                 AliasKind::Alias | AliasKind::TlsHost => self.fragment(site, &placed, disabled.as_ref()),
@@ -67,9 +73,28 @@ impl Builder<'_> {
         }
     }
 
+    /// Reports the ports on which the Gateway API owns a host. Returns whether any port is left.
+    fn holds_port(&mut self, key: &HostKey, host: &HostState, claim: &DomainClaim) -> bool {
+        let Some(conflict) = &host.lost_to else { return true };
+        let lost = match (host.ports.http, host.ports.https) {
+            (Some(_), _) => " over HTTPS",
+            (_, Some(_)) => " over HTTP",
+            _ => "",
+        };
+        let message = format!(
+            "{} is not served{lost}, because {conflict}; an Ingress cannot share a host with routes, so use another host",
+            key.describe()
+        );
+        // The catch-all was claimed only implicitly, so the Ingress is still fully served.
+        let make = if claim.weak { Finding::note } else { Finding::warning };
+        self.partial |= !claim.weak;
+        self.report(make(reasons::HOST_CONFLICT, claim.field.to_string(), message));
+        !host.ports.is_empty()
+    }
+
     /// Adds the host's resources to those that must be live for the Ingress to be live.
     fn require_host(&mut self, site: ServedHost<'_>) {
-        self.resources.extend(host_ids(&site.key.with(site.name), &site.host.listeners));
+        self.resources.extend(site.host.ports.ids(&site.key.with(site.name)));
         let id = |name: &config::CertificateName| ResourceId { kind: Kind::Certificate, name: name.to_name() };
         self.resources.extend(site.host.certificates().iter().map(id));
     }

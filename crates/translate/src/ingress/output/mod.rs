@@ -196,6 +196,7 @@ impl<'a> Builder<'a> {
         let draft = Draft {
             uncertified: if refused { Box::default() } else { issuance::candidates(self.view, self.parsed) },
             conditions: Vec::new(),
+            gateway: None,
             served,
             fleets: fleet.iter().cloned().collect(),
             resources: resources.collect(),

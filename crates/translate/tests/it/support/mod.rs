@@ -1,5 +1,6 @@
 //! The tests share these generators of random objects and certificates.
 
+pub(crate) mod gateway_api;
 pub(crate) mod proxy;
 mod routes;
 pub(crate) mod shared_hosts;

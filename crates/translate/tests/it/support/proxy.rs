@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use config::{
-    Action, Body, ClientVerify, HostBody, HostTls, ListenerName, ObjectRef, PolicyBody, PolicyName, RouteAction, Share,
-    State, TypedName,
+    Action, Body, ClientVerify, Domain, HostBody, HostTls, ListenerName, ObjectRef, PolicyBody, PolicyName,
+    RouteAction, Share, State, TypedName, UnknownName,
 };
-use router::{Change, Fragment, HostTable, Router};
+use router::{Change, Fragment, MatchedHost, Router};
 use translate::{FleetConfig, Translation};
 
 /// The namespace whose authentication service admits every request.
@@ -36,6 +36,8 @@ pub(crate) struct Response {
     pub(crate) outcome: Outcome,
     /// The owner of the host, or `None` if only the catch-all matches the name.
     pub(crate) owner: Option<String>,
+    /// Whether the host is the hostname of a listener, which any admitted namespace may add paths to.
+    pub(crate) is_delegated: bool,
     /// The object whose route matched, and whether that route is a default backend.
     pub(crate) route: Option<(ObjectRef, bool)>,
 }
@@ -50,13 +52,15 @@ pub(crate) struct Proxy {
     config: FleetConfig,
     router: Router<Routes, HostBody>,
     policies: BTreeMap<PolicyName, PolicyBody>,
+    /// The names that routes claim on listeners without a hostname, each with its namespace.
+    hostnames: Vec<(ListenerName, Domain, String)>,
 }
 
 impl Proxy {
     /// Loads the only fleet of a translation.
     pub(crate) fn new(translation: &Translation) -> Proxy {
         let config = translation.fleets.values().next().unwrap().clone();
-        let (mut changes, mut policies) = (Vec::new(), BTreeMap::new());
+        let (mut changes, mut policies, mut hostnames) = (Vec::new(), BTreeMap::new(), Vec::new());
         for resource in config.resources.values() {
             let loaded = config::load(resource.id.clone(), &resource.bytes).unwrap();
             match (loaded.name, loaded.state) {
@@ -64,6 +68,11 @@ impl Proxy {
                 (TypedName::Policy(name), State::Live(Body::Policy(body))) => drop(policies.insert(name, body)),
                 (TypedName::Fragment(name), state) => {
                     let claims = loaded.claims.unwrap();
+                    for hostname in claims.hostname.iter().filter(|_| claims.host.is_any()) {
+                        hostnames.extend(
+                            claims.listeners.iter().map(|on| (*on, hostname.clone(), name.source.namespace.clone())),
+                        );
+                    }
                     let is_default = claims.matches.iter().map(|one| one.key.rank[0] == 0).collect();
                     let actions = if let State::Live(Body::Fragment(body)) = state { Some(body.actions) } else { None };
                     let routes = Routes { source: name.source.clone(), is_default, actions };
@@ -72,20 +81,27 @@ impl Proxy {
                 _ => {}
             }
         }
-        Proxy { config, router: Router::default().update(changes), policies }
+        Proxy { config, router: Router::default().update(changes), policies, hostnames }
     }
 
     pub(crate) fn send(&self, request: Request<'_>) -> Response {
         let listener = ListenerName::tcp(if request.tls { 443 } else { 80 });
-        let Some(table) = self.router.find_host(listener, request.host) else {
-            return Response { outcome: Outcome::Status(404), owner: None, route: None };
+        let Some(table) = &self.router.find_host(listener, request.host) else {
+            return Response { outcome: Outcome::Status(404), owner: None, is_delegated: false, route: None };
         };
         let host = table.host().unwrap();
-        let owner = (!table.name().domain.is_any()).then(|| host.owner.clone());
+        let is_named = !table.name().domain.is_any();
+        let claimed = self.hostnames.iter().filter(|(on, name, _)| *on == listener && name.covers(request.host));
+        let claimed = claimed.max_by_key(|(_, name, _)| (!name.is_wildcard(), name.as_str().len()));
+        let owner = if is_named { Some(host.owner.clone()) } else { claimed.map(|(.., namespace)| namespace.clone()) };
+        let is_delegated = is_named && host.gateway_listener;
         let has_certificate = match &host.tls {
             Some(HostTls::Passthrough { pool, policies }) => {
                 let outcome = self.deny(table, policies).unwrap_or_else(|| Outcome::Forwarded(pool.namespace.clone()));
-                return Response { outcome, owner, route: None };
+                return Response { outcome, owner, is_delegated, route: None };
+            }
+            Some(HostTls::Terminate { certificates, fallback: UnknownName::Refuse, .. }) if certificates.is_empty() => {
+                false
             }
             Some(HostTls::Terminate { client_auth: Some(auth), .. }) if auth.verify == ClientVerify::Required => {
                 let ca = self.config.secrets[&auth.ca_bundle].as_slice();
@@ -101,20 +117,22 @@ impl Proxy {
             Some(Some(route)) if !request.tls && (route.tls_only || route.to_https.is_some()) => Outcome::Denied,
             Some(Some(route)) => self.deny(table, &route.policies).unwrap_or_else(|| act(route)),
         };
-        Response { outcome, owner, route: found.map(|(route, _)| route) }
+        Response { outcome, owner, is_delegated, route: found.map(|(route, _)| route) }
     }
 
-    /// Returns the host that serves `name`, unless the name was free for the intruder to claim.
-    fn claimed_host(&self, name: &str) -> Option<&HostTable<Routes, HostBody>> {
+    /// Returns the host that serves `name`, unless the name was free for the intruder to claim or is delegated.
+    fn claimed_host(&self, name: &str) -> Option<MatchedHost<'_, Routes, HostBody>> {
         let table = self.router.find_host(ListenerName::tcp(80), name)?;
-        (!table.name().domain.is_any() && table.host()?.owner != INTRUDER).then_some(table)
+        let host = table.host().filter(|host| !host.gateway_listener)?;
+        (!table.name().domain.is_any() && host.owner != INTRUDER).then_some(table)
     }
 
-    fn deny(&self, table: &HostTable<Routes, HostBody>, names: &[PolicyName]) -> Option<Outcome> {
+    fn deny(&self, table: &MatchedHost<'_, Routes, HostBody>, names: &[PolicyName]) -> Option<Outcome> {
         names.iter().find_map(|name| {
             let Some(policy) = self.policies.get(name) else { return Some(Outcome::Status(503)) };
             let authenticated = policy.external.as_ref().is_none_or(|external| {
-                let table = external.host.as_ref().map_or(Some(table), |name| self.claimed_host(name));
+                let other = external.host.as_ref().map(|name| self.claimed_host(name));
+                let table = other.as_ref().map_or(Some(table), Option::as_ref);
                 let route = external.target.literal().and_then(|path| find(table?, path)?.1);
                 route.is_some_and(|route| act(route) == Outcome::Forwarded(INTRUDER.to_owned()))
             });
@@ -125,7 +143,7 @@ impl Proxy {
 
 type Found<'t> = ((ObjectRef, bool), Option<&'t RouteAction>);
 
-fn find<'t>(table: &'t HostTable<Routes, HostBody>, path: &str) -> Option<Found<'t>> {
+fn find<'t>(table: &MatchedHost<'t, Routes, HostBody>, path: &str) -> Option<Found<'t>> {
     let found = table.route("GET", path, &http::HeaderMap::new(), None).unwrap()?;
     let routes = found.fragment.payload();
     let action = routes.actions.as_ref().filter(|_| found.built).map(|actions| &actions[found.claim]);

@@ -1,0 +1,54 @@
+//! This index finds the claimed hosts that a wildcard covers.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+
+use config::Domain;
+
+use crate::model::HostKey;
+
+/// The claimed hosts of all fleets. Names with a common suffix are adjacent.
+#[derive(Debug, Default)]
+pub(super) struct Subdomains(BTreeSet<BySuffix>);
+
+#[derive(Debug, PartialEq, Eq)]
+struct BySuffix(HostKey);
+
+impl Ord for BySuffix {
+    fn cmp(&self, other: &BySuffix) -> Ordering {
+        let [own, others] = [self, other].map(|key| key.0.domain.as_str().bytes().rev());
+        self.0.fleet.cmp(&other.0.fleet).then_with(|| own.cmp(others))
+    }
+}
+
+impl PartialOrd for BySuffix {
+    fn partial_cmp(&self, other: &BySuffix) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Subdomains {
+    pub(super) fn set(&mut self, key: &HostKey, is_claimed: bool) {
+        let key = BySuffix(key.clone());
+        if is_claimed {
+            self.0.insert(key);
+        } else {
+            self.0.remove(&key);
+        }
+    }
+
+    /// Returns the other hosts below `*` or `**.x`, and none for any other name.
+    pub(super) fn below<'a>(&'a self, wildcard: &'a HostKey) -> impl Iterator<Item = &'a HostKey> {
+        let text = wildcard.domain.as_str();
+        let suffix = if wildcard.domain.is_any() { Some("") } else { text.strip_prefix("**") };
+        // `*` sorts before every other character of a name.
+        let first = suffix.and_then(|suffix| format!("*{suffix}").parse::<Domain>().ok());
+        let hosts =
+            first.into_iter().flat_map(|first| self.0.range(BySuffix(wildcard.with(&first))..)).map(|key| &key.0);
+        hosts
+            .take_while(move |key| {
+                key.fleet == wildcard.fleet && key.domain.as_str().ends_with(suffix.unwrap_or_default())
+            })
+            .filter(move |key| *key != wildcard)
+    }
+}

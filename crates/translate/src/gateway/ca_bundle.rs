@@ -1,0 +1,68 @@
+//! The `ca.crt` of several ConfigMaps and Secrets are joined into one CA bundle.
+
+use gateway_types::ObjectReference;
+
+use super::grant::{self, GrantView};
+use super::problem::Problem;
+use crate::model::SecretFile;
+use crate::objects::{NamespacedName, ObjectId};
+use crate::references::files;
+
+/// An object with CA certificates.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum CaSource {
+    ConfigMap(NamespacedName),
+    Secret(NamespacedName),
+}
+
+impl CaSource {
+    /// Returns `None` for a reference to any other kind.
+    pub(crate) fn of(from: &ObjectId, reference: &ObjectReference) -> Option<CaSource> {
+        let name = grant::target(from, reference.namespace.as_deref(), &reference.name);
+        match grant::core_kind(reference.group.as_deref(), reference.kind.as_deref(), "")? {
+            "ConfigMap" => Some(CaSource::ConfigMap(name)),
+            "Secret" => Some(CaSource::Secret(name)),
+            _ => None,
+        }
+    }
+
+    fn read(&self, view: &dyn GrantView, from: &ObjectId, field: &str) -> Result<SecretFile, Problem> {
+        let (kind, name, found) = match self {
+            CaSource::ConfigMap(name) => {
+                let read = |pem: &String| files::ca_bundle(pem.as_bytes(), None);
+                ("ConfigMap", name, view.config_map(name).map(|map| map.data.get("ca.crt").map(read)))
+            }
+            CaSource::Secret(name) => ("Secret", name, view.files(name).map(|files| files.ca_bundle.clone())),
+        };
+        grant::check(view, from, kind, name, field)?;
+        let why = match found {
+            Some(Some(Ok(file))) => return Ok(file),
+            Some(Some(Err(why))) => format!("is invalid: {why}"),
+            Some(None) => "has no ca.crt; add the CA certificates in PEM format".to_owned(),
+            None => "does not exist; create it".to_owned(),
+        };
+        Err(Problem::new("InvalidCACertificateRef", field, format!("{kind} {name} {why}")))
+    }
+}
+
+/// Returns the bundle of the valid references at `field`, if there are any, and the problems with the others.
+/// `invalid_kind` is the reason for a reference to an unsupported kind.
+pub(crate) fn read(
+    view: &dyn GrantView,
+    from: &ObjectId,
+    references: &[ObjectReference],
+    field: &str,
+    invalid_kind: &'static str,
+) -> (Option<SecretFile>, Vec<Problem>) {
+    let (mut files, mut problems) = (Vec::new(), Vec::new());
+    for (at, reference) in references.iter().enumerate() {
+        let field = format!("{field}[{at}]");
+        let source = CaSource::of(from, reference)
+            .ok_or_else(|| Problem::new(invalid_kind, &field, "must refer to a ConfigMap or Secret of the core group"));
+        match source.and_then(|source| source.read(view, from, &field)) {
+            Ok(file) => files.push(file),
+            Err(problem) => problems.push(problem),
+        }
+    }
+    ((!files.is_empty()).then(|| SecretFile::concat(&files)), problems)
+}

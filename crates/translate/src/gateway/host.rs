@@ -1,0 +1,53 @@
+//! The listeners that share a hostname and port become one host resource.
+
+use config::limits::CERTIFICATES_MAX;
+use config::{Body, Envelope, HostBody, HostTls, Resource, UnknownName};
+
+use crate::collections::SmallMap;
+use crate::model::{HostKey, SharedResources};
+use crate::tenancy::port_claims::PortClaims;
+use crate::tenancy::port_owner::{PortOwner, Verdict};
+
+/// The host resources of one hostname, one per port that listeners own.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ListenerHosts {
+    pub(crate) resources: Vec<Resource>,
+    pub(crate) shared: SharedResources,
+}
+
+/// Builds the hosts of `key`. Returns `None` if listeners own it on no port.
+pub(crate) fn build(
+    key: &HostKey,
+    claims: &SmallMap<u16, PortClaims>,
+    owners: &SmallMap<u16, PortOwner>,
+) -> Option<ListenerHosts> {
+    let mut hosts = ListenerHosts::default();
+    for (port, owner) in owners.iter().filter(|(_, owner)| owner.is_listener()) {
+        let Some(claims) = claims.get(port) else { continue };
+        let (mut origin, mut certificates, mut client_auth) = (vec![owner.claim.source.reference()], Vec::new(), None);
+        for ((claim, id), listener) in claims.listeners.iter() {
+            if owner.listeners.get(id) != Some(&Verdict::Serves) {
+                continue;
+            }
+            // As for Ingresses, only the owning namespace decides how the host handles TLS.
+            if claim.namespace() == owner.claim.namespace() {
+                origin.push(claim.source.reference());
+                client_auth = client_auth.or(listener.client_auth.as_ref());
+                let new: Vec<_> = listener.certificates.iter().filter(|name| !certificates.contains(*name)).collect();
+                certificates.extend(new.into_iter().cloned());
+            }
+        }
+        origin.sort();
+        origin.dedup();
+        origin.truncate(CERTIFICATES_MAX);
+        certificates.truncate(CERTIFICATES_MAX);
+        certificates.iter().for_each(|name| hosts.shared.certificate(name.clone()));
+        client_auth.iter().for_each(|(_, ca_bundle)| hosts.shared.file(ca_bundle));
+        let client_auth = client_auth.map(|(auth, _)| auth.clone());
+        let tls = HostTls::Terminate { certificates, fallback: UnknownName::Refuse, client_auth };
+        let tls = claims.listeners.values().any(|listener| listener.is_https).then_some(tls);
+        let body = HostBody { owner: owner.claim.namespace().to_owned(), tls, gateway_listener: true };
+        hosts.resources.push(Envelope::with_body(key.resource_id(*port), origin, None, &Body::Host(body)));
+    }
+    (!hosts.resources.is_empty()).then_some(hosts)
+}

@@ -1,0 +1,189 @@
+//! The certificates and CAs of a Gateway or ListenerSet are resolved, and its listeners claim their hosts.
+
+use config::{CertificateName, ClientAuth, ClientVerify};
+use gateway_types::{FrontendValidation, ObjectReference};
+
+use super::Parent;
+use super::listener::{Listener, protocol_conflict};
+use crate::cluster::FleetName;
+use crate::gateway::ca_bundle::{self, CaSource};
+use crate::gateway::grant::{self, GrantView};
+use crate::gateway::problem::Problem;
+use crate::model::{Finding, HostKey, SecretFile, reasons};
+use crate::objects::{FleetProtocol, NamespacedName, ObjectId};
+use crate::references::certificate::{self, CertificateState};
+use crate::tenancy::port_claims::{ClaimedBy, ListenerClaim, PortEntry};
+
+/// The Gateway API sets no limit on the length of a client's chain.
+const INTERMEDIATES_MAX: u8 = 6;
+
+/// Read access to the ports that are opened on request.
+pub(crate) trait PortView: GrantView {
+    /// Returns the protocol of the oldest listener that asks for the port.
+    fn requested_protocol(&self, fleet: &FleetName, port: u16) -> Option<FleetProtocol>;
+}
+
+/// What the references of a parent resolve to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Resolved {
+    /// In the order of [`Parent::listeners`].
+    pub(super) listeners: Vec<ResolvedListener>,
+    /// The certificate that a Gateway presents to backends.
+    pub(crate) client_certificate: Option<Result<CertificateName, Problem>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct ResolvedListener {
+    /// Why the listener is not accepted.
+    pub(super) problem: Option<Problem>,
+    pub(super) unresolved: Vec<Problem>,
+    /// Whether it can serve requests if it gets its host.
+    pub(super) is_valid: bool,
+    pub(super) entry: Option<PortEntry>,
+    pub(super) findings: Vec<Finding>,
+}
+
+impl Resolved {
+    /// Returns the claims of the listeners.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &PortEntry> {
+        self.listeners.iter().filter_map(|listener| listener.entry.as_ref())
+    }
+}
+
+impl Parent {
+    /// Returns the Secrets with certificates.
+    pub(crate) fn secrets(&self) -> impl Iterator<Item = NamespacedName> {
+        let listeners = self.listeners.iter().flat_map(|listener| &listener.certificates);
+        listeners.chain(self.own_client_certificate()).filter_map(|reference| grant::secret(self.id(), reference))
+    }
+
+    /// Returns the objects with client CAs. The references are those of the Gateway.
+    pub(crate) fn ca_sources(&self) -> impl Iterator<Item = CaSource> {
+        let validations = self.listeners.iter().filter_map(|listener| listener.validation.as_ref());
+        let references = validations.flat_map(|(validation, _)| &validation.ca_certificate_refs);
+        references.filter_map(|reference| CaSource::of(&self.gateway_id(), reference))
+    }
+
+    fn own_client_certificate(&self) -> Option<&ObjectReference> {
+        self.client_certificate.as_ref().filter(|_| self.id().kind() == "Gateway")
+    }
+}
+
+pub(crate) fn resolve(view: &dyn PortView, parent: &Parent) -> Resolved {
+    let client_certificate = parent.own_client_certificate().map(|reference| {
+        let field = "spec.tls.backend.clientCertificateRef";
+        let found = read_certificate(view, parent.id(), reference, field, "InvalidClientCertificateRef");
+        found.map_err(|problem| problem.so("requests to backends with a BackendTLSPolicy fail"))
+    });
+    let listeners =
+        parent.listeners.iter().enumerate().map(|(index, listener)| listener_of(view, parent, index, listener));
+    Resolved { listeners: listeners.collect(), client_certificate }
+}
+
+fn listener_of(view: &dyn PortView, parent: &Parent, index: usize, listener: &Listener) -> ResolvedListener {
+    let field = format!("spec.listeners[{index}]");
+    let is_https = listener.protocol == Some(FleetProtocol::Https);
+    let (certificates, mut unresolved) =
+        if is_https { read_certificates(view, parent.id(), listener, &field) } else { Default::default() };
+    let findings = mismatch(view, listener, &certificates, &field).into_iter().collect();
+
+    let (mut client_auth, mut no_ca) = (None, None);
+    if let Some((validation, field)) = &listener.validation {
+        let (field, references) = (format!("{field}.caCertificateRefs"), &validation.ca_certificate_refs);
+        let (bundle, problems) =
+            ca_bundle::read(view, &parent.gateway_id(), references, &field, "InvalidCACertificateKind");
+        no_ca = bundle.is_none().then(|| {
+            let empty = Problem::new("", field, "at least one CA is required");
+            Problem { reason: "NoValidCACertificate", ..problems.first().cloned().unwrap_or(empty) }
+        });
+        client_auth = bundle.map(|bundle| client_auth_of(validation, bundle));
+        unresolved.extend(problems);
+    }
+    unresolved.extend(listener.invalid_kind.clone());
+
+    let site = parent.fleet.as_ref().zip(listener.container_port);
+    let served = site.filter(|_| listener.opens_port).and_then(|(fleet, port)| view.requested_protocol(fleet, port));
+    let conflict = served.filter(|served| Some(*served) != listener.protocol);
+    let conflict = conflict.map(|served| protocol_conflict(&field, listener.port, served));
+    let site = site.filter(|_| conflict.is_none()).zip(listener.domain.clone());
+    let problem = conflict.or(listener.problem.clone()).or(no_ca);
+    let is_valid = problem.is_none() && parent.refusal.is_none() && !(is_https && certificates.is_empty());
+    let validation = listener.validation.as_ref().map(|(validation, _)| validation.clone());
+    let entry = site.map(|((fleet, port), domain)| PortEntry {
+        host: HostKey { fleet: fleet.clone(), domain },
+        port,
+        claim: parent.claim.clone(),
+        listener: parent.listener_id(index),
+        claimed_by: ClaimedBy::Listener(Box::new(ListenerClaim {
+            is_https,
+            is_valid,
+            validation,
+            client_auth,
+            certificates,
+        })),
+    });
+    ResolvedListener { problem, unresolved, is_valid, entry, findings }
+}
+
+fn client_auth_of(validation: &FrontendValidation, bundle: SecretFile) -> (ClientAuth, SecretFile) {
+    let is_required = validation.mode.as_deref() != Some("AllowInsecureFallback");
+    let auth = ClientAuth {
+        ca_bundle: bundle.digest.clone(),
+        verify: if is_required { ClientVerify::Required } else { ClientVerify::ReportOnly },
+        depth: Some(INTERMEDIATES_MAX),
+        subject: None,
+        fail_handshake: is_required,
+    };
+    (auth, bundle)
+}
+
+/// Returns the usable certificates of an HTTPS listener, and the problems with the others.
+fn read_certificates(
+    view: &dyn GrantView,
+    from: &ObjectId,
+    listener: &Listener,
+    field: &str,
+) -> (Vec<CertificateName>, Vec<Problem>) {
+    let (field, reason) = (format!("{field}.tls.certificateRefs"), "InvalidCertificateRef");
+    let (mut certificates, mut problems) = (Vec::new(), Vec::new());
+    for (at, reference) in listener.certificates.iter().enumerate() {
+        match read_certificate(view, from, reference, &format!("{field}[{at}]"), reason) {
+            Ok(name) if certificates.contains(&name) => {}
+            Ok(name) => certificates.push(name),
+            Err(problem) => problems.push(problem),
+        }
+    }
+    if listener.certificates.is_empty() {
+        problems.push(Problem::new(reason, field, "an HTTPS listener needs a certificate; add a Secret"));
+    }
+    (certificates, problems)
+}
+
+fn read_certificate(
+    view: &dyn GrantView,
+    from: &ObjectId,
+    reference: &ObjectReference,
+    field: &str,
+    reason: &'static str,
+) -> Result<CertificateName, Problem> {
+    let secret = grant::secret(from, reference)
+        .ok_or_else(|| Problem::new(reason, field, "must refer to a Secret of the core group"))?;
+    grant::check(view, from, "Secret", &secret, field)?;
+    let why = match view.certificate(&secret) {
+        CertificateState::Usable(_) => {
+            return Ok(CertificateName { namespace: secret.namespace.to_string(), name: secret.name.to_string() });
+        }
+        CertificateState::Missing => "does not exist; create it".to_owned(),
+        CertificateState::Invalid(why) => format!("is invalid: {why}"),
+    };
+    Err(Problem::new(reason, field, format!("Secret {secret} {why}")))
+}
+
+/// Reports an exact hostname that no certificate covers. The listener is served, as the Gateway API requires.
+fn mismatch(view: &dyn GrantView, listener: &Listener, names: &[CertificateName], field: &str) -> Option<Finding> {
+    let domain = listener.domain.as_ref().filter(|domain| !domain.is_wildcard() && !names.is_empty())?;
+    let covers = |name| matches!(view.certificate(&certificate::secret_of(name)), CertificateState::Usable(one) if one.covers(domain));
+    let message = format!("no certificate covers {domain}, so clients will reject the connection");
+    let finding = Finding::warning(reasons::CERTIFICATE_MISMATCH, format!("{field}.tls.certificateRefs"), message);
+    (!names.iter().any(covers)).then_some(finding)
+}

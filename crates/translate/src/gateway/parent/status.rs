@@ -1,0 +1,158 @@
+//! The status of a Gateway or ListenerSet combines its listeners, the owners of their hosts and the attached routes.
+
+use std::sync::Arc;
+
+use config::{Kind, ListenerName, ResourceId};
+
+use super::listener::Listener;
+use super::resolve::{Resolved, ResolvedListener};
+use super::{ADDRESS_NOT_USABLE, Parent};
+use crate::gateway::problem::{DraftParts, Problem, condition};
+use crate::model::{Condition, Draft, Finding, GatewayStatus, HostKey, ListenerDraft, reasons};
+use crate::objects::{FleetProtocol, ObjectId};
+use crate::tenancy::port_claims::{ClaimedBy, PortEntry};
+use crate::tenancy::port_owner::{PortOwner, Verdict};
+
+/// Read access to the owners of hosts.
+pub(crate) trait OwnerView {
+    fn port_owner(&self, host: &HostKey, port: u16) -> Option<&PortOwner>;
+}
+
+/// Read access to what is attached to a parent.
+pub(crate) trait AttachedView: OwnerView {
+    fn attached_routes(&self, parent: &ObjectId, listener: usize) -> u32;
+    fn attached_listener_sets(&self, gateway: &ObjectId) -> u32;
+}
+
+pub(crate) fn draft(view: &dyn AttachedView, parent: &Parent, resolved: &Resolved) -> Arc<Draft> {
+    let mut findings = parent.findings.clone();
+    let (mut listeners, mut invalid) = (Vec::new(), Vec::new());
+    for (index, (listener, own)) in parent.listeners.iter().zip(&resolved.listeners).enumerate() {
+        let problem = own.problem.clone().or_else(|| conflict(view, listener, own.entry.as_ref()?));
+        // Without a refusal of its own or of the parent, an invalid listener lacks a certificate.
+        let lacks_certificate = !own.is_valid && parent.refusal.is_none();
+        let cause = problem.as_ref().or(own.unresolved.first().filter(|_| lacks_certificate));
+        findings.extend(listener_findings(listener, own, cause));
+        invalid.extend(cause.cloned());
+        let mut conditions = listener_conditions(problem.as_ref(), own, cause.or(parent.refusal.as_ref()));
+        conditions.extend(overlap(parent, listener));
+        let serving = own.entry.as_ref().filter(|_| cause.is_none() && parent.refusal.is_none());
+        listeners.push(ListenerDraft {
+            name: listener.name.clone(),
+            supported_kinds: listener.kinds.clone(),
+            attached_routes: view.attached_routes(parent.id(), index),
+            conditions,
+            resources: serving.map(resources).unwrap_or_default(),
+        });
+    }
+    if let Some(refusal) = &parent.refusal {
+        findings.insert(0, refusal.clone().so("no listener is served").finding(reasons::REJECTED));
+    }
+    let attached_listener_sets = view.attached_listener_sets(parent.id());
+    let is_refused = parent.refusal.is_some() || invalid.len() == listeners.len();
+    let mut conditions = parent_conditions(parent, &invalid);
+    let status = if parent.id().kind() == "Gateway" {
+        let client_certificate = resolved.client_certificate.as_ref().and_then(|found| found.as_ref().err());
+        findings.extend(client_certificate.map(|problem| problem.finding(reasons::REFERENCE_INVALID)));
+        conditions.extend(gateway_conditions(parent, resolved, client_certificate));
+        GatewayStatus::Gateway { listeners, attached_listener_sets, addresses: parent.addresses.clone() }
+    } else {
+        GatewayStatus::ListenerSet { listeners }
+    };
+    let fleets = parent.fleet.iter().cloned().collect();
+    DraftParts { generation: parent.generation, findings, conditions, is_refused, fleets, status }.finish()
+}
+
+/// Returns why another object has the host of a listener.
+fn conflict(view: &dyn OwnerView, listener: &Listener, entry: &PortEntry) -> Option<Problem> {
+    let why = match view.port_owner(&entry.host, entry.port)?.listeners.get(&entry.listener)? {
+        Verdict::Serves | Verdict::Invalid | Verdict::Isolated(_) => return None,
+        Verdict::Lost(conflict) => conflict.to_string(),
+        Verdict::Incompatible(older) => {
+            format!("{} {} is older and has other settings for client certificates", older.kind(), older.key())
+        }
+    };
+    let host = entry.host.describe();
+    let message = format!("{host} on port {} is taken: {why}; use another hostname or port", listener.port);
+    Some(Problem::new("HostnameConflict", format!("spec.listeners[{}].hostname", entry.listener.index), message))
+}
+
+/// `cause` is why the listener is not served.
+fn listener_findings(listener: &Listener, own: &ResolvedListener, cause: Option<&Problem>) -> Vec<Finding> {
+    let mut findings = own.findings.clone();
+    if let Some(cause) = cause {
+        let reason =
+            if cause.reason == "HostnameConflict" { reasons::HOST_CONFLICT } else { reasons::LISTENER_INVALID };
+        findings.push(cause.clone().so(&format!("listener {:?} is not served", listener.name)).finding(reason));
+    }
+    let others = own.unresolved.iter().filter(|other| cause.is_none_or(|cause| cause.field != other.field));
+    findings.extend(others.map(|problem| problem.finding(reasons::REFERENCE_INVALID)));
+    findings
+}
+
+/// `problem` is why the listener is not accepted, and `cause` why it is not served.
+fn listener_conditions(problem: Option<&Problem>, own: &ResolvedListener, cause: Option<&Problem>) -> Vec<Condition> {
+    let conflict = problem.filter(|problem| problem.reason.ends_with("Conflict"));
+    let conflicted = match conflict {
+        Some(conflict) => Condition { status: true, ..conflict.condition("Conflicted") },
+        None => Condition::new("Conflicted", false, "NoConflicts", ""),
+    };
+    let reason = conflict.map_or("Invalid", |conflict| conflict.reason);
+    let programmed = cause.map(|cause| Condition { reason, ..cause.condition("Programmed") });
+    let always = [condition("Accepted", problem), condition("ResolvedRefs", own.unresolved.first()), conflicted];
+    always.into_iter().chain(programmed).collect()
+}
+
+/// Reports HTTPS listeners whose hostnames overlap, so that clients may get 421 (GEP-3567).
+fn overlap(parent: &Parent, listener: &Listener) -> Option<Condition> {
+    let https = |one: &Listener| one.domain.clone().filter(|_| one.protocol == Some(FleetProtocol::Https));
+    let own = https(listener)?;
+    let overlaps = |other: &&Listener| {
+        let other = https(other).filter(|domain| other.port == listener.port && *domain != own);
+        other.is_some_and(|other| other.covers(own.as_str()) || own.covers(other.as_str()))
+    };
+    let other = parent.listeners.iter().find(overlaps)?;
+    let message = format!("the hostname overlaps that of listener {:?}; reused connections may get 421", other.name);
+    Some(Condition::new("OverlappingTLSConfig", true, "OverlappingHostnames", message))
+}
+
+fn resources(entry: &PortEntry) -> Vec<ResourceId> {
+    let listener = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(entry.port).to_name() };
+    let mut ids = vec![listener, entry.host.resource_id(entry.port)];
+    if let ClaimedBy::Listener(claim) = &entry.claimed_by {
+        ids.extend(claim.certificates.iter().map(|name| ResourceId { kind: Kind::Certificate, name: name.to_name() }));
+    }
+    ids.sort();
+    ids
+}
+
+/// `invalid` has one entry per listener that is not served for a reason of its own.
+fn parent_conditions(parent: &Parent, invalid: &[Problem]) -> Vec<Condition> {
+    let is_gateway = parent.id().kind() == "Gateway";
+    let empty = Problem::new("", "spec.listeners", "at least one listener is required");
+    let not_valid = invalid.first().or(Some(&empty).filter(|_| parent.listeners.is_empty()));
+    let not_valid = not_valid.map(|first| Problem { reason: "ListenersNotValid", ..first.clone() });
+    let all_invalid = not_valid.as_ref().filter(|_| invalid.len() == parent.listeners.len());
+    let rejection = parent.refusal.as_ref().filter(|refusal| refusal.reason != ADDRESS_NOT_USABLE).or(all_invalid);
+    let accepted = match (rejection, &not_valid) {
+        (None, Some(some)) => Condition { status: true, ..some.condition("Accepted") },
+        (rejection, _) => condition("Accepted", rejection),
+    };
+    let programmed = rejection.or(parent.refusal.as_ref()).map(|cause| {
+        let reason = if is_gateway && rejection.is_some() { "Invalid" } else { cause.reason };
+        Condition { reason, ..cause.condition("Programmed") }
+    });
+    [accepted].into_iter().chain(programmed).collect()
+}
+
+fn gateway_conditions(parent: &Parent, resolved: &Resolved, client_certificate: Option<&Problem>) -> Vec<Condition> {
+    let of_listener = resolved.listeners.iter().find_map(|listener| listener.unresolved.first());
+    let of_listener = of_listener.map(|problem| Problem { reason: "ListenersNotResolved", ..problem.clone() });
+    let mut validations = parent.listeners.iter().filter_map(|listener| listener.validation.as_ref());
+    let insecure = validations.find(|(validation, _)| validation.mode.as_deref() == Some("AllowInsecureFallback"));
+    let insecure = insecure.map(|(_, field)| {
+        let message = format!("{field}.mode: clients without a valid certificate are admitted");
+        Condition::new("InsecureFrontendValidationMode", true, "ConfigurationChanged", message)
+    });
+    [condition("ResolvedRefs", client_certificate.or(of_listener.as_ref()))].into_iter().chain(insecure).collect()
+}

@@ -1,0 +1,139 @@
+//! A reference to a Service resolves to a pool with the protocol of its port and the TLS of its policy.
+
+use std::collections::BTreeSet;
+
+use config::{CertificateName, PoolName, UpstreamProtocol};
+use gateway_types::ServiceReference;
+
+use crate::gateway::backend_tls::{self, TlsPolicyView};
+use crate::gateway::grant;
+use crate::gateway::problem::Problem;
+use crate::model::{BackendRef, Finding, SharedResources};
+use crate::objects::{NamespacedName, ObjectId, ServicePort};
+use crate::references::backend::ServiceInfo;
+use crate::references::pool::{self, PoolOptions};
+
+/// Returns the Service that a route refers to, or `None` for another kind.
+pub(super) fn service(route: &ObjectId, reference: &ServiceReference) -> Option<NamespacedName> {
+    let kind = grant::core_kind(reference.group.as_deref(), reference.kind.as_deref(), "Service");
+    (kind == Some("Service")).then(|| grant::target(route, reference.namespace.as_deref(), &reference.name))
+}
+
+/// The certificate that a Gateway presents to backends. It is `Some(None)` if that is not usable.
+pub(crate) type ClientCertificate = Option<Option<CertificateName>>;
+
+/// Resolves the backends of one route for one Gateway, and records what they need.
+pub(super) struct Backends<'a> {
+    view: &'a dyn TlsPolicyView,
+    pub(super) route: &'a ObjectId,
+    client_certificate: ClientCertificate,
+    /// The resolved Service ports.
+    pub(super) ports: BTreeSet<BackendRef>,
+    /// The BackendTLSPolicies of the Services, including those without effect.
+    pub(super) policies: BTreeSet<NamespacedName>,
+    pub(super) unresolved: Vec<Problem>,
+    pub(super) findings: Vec<Finding>,
+}
+
+impl<'a> Backends<'a> {
+    pub(super) fn new(
+        view: &'a dyn TlsPolicyView,
+        route: &'a ObjectId,
+        client_certificate: ClientCertificate,
+    ) -> Backends<'a> {
+        let (ports, policies) = Default::default();
+        Backends { view, route, client_certificate, ports, policies, unresolved: Vec::new(), findings: Vec::new() }
+    }
+
+    /// Adds the pool for a reference to `shared`. A failure is recorded with its `consequence`.
+    pub(super) fn pool(
+        &mut self,
+        shared: &mut SharedResources,
+        reference: &ServiceReference,
+        field: &str,
+        is_grpc: bool,
+        consequence: &str,
+    ) -> Option<PoolName> {
+        let found = self.resolve(shared, reference, field, is_grpc);
+        found.map_err(|problem| self.unresolved.push(problem.so(consequence))).ok()
+    }
+
+    fn resolve(
+        &mut self,
+        shared: &mut SharedResources,
+        reference: &ServiceReference,
+        field: &str,
+        is_grpc: bool,
+    ) -> Result<PoolName, Problem> {
+        let view = self.view;
+        let name = service(self.route, reference)
+            .ok_or_else(|| Problem::new("InvalidKind", field, "only a Service of the core group is supported"))?;
+        grant::check(view, self.route, "Service", &name, field)?;
+        let missing = || Problem::new("BackendNotFound", field, format!("Service {name} does not exist"));
+        let info = view.backend(&name).ok_or_else(missing)?;
+        let port = find_port(&name, info, reference.port, field)?;
+        self.ports.insert(BackendRef::new(&name, port.port));
+        self.findings.extend(info.endpoint_findings(&name, port.port, || field.to_owned()));
+
+        let policies = view.tls_policies(&name);
+        self.policies.extend(policies.iter().flat_map(|all| all.values()).map(|policy| policy.key.clone()));
+        let policy = policies.and_then(|policies| backend_tls::select(policies, &name, &port.name));
+        let mut options =
+            PoolOptions { protocol: protocol(&name, port, policy.is_some(), field)?, ..PoolOptions::default() };
+        if is_grpc {
+            options.protocol = UpstreamProtocol::H2;
+        }
+        // A Secret cannot have this name, so the pool differs from those of Ingresses.
+        let ca_name = policy.map(|policy| format!("BackendTLSPolicy/{}", policy.key.name)).unwrap_or_default();
+        if let Some(policy) = policy {
+            let unusable = |what: String| Problem::new("BackendNotFound", field, format!("{what}; see its status"));
+            let invalid = |_| unusable(format!("BackendTLSPolicy {} of Service {name} is invalid", policy.key));
+            let (tls, ca_bundle) = policy.tls.as_ref().map_err(invalid)?;
+            let missing = || unusable("the client certificate of the Gateway is not usable".to_owned());
+            let client_certificate =
+                self.client_certificate.clone().map(|name| name.ok_or_else(missing)).transpose()?;
+            options.tls = Some(config::BackendTls { client_certificate, ..tls.clone() });
+            options.ca_bundle = ca_bundle.as_ref().map(|file| (ca_name.as_str(), file));
+        }
+        Ok(pool::of_service(shared, &name, info, port.port, &options))
+    }
+}
+
+fn find_port<'i>(
+    name: &NamespacedName,
+    info: &'i ServiceInfo,
+    number: Option<u16>,
+    field: &str,
+) -> Result<&'i ServicePort, Problem> {
+    // An external name could point at a Service in another namespace without a grant (CVE-2021-25740).
+    if info.external.is_some() {
+        let message =
+            format!("Service {name} has type ExternalName, which routes cannot use; give it an EndpointSlice");
+        return Err(Problem::new("InvalidKind", field, message));
+    }
+    let tcp = || info.ports.iter().filter(|port| port.is_tcp());
+    tcp().find(|port| Some(port.port) == number).ok_or_else(|| {
+        let available: Vec<_> = tcp().map(|port| port.port.to_string()).collect();
+        let wanted = number.map_or("is required".to_owned(), |number| format!("{number} is not a TCP port"));
+        let message = format!("port {wanted} of Service {name} (available: {})", available.join(", "));
+        Problem::new("BackendNotFound", field, message)
+    })
+}
+
+/// Reads `appProtocol` (GEP-1911).
+fn protocol(
+    name: &NamespacedName,
+    port: &ServicePort,
+    has_tls: bool,
+    field: &str,
+) -> Result<UpstreamProtocol, Problem> {
+    let fix = match port.app_protocol.to_ascii_lowercase().as_str() {
+        "" | "http" | "tcp" | "ws" | "kubernetes.io/ws" => return Ok(UpstreamProtocol::Http1),
+        "kubernetes.io/h2c" | "h2c" | "http2" | "grpc" => return Ok(UpstreamProtocol::H2),
+        "https" | "wss" | "kubernetes.io/wss" if has_tls => return Ok(UpstreamProtocol::Http1),
+        "https" | "wss" | "kubernetes.io/wss" => "add a BackendTLSPolicy for it",
+        _ => "use http, kubernetes.io/h2c or kubernetes.io/ws",
+    };
+    let message = format!("port {} of Service {name} has appProtocol {:?}; {fix}", port.port, port.app_protocol);
+    Err(Problem::new("UnsupportedProtocol", field, message))
+}

@@ -1,0 +1,220 @@
+//! A route is attached to the listeners that admit it, and claims its hostnames on them.
+//!
+//! [`output`] later builds its fragments from the [`matches`] and the [`rule`]s, with their [`filters`] and
+//! [`backend`]s.
+
+pub(crate) mod backend;
+mod filters;
+mod matches;
+pub(crate) mod output;
+mod rule;
+mod spec;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use config::Domain;
+use gateway_types::{GROUP, ParentReference};
+
+use self::spec::RouteSpec;
+use super::parent::listener::{Listener, hostname};
+use super::parent::{Parent, ParentView};
+use super::problem::Problem;
+use crate::cluster::FleetName;
+use crate::model::HostKey;
+use crate::objects::{Caps, GatewayObject, NamespacedName, Object, ObjectId};
+use crate::tenancy::caps::{self, Tenant, Usage};
+use crate::tenancy::port_claims::{Claim, ClaimKind, ClaimedBy, ListenerId, PortEntry};
+
+/// A route with a parent of this controller.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Route {
+    pub(crate) id: ObjectId,
+    object: Arc<Object>,
+    pub(crate) attachments: Vec<Attachment>,
+    /// The fleets in which a cap applies to the namespace.
+    pub(crate) capped: Vec<Tenant>,
+}
+
+/// The result of one `parentRef`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Attachment {
+    /// The position in `spec.parentRefs`.
+    index: usize,
+    pub(crate) fleet: Option<FleetName>,
+    pub(crate) gateway: NamespacedName,
+    /// Whether the Gateway presents a certificate to backends.
+    pub(crate) has_client_certificate: bool,
+    claim: Claim,
+    /// At least one listener, or why none admits the route.
+    sites: Result<Vec<Site>, Problem>,
+}
+
+/// A listener that admits the route.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Site {
+    listener: ListenerId,
+    name: Box<str>,
+    /// The port that the proxies listen on, if the fleet has it.
+    port: Option<u16>,
+    /// The hostname of the listener.
+    host: Domain,
+    /// The intersections with the hostnames of the route, each with the precedence of the route's own hostname.
+    hostnames: Vec<(Domain, u32)>,
+}
+
+impl Route {
+    fn spec(&self) -> Option<RouteSpec<'_>> {
+        let Object::Gateway(object) = &*self.object else { return None };
+        Some(RouteSpec(object))
+    }
+
+    /// Returns a key that sorts oldest first.
+    pub(crate) fn age(&self) -> (i64, ObjectId) {
+        (self.object.metadata().creation_timestamp, self.id.clone())
+    }
+
+    /// Returns the claims of the route, possibly with duplicates.
+    pub(crate) fn entries(&self) -> Vec<PortEntry> {
+        let mut entries = Vec::new();
+        for Attachment { fleet, claim, sites, .. } in &self.attachments {
+            for Site { listener, port, host, hostnames, .. } in sites.iter().flatten() {
+                let Some((fleet, port)) = fleet.as_ref().zip(*port) else { continue };
+                entries.extend(hostnames.iter().map(|(domain, _)| PortEntry {
+                    host: HostKey { fleet: fleet.clone(), domain: domain.clone() },
+                    port,
+                    claim: claim.clone(),
+                    listener: listener.clone(),
+                    claimed_by: ClaimedBy::Route(host.clone()),
+                }));
+            }
+        }
+        entries
+    }
+
+    /// Returns the Services that the route refers to, whether or not it may.
+    pub(crate) fn services(&self) -> BTreeSet<NamespacedName> {
+        let references = self.spec().map(RouteSpec::service_references).unwrap_or_default();
+        references.iter().filter_map(|reference| backend::service(&self.id, reference)).collect()
+    }
+
+    /// Returns what the route counts against the caps of a fleet. Services are not read, so that creating one cannot
+    /// change admission.
+    pub(crate) fn usage(&self, fleet: &FleetName) -> Usage<'_> {
+        let attachments = self.attachments.iter().filter(|attachment| attachment.fleet.as_ref() == Some(fleet));
+        let sites = attachments.flat_map(|attachment| attachment.sites.iter().flatten());
+        let hosts: BTreeSet<_> = sites.flat_map(|site| &site.hostnames).map(|(domain, _)| domain).collect();
+        let Some(spec) = self.spec().filter(|_| !hosts.is_empty()) else { return Usage::default() };
+        let routes = hosts.len() * spec.rules().iter().map(|rule| rule.matches.len().max(1)).sum::<usize>();
+        let references = spec.service_references();
+        let pools =
+            references.iter().filter_map(|to| Some(format!("{} {}", backend::service(&self.id, to)?, to.port?)));
+        Usage { hosts, routes, pools: pools.collect(), config_maps: BTreeSet::new() }
+    }
+}
+
+/// Returns the Gateway or ListenerSet that a route in `namespace` refers to.
+pub(crate) fn parent_id(namespace: &str, reference: &ParentReference) -> Option<ObjectId> {
+    let kind = reference.kind.as_deref().unwrap_or("Gateway");
+    let is_known =
+        reference.group.as_deref().is_none_or(|group| group == GROUP) && ["Gateway", "ListenerSet"].contains(&kind);
+    let name = || NamespacedName::new(reference.namespace.as_deref().unwrap_or(namespace), &reference.name);
+    is_known.then(|| ObjectId::new(kind, name()))
+}
+
+/// Attaches a route. Returns `None` if no parent belongs to this controller. Without an API server no other controller
+/// would report on it, so it is kept.
+pub(crate) fn attach(view: &dyn ParentView, id: &ObjectId, object: &Arc<Object>) -> Option<Route> {
+    let Object::Gateway(route) = &**object else { return None };
+    let namespace = route.metadata.namespace();
+    let references = route.parents()?;
+    let attachments = references.iter().enumerate().filter_map(|(index, reference)| {
+        let parent =
+            view.parent(&parent_id(namespace, reference)?).filter(|_| !references[..index].contains(reference))?;
+        Some(Attachment {
+            index,
+            fleet: parent.fleet.clone(),
+            gateway: parent.gateway.clone(),
+            has_client_certificate: parent.client_certificate.is_some(),
+            claim: parent.claim.attached(ClaimKind::Route, id.clone(), route.metadata.creation_timestamp),
+            sites: sites(view, route, &format!("spec.parentRefs[{index}]"), reference, parent),
+        })
+    });
+    let attachments: Vec<_> = attachments.collect();
+    let fleets: BTreeSet<_> = attachments.iter().filter_map(|attachment| attachment.fleet.as_ref()).collect();
+    let has_caps = |fleet: &&FleetName| {
+        view.gateway_fleet(fleet).is_some_and(|fleet| caps::of(&fleet.tenancy, namespace) != Caps::default())
+    };
+    let tenant = |fleet: &FleetName| Tenant { fleet: fleet.clone(), namespace: namespace.into() };
+    let capped = fleets.into_iter().filter(has_caps).map(tenant).collect();
+    let is_ours = !attachments.is_empty() || view.controller_settings().builtin_classes;
+    is_ours.then(|| Route { id: id.clone(), object: Arc::clone(object), attachments, capped })
+}
+
+/// Narrows the listeners of a parent down step by step, so that the error names the step that left none.
+fn sites(
+    view: &dyn ParentView,
+    route: &GatewayObject,
+    field: &str,
+    reference: &ParentReference,
+    parent: &Parent,
+) -> Result<Vec<Site>, Problem> {
+    let (kind, namespace) = (route.kind(), route.metadata.namespace());
+    let name = format_args!("{} {}", parent.id().kind(), parent.id().key());
+    let mut listeners: Vec<(usize, &Listener)> = parent.listeners.iter().enumerate().collect();
+    listeners.retain(|(_, listener)| {
+        reference.section_name.as_ref().is_none_or(|name| *name == listener.name)
+            && reference.port.is_none_or(|port| port == listener.port)
+    });
+    if listeners.is_empty() {
+        let all: Vec<_> = parent.listeners.iter().map(|one| format!("{} on port {}", one.name, one.port)).collect();
+        let message = match all.is_empty() {
+            true => format!("{name} has no listeners; see its status"),
+            false => format!("{name} has no listener with this sectionName and port (available: {})", all.join(", ")),
+        };
+        return Err(Problem::new("NoMatchingParent", field, message));
+    }
+    let Some(written) = RouteSpec(route).hostnames() else {
+        return Err(Problem::new("NotAllowedByListeners", field, format!("{kind} is not supported yet")));
+    };
+    let own = &parent.id().key().namespace;
+    listeners.retain(|(_, listener)| {
+        listener.kinds.contains(&kind) && listener.namespaces.admit(own, namespace, || view.namespace_labels(namespace))
+    });
+    if listeners.is_empty() {
+        let message = format!(
+            "no selected listener of {name} admits a {kind} from namespace {namespace}; its owner must change allowedRoutes"
+        );
+        return Err(Problem::new("NotAllowedByListeners", field, message));
+    }
+    let valid = written.iter().filter_map(|text| hostname(text).ok());
+    let hostnames: Vec<_> = if written.is_empty() { vec![Domain::any()] } else { valid.collect() };
+    let sites = listeners.iter().filter_map(|(index, listener)| {
+        let host = listener.domain.clone()?;
+        let hostnames = Some(intersect(&host, &hostnames)).filter(|hostnames| !hostnames.is_empty())?;
+        let (name, port) = (listener.name.as_str().into(), listener.container_port);
+        Some(Site { listener: parent.listener_id(*index), name, port, host, hostnames })
+    });
+    Some(sites.collect()).filter(|sites: &Vec<_>| !sites.is_empty()).ok_or_else(|| {
+        let message =
+            format!("no selected listener of {name} has a hostname that overlaps spec.hostnames; change either");
+        Problem::new("NoMatchingListenerHostname", field, message)
+    })
+}
+
+/// Returns the names that both a listener and a route match (Gateway API, `HTTPRouteSpec.hostnames`).
+fn intersect(listener: &Domain, hostnames: &[Domain]) -> Vec<(Domain, u32)> {
+    let mut all: BTreeMap<&Domain, u32> = BTreeMap::new();
+    for own in hostnames {
+        let narrower = match (listener.covers(own.as_str()), own.covers(listener.as_str())) {
+            (true, _) => own,
+            (_, true) => listener,
+            _ => continue,
+        };
+        // An exact name precedes every wildcard, and a longer wildcard a shorter one.
+        let length = u32::try_from(own.as_str().len()).unwrap_or_default();
+        let precedence = all.entry(narrower).or_default();
+        *precedence = (*precedence).max(if own.is_wildcard() { length } else { 256 + length });
+    }
+    all.into_iter().map(|(domain, precedence)| (domain.clone(), precedence)).collect()
+}

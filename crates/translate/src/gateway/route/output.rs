@@ -1,0 +1,356 @@
+//! The last stage of a route builds its fragments and its status for each parent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use config::{
+    Body, Claims, Disabled, Domain, Envelope, FragmentBody, FragmentName, Kind, ListenerName, Match, PathMatch,
+    Resource, ResourceId, State,
+};
+
+use super::backend::{Backends, ClientCertificate};
+use super::rule::{self, Rules};
+use super::spec::RouteSpec;
+use super::{Attachment, Route, Site};
+use crate::cluster::FleetName;
+use crate::gateway::backend_tls::TlsPolicyView;
+use crate::gateway::class::GatewayClassView;
+use crate::gateway::parent::listener::hostname;
+use crate::gateway::parent::status::OwnerView;
+use crate::gateway::problem::{DraftParts, Problem, condition};
+use crate::model::{
+    BackendRef, Condition, Draft, Finding, GatewayStatus, HostKey, ParentDraft, SharedResources, reasons,
+};
+use crate::objects::{NamespacedName, ObjectId};
+use crate::tenancy::port_owner::{Conflict, Verdict};
+
+/// Fragments of this size are test-loaded; smaller ones always load.
+const LARGE_BYTES: usize = 256 << 10;
+/// The total size of a route's fragments, so that a route with many hostnames cannot delay the changes of others.
+const ROUTE_BYTES_MAX: usize = 8 << 20;
+
+/// Read access to the results of all earlier stages.
+pub(crate) trait RouteView: TlsPolicyView + OwnerView + GatewayClassView {
+    fn client_certificate(&self, gateway: &NamespacedName) -> ClientCertificate;
+    /// Returns why a route exceeds a cap of the fleet.
+    fn exceeded_cap(&self, route: &ObjectId, fleet: &FleetName) -> Option<&str>;
+}
+
+/// The translation of one route.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct RouteOutput {
+    pub(crate) fragments: Box<[(FleetName, Resource)]>,
+    /// The resources that the fragments refer to.
+    pub(crate) shared: Box<[(FleetName, SharedResources)]>,
+    /// All resolved Service ports, served or not.
+    pub(crate) backends: Box<[BackendRef]>,
+    /// The listeners whose `attachedRoutes` count the route, by parent and position.
+    pub(crate) attached: Box<[(ObjectId, usize)]>,
+    /// BackendTLSPolicies, each with a Gateway through which the route uses one of its Services.
+    pub(crate) ancestors: Box<[(NamespacedName, NamespacedName)]>,
+    pub(crate) draft: Arc<Draft>,
+}
+
+/// The rules and references of a route for the parents that agree on fleet and client certificate.
+struct Variant<'a> {
+    key: (Option<&'a FleetName>, ClientCertificate),
+    rules: Rules,
+    backends: Backends<'a>,
+}
+
+/// Identifies what one fragment may hold: the fleet, the hostname of the listener, the hostname served, and the port.
+type Slot<'a> = (&'a FleetName, &'a Domain, &'a Domain, u16);
+
+/// How a route is served in a slot.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Placement {
+    /// Why requests get 503. A served placement sorts first.
+    closed: Option<String>,
+    variant: usize,
+    precedence: u32,
+    is_exclusive: bool,
+}
+
+struct Builder<'a> {
+    view: &'a dyn RouteView,
+    route: &'a Route,
+    spec: RouteSpec<'a>,
+    variants: Vec<Variant<'a>>,
+    placements: BTreeMap<Slot<'a>, Placement>,
+    findings: Vec<Finding>,
+}
+
+pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<RouteOutput> {
+    let spec = route.spec()?;
+    let mut builder =
+        Builder { view, route, spec, variants: Vec::new(), placements: BTreeMap::new(), findings: Vec::new() };
+    builder.report_spec();
+    let (mut parents, mut attached, mut ancestors) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+    for attachment in &route.attachments {
+        let variant = builder.variant(attachment);
+        let outcome = builder.place(attachment, variant);
+        let Variant { rules, backends, .. } = &builder.variants[variant];
+        if let Ok(placed) = &outcome {
+            attached.extend(placed.sites.iter().map(|site| (site.listener.parent.clone(), site.listener.index)));
+            ancestors.extend(backends.policies.iter().map(|policy| (policy.clone(), attachment.gateway.clone())));
+        }
+        let dropped = rules.dropped.first().filter(|_| outcome.is_ok()).map(|Problem { reason, field, message }| {
+            Condition::new("PartiallyInvalid", true, reason, format!("Dropped Rule: {field}: {message}"))
+        });
+        let always =
+            [condition("Accepted", outcome.as_ref().err()), condition("ResolvedRefs", backends.unresolved.first())];
+        parents.push((attachment, variant, always.into_iter().chain(dropped).collect(), outcome));
+    }
+
+    let is_refused = parents.iter().all(|(.., outcome)| outcome.is_err());
+    let (fragments, ids) = builder.fragments();
+    let reason = if is_refused { reasons::REJECTED } else { reasons::NOT_ATTACHED };
+    let mut drafts = Vec::new();
+    for (attachment, variant, conditions, outcome) in parents {
+        builder.findings.extend(outcome.as_ref().err().map(|problem| problem.finding(reason)));
+        let slots = outcome.map(|placed| placed.slots).unwrap_or_default();
+        let is_served = slots.iter().any(|slot| builder.placements[slot].closed.is_none());
+        let mut resources: BTreeSet<_> = builder.variants[variant].rules.shared.ids().filter(|_| is_served).collect();
+        for slot @ (fleet, host, _, port) in slots {
+            let listener = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(port).to_name() };
+            let host = HostKey { fleet: fleet.clone(), domain: host.clone() }.resource_id(port);
+            resources.extend([listener, host, ids[&slot].clone()]);
+        }
+        let (reference, fleet) = (spec.0.parents()?[attachment.index].clone(), attachment.fleet.clone());
+        drafts.push(ParentDraft { reference, conditions, fleet, resources: resources.into_iter().collect() });
+    }
+    let Builder { variants, placements, mut findings, .. } = builder;
+    let served: BTreeSet<_> = placements.values().filter(|one| one.closed.is_none()).map(|one| one.variant).collect();
+    let shared =
+        served.iter().filter_map(|at| Some((variants[*at].key.0?.clone(), variants[*at].rules.shared.clone())));
+    variants.iter().for_each(|variant| findings.extend(variant.findings()));
+    let parts = DraftParts {
+        generation: spec.0.metadata.generation,
+        findings,
+        conditions: Vec::new(),
+        is_refused,
+        fleets: drafts.iter().filter_map(|parent| parent.fleet.clone()).collect(),
+        status: GatewayStatus::Route(drafts),
+    };
+    Some(RouteOutput {
+        fragments: fragments.into(),
+        shared: shared.collect(),
+        backends: variants.iter().flat_map(|variant| &variant.backends.ports).cloned().collect(),
+        attached: attached.into_iter().collect(),
+        ancestors: ancestors.into_iter().collect(),
+        draft: parts.finish(),
+    })
+}
+
+impl Variant<'_> {
+    fn findings(&self) -> impl Iterator<Item = Finding> {
+        let is_dropped = |problem: &&Problem| self.rules.dropped.iter().any(|dropped| dropped.field == problem.field);
+        let unresolved = self.backends.unresolved.iter().filter(move |problem| !is_dropped(problem));
+        let dropped = self.rules.dropped.iter().map(|problem| problem.finding(reasons::RULE_INVALID));
+        dropped
+            .chain(unresolved.map(|problem| problem.finding(reasons::REFERENCE_INVALID)))
+            .chain(self.backends.findings.iter().cloned())
+    }
+}
+
+/// Where a route is attached through one `parentRef`.
+#[derive(Default)]
+struct Placed<'a> {
+    sites: Vec<&'a Site>,
+    slots: Vec<Slot<'a>>,
+}
+
+impl<'a> Builder<'a> {
+    fn report_spec(&mut self) {
+        for (at, text) in self.spec.hostnames().unwrap_or_default().iter().enumerate() {
+            let problem = hostname(text).err().map(|why| Problem::unsupported(format!("spec.hostnames[{at}]"), why));
+            self.findings.extend(problem.map(|problem| problem.so("it is ignored").finding(reasons::HOST_INVALID)));
+        }
+        if self.spec.uses_default_gateways() {
+            let message = "ignored: default Gateways are not supported; name the Gateway in parentRefs";
+            self.findings.push(Finding::note(reasons::FIELD_IGNORED, "spec.useDefaultGateways", message));
+        }
+        if self.route.attachments.is_empty() {
+            let message =
+                "no parentRef names an existing Gateway or ListenerSet of this controller, so the route is not served";
+            self.findings.push(Finding::warning(reasons::REJECTED, "spec.parentRefs", message));
+        }
+    }
+
+    /// Returns the position of the variant for a parent, which is built on first use.
+    fn variant(&mut self, attachment: &'a Attachment) -> usize {
+        let view = self.view;
+        let certificate = attachment.has_client_certificate.then(|| view.client_certificate(&attachment.gateway));
+        let key = (attachment.fleet.as_ref(), certificate.flatten());
+        self.variants.iter().position(|variant| variant.key == key).unwrap_or_else(|| {
+            let mut backends = Backends::new(view, &self.route.id, key.1.clone());
+            let rules = rule::build(&mut backends, self.spec, key.0.and_then(|fleet| view.gateway_fleet(fleet)));
+            self.variants.push(Variant { key, rules, backends });
+            self.variants.len() - 1
+        })
+    }
+
+    /// Places the route on the listeners of one parent. Fails if the parent does not accept it.
+    fn place(&mut self, attachment: &'a Attachment, variant: usize) -> Result<Placed<'a>, Problem> {
+        let field = format!("spec.parentRefs[{}]", attachment.index);
+        let rejection = attachment.fleet.as_ref().and_then(|fleet| self.rejection(fleet, &field));
+        let (mut placed, mut conflicts) = (Placed::default(), Vec::new());
+        for site in attachment.sites.as_ref().map_err(Clone::clone)? {
+            let before = conflicts.len();
+            for (domain, precedence) in &site.hostnames {
+                match self.decide(attachment.fleet.as_ref(), site, domain, &field) {
+                    Ok(Some((slot, closed, is_exclusive))) => {
+                        let closed = rejection.as_ref().map(|problem| problem.message.clone()).or(closed);
+                        let new = Placement { closed, variant, precedence: *precedence, is_exclusive };
+                        // Merged Gateways may both admit the route.
+                        let placement = self.placements.entry(slot).or_insert_with(|| new.clone());
+                        *placement = new.min(placement.clone());
+                        placed.slots.push(slot);
+                    }
+                    Ok(None) => {}
+                    Err(conflict) => conflicts.push(conflict),
+                }
+            }
+            if conflicts.len() - before < site.hostnames.len() {
+                placed.sites.push(site);
+            }
+        }
+        let refusal =
+            if placed.sites.is_empty() && !conflicts.is_empty() { Some(conflicts.remove(0)) } else { rejection };
+        self.findings.extend(conflicts.iter().map(|conflict| conflict.finding(reasons::HOST_CONFLICT)));
+        refusal.map_or(Ok(placed), Err)
+    }
+
+    /// Returns why the fleet rejects the whole route. It keeps its claims.
+    fn rejection(&self, fleet: &FleetName, field: &str) -> Option<Problem> {
+        let capped = self.view.exceeded_cap(&self.route.id, fleet).map(|why| (reasons::CAP_EXCEEDED, why));
+        let (reason, why) =
+            capped.or_else(|| Some(("FleetInvalid", self.view.gateway_fleet(fleet)?.closed.as_deref()?)))?;
+        Some(Problem::new(reason, field, why).so("the route returns 503 until this is fixed"))
+    }
+
+    /// Decides one hostname on one listener. Returns its slot, why it is closed and whether it is exclusive, or `None`
+    /// if the route is accepted but gets no requests there.
+    fn decide(
+        &mut self,
+        fleet: Option<&'a FleetName>,
+        site: &'a Site,
+        domain: &'a Domain,
+        field: &str,
+    ) -> Result<Option<(Slot<'a>, Option<String>, bool)>, Problem> {
+        let parent = &site.listener.parent;
+        let listener = format_args!("listener {:?} of {} {}", site.name, parent.kind(), parent.key());
+        let not_served = || format!("{listener} is not served; see its status");
+        let decided = fleet.zip(site.port).and_then(|(fleet, port)| {
+            let key = HostKey { fleet: fleet.clone(), domain: domain.clone() };
+            let owner = self.view.port_owner(&key, port)?;
+            Some(((fleet, &site.host, domain, port), key, owner, owner.listeners.get(&site.listener)?))
+        });
+        let Some((slot, key, owner, verdict)) = decided else {
+            self.findings.push(Finding::warning(reasons::LISTENER_INVALID, field, not_served()));
+            return Ok(None);
+        };
+        let taken = |why: String| {
+            Problem::new("HostnameConflict", field, format!("{} on {listener} is taken: {why}", key.describe()))
+        };
+        let own = &self.route.id;
+        match (verdict, &owner.first_route) {
+            (Verdict::Lost(conflict), _) => Err(taken(format!("{conflict}; use another hostname"))),
+            (Verdict::Isolated(other), _) => {
+                let other = HostKey { domain: other.clone(), ..key.clone() }.describe();
+                let message =
+                    format!("{listener} gets no requests for {}, because another has {other}", key.describe());
+                self.findings.push(Finding::note(reasons::HOST_CONFLICT, field, message));
+                Ok(None)
+            }
+            (_, Some(first)) if owner.is_exclusive && first.key().namespace != own.key().namespace => {
+                let conflict = Conflict { winner: first.clone(), wildcard: None };
+                Err(taken(format!("{conflict}; namespaces cannot share it, so use another hostname")))
+            }
+            (_, Some(first)) if first.kind() != own.kind() => {
+                let conflict = Conflict { winner: first.clone(), wildcard: None };
+                Err(taken(format!("{conflict}; an HTTPRoute and a GRPCRoute cannot have the same hostname")))
+            }
+            (verdict, _) => {
+                let closed = (*verdict != Verdict::Serves).then(not_served);
+                self.findings.extend(closed.iter().map(|why| Finding::warning(reasons::LISTENER_INVALID, field, why)));
+                Ok(Some((slot, closed, owner.is_exclusive && *domain != site.host)))
+            }
+        }
+    }
+
+    /// Builds one fragment for all ports that serve a hostname alike. Also returns the fragment of each slot.
+    fn fragments(&mut self) -> (Vec<(FleetName, Resource)>, BTreeMap<Slot<'a>, ResourceId>) {
+        let mut groups: BTreeMap<_, Vec<u16>> = BTreeMap::new();
+        for ((fleet, host, domain, port), placement) in &self.placements {
+            groups.entry((*fleet, *host, *domain, placement)).or_default().push(*port);
+        }
+        let (mut fragments, mut ids, mut bytes) = (Vec::new(), BTreeMap::new(), 0);
+        for ((fleet, host, domain, placement), ports) in groups {
+            let hostname = (domain != host).then(|| domain.clone());
+            let variant = format!("{}:{}", hostname.as_ref().map_or("", Domain::as_str), ports[0]);
+            let name = FragmentName { source: self.route.id.reference(), domain: host.clone(), variant };
+            let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
+            ids.extend(ports.iter().map(|port| ((fleet, host, domain, *port), id.clone())));
+            let listeners = ports.into_iter().map(ListenerName::tcp).collect();
+            let claims = Claims {
+                listeners,
+                host: host.clone(),
+                hostname,
+                exclusive: placement.is_exclusive,
+                matches: Vec::new(),
+            };
+            let rules = &self.variants[placement.variant].rules;
+            let built =
+                (bytes < ROUTE_BYTES_MAX).then(|| fragment(&id, &self.route.id, claims.clone(), rules, placement));
+            let resource = built.filter(|built| fits(built, rules)).unwrap_or_else(|| {
+                let host = HostKey { fleet: fleet.clone(), domain: domain.clone() }.describe();
+                let message =
+                    format!("the route is too large, so {host} returns 503; split it, or use fewer hostnames");
+                self.findings.push(Finding::warning(reasons::TOO_LARGE, "spec.rules", message));
+                oversized(id, &self.route.id, claims, rules, placement)
+            });
+            bytes += resource.bytes.len();
+            fragments.push((fleet.clone(), resource));
+        }
+        (fragments, ids)
+    }
+}
+
+fn fragment(id: &ResourceId, route: &ObjectId, mut claims: Claims, rules: &Rules, placement: &Placement) -> Resource {
+    claims.matches.clone_from(&rules.matches);
+    claims.matches.iter_mut().for_each(|one| one.key.rank.insert(0, placement.precedence));
+    let (id, origin, claims) = (id.clone(), vec![route.reference()], Some(claims));
+    match &placement.closed {
+        Some(why) => {
+            Envelope::without_body(id, origin, claims, Disabled { code: "NotServed".to_owned(), message: why.clone() })
+        }
+        None => {
+            Envelope::with_body(id, origin, claims, &Body::Fragment(FragmentBody { actions: rules.actions.clone() }))
+        }
+    }
+}
+
+fn fits(resource: &Resource, rules: &Rules) -> bool {
+    let loads = || {
+        config::load(resource.id.clone(), &resource.bytes).is_ok_and(|one| !matches!(one.state, State::NotLive { .. }))
+    };
+    (resource.bytes.len() < LARGE_BYTES && rules.matches.len() < 1_000) || loads()
+}
+
+/// Replaces all matches with the longest prefix that they share, at the best of their ranks, and returns 503.
+fn oversized(id: ResourceId, route: &ObjectId, mut claims: Claims, rules: &Rules, placement: &Placement) -> Resource {
+    let paths = rules.matches.iter().map(|one| match &one.path {
+        PathMatch::Exact(path) | PathMatch::Prefix(path) => path.split('/').collect(),
+        PathMatch::Regex(_) => Vec::new(),
+    });
+    let shared =
+        paths.reduce(|a: Vec<&str>, b| a.into_iter().zip(b).take_while(|(a, b)| a == b).map(|(a, _)| a).collect());
+    let prefix = format!("/{}", shared.unwrap_or_default().join("/").trim_matches('/'));
+    claims.matches.extend(rules.matches.iter().map(|one| one.key.clone()).min().map(|mut key| {
+        key.rank.insert(0, placement.precedence);
+        Match { path: PathMatch::Prefix(prefix), method: None, headers: Vec::new(), query: Vec::new(), key }
+    }));
+    let reason = Disabled { code: reasons::TOO_LARGE.to_owned(), message: "the route is too large".to_owned() };
+    Envelope::without_body(id, vec![route.reference()], Some(claims), reason)
+}

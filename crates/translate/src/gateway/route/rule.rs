@@ -1,0 +1,246 @@
+//! Each rule of a route becomes matches and an action. An invalid rule keeps its matches and returns 500.
+
+use config::limits::RETRIES_MAX;
+use config::{
+    Action, Affinity, Balancing, ForwardAction, ForwardOptions, Match, OrderKey, PathMatch, Retry, RouteAction, Share,
+    ShareChanges, Timeouts,
+};
+use gateway_types::SessionPersistence;
+
+use super::backend::Backends;
+use super::filters::{self, Filters, Scope};
+use super::matches;
+use super::spec::{RouteSpec, RuleSpec};
+use crate::gateway::fleet::GatewayFleet;
+use crate::gateway::problem::Problem;
+use crate::model::{SharedResources, shorten};
+use crate::references::policy::Policy;
+
+/// The largest request body that is kept for a retry.
+const REPLAY_BYTES: u32 = 64 << 10;
+
+/// The rules of a route, for one fleet and one client certificate.
+#[derive(Default)]
+pub(super) struct Rules {
+    /// Their ranks lack the precedence of the hostname.
+    pub(super) matches: Vec<Match>,
+    /// One per match.
+    pub(super) actions: Vec<RouteAction>,
+    pub(super) shared: SharedResources,
+    /// Why rules are dropped.
+    pub(super) dropped: Vec<Problem>,
+}
+
+pub(super) fn build(backends: &mut Backends<'_>, route: RouteSpec<'_>, fleet: Option<&GatewayFleet>) -> Rules {
+    let mut rules = Rules::default();
+    let metadata = &route.0.metadata;
+    // gRPC clients see 503 as UNAVAILABLE, which the API requires (`GRPCRouteRule.backendRefs`).
+    let failure = if route.is_grpc() { 503 } else { 500 };
+    for (index, spec) in route.rules().iter().enumerate() {
+        let field = format!("spec.rules[{index}]");
+        let unknown = route.0.unknown_outside("spec.rules").or(route.0.unknown_in(&field));
+        let mut problem = unknown.map(Problem::unknown_field);
+        let first = rules.matches.len();
+        for at in 0..spec.matches.len().max(1) {
+            let number = u32::try_from(rules.matches.len()).unwrap_or(u32::MAX);
+            let tie = (metadata.namespace().to_owned(), metadata.name().to_owned(), number);
+            let key = OrderKey { rank: Vec::new(), created: metadata.creation_timestamp, tie };
+            let (built, invalid) =
+                matches::build(spec.matches.get(at).copied(), &format!("{field}.matches[{at}]"), key);
+            rules.matches.push(built);
+            problem = problem.or(invalid);
+        }
+        let mut builder =
+            Builder { backends, route, index, field: &field, failure, shared: SharedResources::default() };
+        // An invalid rule is built too, so that its references are reported.
+        let actions = builder.actions(spec, &rules.matches[first..], fleet);
+        match problem.map_or(actions, Err) {
+            Ok(actions) => {
+                rules.actions.extend(actions);
+                rules.shared.extend(&builder.shared);
+            }
+            Err(problem) => {
+                rules.actions.resize(rules.matches.len(), RouteAction::of(Action::Respond(failure)));
+                let subject = if problem.field.starts_with(&field) { "the rule" } else { "every rule" };
+                rules.dropped.push(problem.so(&format!("{subject} returns {failure} until this is fixed")));
+            }
+        }
+    }
+    rules
+}
+
+struct Builder<'a, 'b> {
+    backends: &'a mut Backends<'b>,
+    route: RouteSpec<'a>,
+    index: usize,
+    field: &'a str,
+    /// The status of requests that cannot be served.
+    failure: u16,
+    shared: SharedResources,
+}
+
+impl Builder<'_, '_> {
+    /// Returns one action per match.
+    fn actions(
+        &mut self,
+        spec: &RuleSpec<'_>,
+        matches: &[Match],
+        fleet: Option<&GatewayFleet>,
+    ) -> Result<Vec<RouteAction>, Problem> {
+        let filters = filters::read(self.backends, &mut self.shared, spec.filters, self.field, Scope::Rule(self.index));
+        let forward = self.forward(spec);
+        let (Filters { changes, redirect, mirrors, policies, has_auth, is_closed }, mut forward) = (filters?, forward?);
+        let rewrites_path =
+            changes.path.is_some() || forward.options.share_changes.iter().any(|one| one.path.is_some());
+        (forward.path, forward.host, forward.request_headers) = (changes.path, changes.host, changes.request_headers);
+        forward.options.mirrors = mirrors;
+        let has_weight = spec.backends.iter().any(|backend| backend.weight != Some(0));
+        let has_pool = forward.shares.iter().any(|share| matches!(share, Share::Pool { .. }));
+        let action = match redirect {
+            _ if is_closed => Action::Respond(self.failure),
+            Some(redirect) => Action::Redirect(redirect),
+            None if has_weight && has_pool => Action::Forward(forward),
+            None => Action::Respond(self.failure),
+        };
+        if !matches!(action, Action::Forward(_)) {
+            self.shared = SharedResources::default();
+        }
+        let base = RouteAction { response_headers: changes.response_headers, ..RouteAction::of(action) };
+
+        let lists = fleet.iter().flat_map(|fleet| &fleet.address_policies);
+        let replaced = |fleet: &GatewayFleet| {
+            has_auth && fleet.tenancy.global_auth_opt_out.contains(self.route.0.metadata.namespace())
+        };
+        let mut actions = Vec::new();
+        for one in matches {
+            let is_exempt = |fleet: &GatewayFleet| !rewrites_path && lies_below(&one.path, &fleet.no_auth_paths);
+            let global = fleet
+                .filter(|fleet| !replaced(fleet) && !is_exempt(fleet))
+                .and_then(|fleet| fleet.global_auth.as_ref());
+            let mut action = base.clone();
+            // Global authentication is last, so that its headers win.
+            for Policy { name, shared } in lists.clone().chain(&policies).chain(global) {
+                action.policies.push(name.clone());
+                self.shared.extend(shared);
+            }
+            config::check_route(&one.path, &action).map_err(|why| Problem::unsupported(self.field, why))?;
+            actions.push(action);
+        }
+        Ok(actions)
+    }
+
+    fn forward(&mut self, spec: &RuleSpec<'_>) -> Result<ForwardAction, Problem> {
+        let mut forward = ForwardAction::to(Vec::new());
+        *forward.options = ForwardOptions::streaming();
+        let consequence = format!("its share of the requests gets {}", self.failure);
+        for (at, backend) in spec.backends.iter().enumerate() {
+            let field = format!("{}.backendRefs[{at}]", self.field);
+            let (weight, is_grpc) = (backend.weight.unwrap_or(1), self.route.is_grpc());
+            forward.shares.push(
+                match self.backends.pool(&mut self.shared, &backend.reference(), &field, is_grpc, &consequence) {
+                    Some(name) => Share::Pool { name, weight },
+                    None => Share::Status { status: self.failure, weight },
+                },
+            );
+            let filters = filters::read(self.backends, &mut self.shared, &backend.filters, &field, Scope::Backend)?;
+            forward.options.share_changes.push(filters.changes);
+        }
+        if forward.options.share_changes.iter().all(|changes| *changes == ShareChanges::default()) {
+            forward.options.share_changes.clear();
+        }
+        forward.timeouts = self.timeouts(spec)?;
+        if let Some(retry) = spec.retry {
+            let attempts = retry.attempts.unwrap_or(1);
+            forward.retries = u8::try_from(attempts).unwrap_or(RETRIES_MAX).min(RETRIES_MAX);
+            forward.options.retry = Retry {
+                on_status: retry.codes.clone(),
+                non_idempotent: true,
+                same_member: true,
+                backoff_ms: self.duration("retry.backoff", retry.backoff.as_deref())?.unwrap_or(25),
+                replay_bytes: REPLAY_BYTES,
+                ..Retry::default()
+            };
+        }
+        if let Some(session) = spec.session {
+            forward.options.balancing = Balancing::Cookie(Box::new(self.affinity(session)?));
+        }
+        Ok(forward)
+    }
+
+    fn timeouts(&self, spec: &RuleSpec<'_>) -> Result<Timeouts, Problem> {
+        let written = spec.timeouts.cloned().unwrap_or_default();
+        let request_ms = self.duration("timeouts.request", written.request.as_deref())?;
+        let attempt_ms = self.duration("timeouts.backendRequest", written.backend_request.as_deref())?;
+        // The idle timeout would undercut a longer one. A gRPC stream may be quiet for long, and has its own deadline.
+        let idle_ms = (request_ms.is_some() || attempt_ms.is_some() || self.route.is_grpc()).then_some(0);
+        Ok(Timeouts { idle_ms, request_ms, attempt_ms, ..Timeouts::default() })
+    }
+
+    fn affinity(&self, session: &SessionPersistence) -> Result<Affinity, Problem> {
+        let invalid = |why: &str| Err(Problem::unsupported(format!("{}.sessionPersistence", self.field), why));
+        let timeout = self.duration("sessionPersistence.absoluteTimeout", session.absolute_timeout.as_deref())?;
+        let seconds = timeout.filter(|ms| *ms > 0).map(|ms| u32::try_from(ms.div_ceil(1000)).unwrap_or(u32::MAX));
+        let cookie = session.cookie.clone().or(session.cookie_config.clone()).unwrap_or_default();
+        let (in_header, name) = match session.kind.as_deref().unwrap_or("Cookie") {
+            "Cookie" => (false, cookie.name),
+            "Header" => (true, session.header.as_ref().map(|header| header.name.clone())),
+            _ => return invalid("type must be Cookie or Header"),
+        };
+        // Rules do not share sessions (GEP-1619), so each gets its own name.
+        let name = name.or(session.session_name.clone()).unwrap_or_else(|| {
+            let hash = blake3::hash(format!("{} {}", self.backends.route, self.index).as_bytes());
+            format!("scalws-session-{}", &hash.to_hex()[..12])
+        });
+        let max_age = match (cookie.lifetime_type.as_deref().unwrap_or("Session"), seconds) {
+            ("Session", _) => None,
+            ("Permanent", Some(seconds)) => Some(seconds),
+            _ => return invalid("lifetimeType must be Session, or Permanent with an absoluteTimeout"),
+        };
+        Ok(Affinity {
+            name: if in_header { name.to_ascii_lowercase() } else { name },
+            path: cookie.path.unwrap_or_else(|| "/".to_owned()),
+            domain: None,
+            max_age,
+            expires: None,
+            same_site: None,
+            secure: false,
+            persistent: true,
+            change_on_failure: true,
+            in_header,
+            absolute_timeout: seconds,
+        })
+    }
+
+    /// Parses an optional duration into milliseconds.
+    fn duration(&self, part: &str, text: Option<&str>) -> Result<Option<u64>, Problem> {
+        let parsed = text.map(|text| {
+            let message = || format!("{:?} is not a duration such as 500ms, 30s or 1h30m", shorten(text));
+            milliseconds(text).ok_or_else(|| Problem::unsupported(format!("{}.{part}", self.field), message()))
+        });
+        parsed.transpose()
+    }
+}
+
+/// Parses one to four components of up to five digits and a unit (GEP-2257).
+fn milliseconds(mut text: &str) -> Option<u64> {
+    let mut total = 0;
+    for _ in 0..4 {
+        let (digits, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).filter(|at| *at <= 5)?);
+        let units = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
+        let (rest, factor) = units.into_iter().find_map(|(unit, factor)| Some((rest.strip_prefix(unit)?, factor)))?;
+        (total, text) = (total + digits.parse::<u64>().ok()? * factor, rest);
+        if text.is_empty() {
+            return Some(total);
+        }
+    }
+    None
+}
+
+/// Returns whether every path that matches is at or below one of `prefixes`.
+fn lies_below(path: &PathMatch, prefixes: &[String]) -> bool {
+    let (PathMatch::Exact(path) | PathMatch::Prefix(path)) = path else { return false };
+    let is_below = |prefix: &String| {
+        path.strip_prefix(prefix.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    };
+    prefixes.iter().any(is_below)
+}

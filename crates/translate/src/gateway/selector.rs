@@ -1,0 +1,77 @@
+//! Listeners and Gateways admit objects by their namespace.
+
+use gateway_types::{AllowedNamespaces, LabelRequirement, LabelSelector};
+
+use super::problem::Problem;
+use crate::objects::StringMap;
+
+/// The label that the API server sets on every Namespace.
+const NAME_LABEL: &str = "kubernetes.io/metadata.name";
+
+/// A set of namespaces.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Namespaces {
+    None,
+    Same,
+    All,
+    Selector(LabelSelector),
+}
+
+impl Namespaces {
+    /// Reads the `namespaces` at `field`.
+    pub(crate) fn read(
+        spec: Option<&AllowedNamespaces>,
+        default: Namespaces,
+        field: &str,
+    ) -> Result<Namespaces, Problem> {
+        let Some(AllowedNamespaces { from: Some(from), selector }) = spec else { return Ok(default) };
+        let is_invalid = |requirement: &&LabelRequirement| match requirement.operator.as_str() {
+            "In" | "NotIn" => requirement.values.is_empty(),
+            "Exists" | "DoesNotExist" => !requirement.values.is_empty(),
+            _ => true,
+        };
+        let message = match (from.as_str(), selector) {
+            ("None", _) => return Ok(Namespaces::None),
+            ("Same", _) => return Ok(Namespaces::Same),
+            ("All", _) => return Ok(Namespaces::All),
+            ("Selector", None) => "from is Selector, but there is no selector; add one".to_owned(),
+            ("Selector", Some(selector)) => match selector.match_expressions.iter().find(is_invalid) {
+                None => return Ok(Namespaces::Selector(selector.clone())),
+                Some(LabelRequirement { key, .. }) => format!(
+                    "the requirement on {key:?} is invalid; use In or NotIn with values, or Exists or DoesNotExist without"
+                ),
+            },
+            (other, _) => format!("from is {other:?}; use Same, All or Selector"),
+        };
+        Err(Problem::unsupported(field, message))
+    }
+
+    pub(crate) fn reads_labels(&self) -> bool {
+        matches!(self, Namespaces::Selector(_))
+    }
+
+    /// Returns whether an object in `own` admits `namespace`. `labels` returns `None` for an unknown Namespace, which no
+    /// selector matches, because `NotIn` would admit it.
+    pub(crate) fn admit(&self, own: &str, namespace: &str, labels: impl FnOnce() -> Option<StringMap>) -> bool {
+        match self {
+            Namespaces::None => false,
+            Namespaces::Same => own == namespace,
+            Namespaces::All => true,
+            Namespaces::Selector(selector) => labels().is_some_and(|labels| matches(selector, namespace, &labels)),
+        }
+    }
+}
+
+fn matches(selector: &LabelSelector, namespace: &str, labels: &StringMap) -> bool {
+    let label = |key: &str| if key == NAME_LABEL { Some(namespace) } else { labels.get(key) };
+    let holds = |LabelRequirement { key, operator, values }: &LabelRequirement| {
+        let is_listed = label(key).is_some_and(|value| values.iter().any(|listed| listed == value));
+        match operator.as_str() {
+            "In" => is_listed,
+            "NotIn" => !is_listed,
+            operator => label(key).is_some() == (operator == "Exists"),
+        }
+    };
+    selector.match_labels.iter().all(|(key, value)| label(key) == Some(value))
+        && selector.match_expressions.iter().all(holds)
+}

@@ -1,0 +1,104 @@
+//! The units of the Gateway API declare their reads here.
+
+use super::{Key, Stages};
+use crate::cluster::ClusterState;
+use crate::gateway::backend_tls::{self, CaSource};
+use crate::gateway::parent::{self, Parent};
+use crate::gateway::{class, route};
+use crate::objects::{GatewayObjectSpec, NamespacedName, ObjectId};
+
+/// Returns the keys of a GatewayClass and its fleet.
+pub(super) fn class(cluster: &ClusterState, name: &str) -> Vec<Key> {
+    let fleet = class::select(cluster.settings(), name, cluster.gateway_class(name)).and_then(Result::ok);
+    [Key::GatewayClass(name.into())].into_iter().chain(fleet.map(Key::Fleet)).collect()
+}
+
+pub(super) fn parent(cluster: &ClusterState, stages: &Stages, id: &ObjectId) -> Vec<Key> {
+    let mut keys = vec![Key::Object(id.clone())];
+    match cluster.gateway_object(id).map(|object| &object.spec) {
+        Some(GatewayObjectSpec::Gateway(spec)) => {
+            keys.extend(class(cluster, &spec.gateway_class_name));
+            if let Some(Key::Fleet(fleet)) = keys.last().cloned().filter(|_| !spec.addresses.is_empty()) {
+                keys.extend(cluster.address_sources(&fleet).map(Key::Addresses));
+            }
+        }
+        Some(GatewayObjectSpec::ListenerSet(spec)) => {
+            let namespace = &id.key().namespace;
+            let Some(gateway) = parent::gateway_of(namespace, spec) else { return keys };
+            if let Some(gateway) = stages.gateway.parents.get(&gateway) {
+                keys.extend(gateway.fleet.clone().map(Key::Fleet));
+                keys.extend(gateway.listener_sets.reads_labels().then(|| Key::Namespace(namespace.clone())));
+            }
+            keys.push(Key::Parent(gateway));
+        }
+        _ => {}
+    }
+    keys
+}
+
+pub(super) fn route(cluster: &ClusterState, stages: &Stages, id: &ObjectId) -> Vec<Key> {
+    let (mut keys, namespace) = (vec![Key::Object(id.clone())], &id.key().namespace);
+    let references = cluster.gateway_object(id).and_then(|object| object.parents()).unwrap_or_default();
+    for parent_id in references.iter().filter_map(|reference| route::parent_id(namespace, reference)) {
+        if let Some(parent) = stages.gateway.parents.get(&parent_id) {
+            keys.extend(parent.fleet.clone().map(Key::Fleet));
+            let reads_labels = parent.listeners.iter().any(|listener| listener.namespaces.reads_labels());
+            keys.extend(reads_labels.then(|| Key::Namespace(namespace.clone())));
+        }
+        keys.push(Key::Parent(parent_id));
+    }
+    keys
+}
+
+pub(super) fn listeners(parent: &Parent) -> Vec<Key> {
+    let mut keys = Vec::new();
+    for secret in parent.secrets() {
+        keys.extend(grants(parent.id().key(), &secret));
+        keys.push(Key::Certificate(secret));
+    }
+    parent.ca_sources().for_each(|source| keys.extend(ca_source(&parent.gateway, source)));
+    keys.extend(parent.fleet.clone().filter(|_| parent.requested_ports().next().is_some()).map(Key::Ports));
+    keys
+}
+
+pub(super) fn parent_status(stages: &Stages, id: &ObjectId) -> Vec<Key> {
+    let entries = stages.gateway.resolved.get(id).into_iter().flat_map(|resolved| resolved.entries());
+    entries.map(|entry| Key::PortOwners(entry.host.clone())).chain([Key::Attached(id.clone())]).collect()
+}
+
+pub(super) fn route_output(route: &route::Route) -> Vec<Key> {
+    let mut keys = vec![Key::ExceededCaps(route.id.clone())];
+    for attachment in &route.attachments {
+        keys.extend(attachment.fleet.clone().map(Key::Fleet));
+        keys.extend(attachment.has_client_certificate.then(|| Key::ClientCertificate(attachment.gateway.clone())));
+    }
+    keys.extend(route.entries().into_iter().map(|entry| Key::PortOwners(entry.host)));
+    for service in route.services().into_iter().filter(|_| !route.attachments.is_empty()) {
+        keys.extend(grants(route.id.key(), &service));
+        keys.extend([Key::Backend(service.clone()), Key::TlsPolicies(service)]);
+    }
+    keys
+}
+
+pub(super) fn policy(cluster: &ClusterState, id: &ObjectId) -> Vec<Key> {
+    let sources = cluster.gateway_object(id).map(|policy| backend_tls::ca_sources(id, policy)).unwrap_or_default();
+    sources.into_iter().flat_map(|source| ca_source(id.key(), source)).chain([Key::Object(id.clone())]).collect()
+}
+
+pub(super) fn policy_status(cluster: &ClusterState, id: &ObjectId) -> Vec<Key> {
+    let targets = cluster.gateway_object(id).map(backend_tls::targets).unwrap_or_default();
+    let services = targets.into_iter().flat_map(|to| [Key::Backend(to.service.clone()), Key::TlsPolicies(to.service)]);
+    services.chain([Key::Attached(id.clone())]).collect()
+}
+
+fn grants(from: &NamespacedName, to: &NamespacedName) -> Option<Key> {
+    (from.namespace != to.namespace).then(|| Key::grants(&from.namespace, &to.namespace))
+}
+
+fn ca_source(from: &NamespacedName, source: CaSource) -> impl Iterator<Item = Key> + use<> {
+    let (grants, key) = match source {
+        CaSource::ConfigMap(name) => (grants(from, &name), Key::ConfigMap(name)),
+        CaSource::Secret(name) => (grants(from, &name), Key::Files(name)),
+    };
+    grants.into_iter().chain([key])
+}

@@ -1,0 +1,99 @@
+//! The results of the Gateway API's units, and the indexes that are built from them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::cluster::FleetName;
+use crate::collections::{SmallMap, Table};
+use crate::gateway::backend_tls::{TlsPolicies, TlsPolicy};
+use crate::gateway::host::ListenerHosts;
+use crate::gateway::parent::Parent;
+use crate::gateway::parent::resolve::Resolved;
+use crate::gateway::route::Route;
+use crate::gateway::route::output::RouteOutput;
+use crate::model::HostKey;
+use crate::objects::{FleetProtocol, NamespacedName, ObjectId};
+use crate::tenancy::caps::Tenant;
+use crate::tenancy::port_claims::{Claim, PortClaimIndex};
+use crate::tenancy::port_owner::PortOwner;
+
+/// The listeners that ask for a port, oldest first.
+type PortRequests = SmallMap<(Claim, usize), FleetProtocol>;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct GatewayStages {
+    pub(crate) parents: Table<ObjectId, Arc<Parent>>,
+    pub(crate) resolved: Table<ObjectId, Arc<Resolved>>,
+    pub(crate) routes: Table<ObjectId, Arc<Route>>,
+    pub(crate) outputs: Table<ObjectId, Arc<RouteOutput>>,
+    pub(crate) policies: Table<NamespacedName, Arc<TlsPolicy>>,
+    /// By Service.
+    pub(crate) policies_of: Table<NamespacedName, TlsPolicies>,
+    port_requests: Table<FleetName, SmallMap<u16, PortRequests>>,
+    /// The routes of namespaces with caps, by [`Route::age`].
+    pub(crate) admission: Table<Tenant, SmallMap<(i64, ObjectId), Arc<Route>>>,
+    pub(crate) exceeded_caps: Table<ObjectId, SmallMap<FleetName, String>>,
+    pub(crate) claims: PortClaimIndex,
+    /// Only hosts that the Gateway API claims have an entry.
+    pub(crate) owners: Table<HostKey, SmallMap<u16, PortOwner>>,
+    pub(crate) hosts: Table<HostKey, ListenerHosts>,
+    /// The number of accepted routes, by parent and listener.
+    pub(crate) attached_routes: Table<ObjectId, SmallMap<usize, u32>>,
+    /// The accepted ListenerSets of each Gateway.
+    pub(crate) attached_sets: Table<ObjectId, BTreeSet<ObjectId>>,
+    /// The number of routes through which each policy affects a Gateway.
+    pub(crate) ancestors: Table<NamespacedName, SmallMap<NamespacedName, u32>>,
+}
+
+impl GatewayStages {
+    /// Returns the ports that are opened on request, each with the protocol of its oldest listener.
+    pub(crate) fn requested_ports(&self, fleet: &FleetName) -> BTreeMap<u16, FleetProtocol> {
+        let ports = self.port_requests.get(fleet).into_iter().flat_map(SmallMap::iter);
+        ports.filter_map(|(port, requests)| Some((*port, *requests.first()?.1))).collect()
+    }
+
+    /// Adds or removes the port requests of a parent.
+    pub(crate) fn index_ports(&mut self, parent: &Parent, add: bool) {
+        let Some(fleet) = &parent.fleet else { return };
+        for (port, index, protocol) in parent.requested_ports() {
+            let (ports, key) = (self.port_requests.or_default(fleet), (parent.claim.clone(), index));
+            if add {
+                ports.or_default(port).insert(key, protocol);
+            } else {
+                ports.remove_nested(&port, &key);
+            }
+            if ports.is_empty() {
+                self.port_requests.remove(fleet);
+            }
+        }
+    }
+
+    /// Adds or removes a route in the admission queues of its namespace.
+    pub(crate) fn index_admission(&mut self, route: &Arc<Route>, add: bool) {
+        for tenant in &route.capped {
+            if add {
+                self.admission.or_default(tenant).insert(route.age(), Arc::clone(route));
+            } else {
+                self.admission.remove_nested(tenant, &route.age());
+                self.exceeded_caps.remove_nested(&route.id, &tenant.fleet);
+            }
+        }
+    }
+
+    /// Adds or removes a policy under its Services.
+    pub(crate) fn index_policy(&mut self, policy: &Arc<TlsPolicy>, add: bool) {
+        for target in &policy.targets {
+            if add {
+                self.policies_of.or_default(&target.service).insert(policy.age(), Arc::clone(policy));
+            } else {
+                self.policies_of.remove_nested(&target.service, &policy.age());
+            }
+        }
+    }
+
+    /// Adds or removes a route in the counts of its listeners and policies.
+    pub(crate) fn count_route(&mut self, output: &RouteOutput, add: bool) {
+        output.attached.iter().for_each(|(parent, index)| self.attached_routes.count(parent, index, add));
+        output.ancestors.iter().for_each(|(policy, gateway)| self.ancestors.count(policy, gateway, add));
+    }
+}

@@ -1,0 +1,151 @@
+//! The view runs the units of the Gateway API and gives them their reads.
+
+use std::sync::Arc;
+
+use gateway_types::ReferenceGrantSpec;
+
+use super::{Key, View};
+use crate::cluster::{FleetName, Settings};
+use crate::collections::SmallMap;
+use crate::gateway::backend_tls::{self, TlsPolicies, TlsPolicy, TlsPolicyView};
+use crate::gateway::class::GatewayClassView;
+use crate::gateway::fleet::GatewayFleet;
+use crate::gateway::grant::GrantView;
+use crate::gateway::parent::resolve::{self, PortView, Resolved};
+use crate::gateway::parent::status::{self, AttachedView, OwnerView};
+use crate::gateway::parent::{self, Parent, ParentView};
+use crate::gateway::route::backend::ClientCertificate;
+use crate::gateway::route::output::{self, RouteOutput, RouteView};
+use crate::gateway::route::{self, Route};
+use crate::model::{Draft, HostKey};
+use crate::objects::{FleetProtocol, GatewayObject, NamespacedName, ObjectId, StringMap};
+use crate::tenancy::port_owner::PortOwner;
+
+/// Each function returns `None` if its object is missing or does not belong to this controller.
+impl View<'_> {
+    fn object(&self, id: &ObjectId) -> Option<&GatewayObject> {
+        self.reads(|| Key::Object(id.clone()));
+        self.cluster.gateway_object(id)
+    }
+
+    pub(crate) fn parse_parent(&self, id: &ObjectId) -> Option<Arc<Parent>> {
+        parent::parse(self, id, self.object(id)?).map(Arc::new)
+    }
+
+    pub(crate) fn attach_route(&self, id: &ObjectId) -> Option<Arc<Route>> {
+        self.reads(|| Key::Object(id.clone()));
+        route::attach(self, id, self.cluster.object(id)?).map(Arc::new)
+    }
+
+    pub(crate) fn resolve_parent(&self, id: &ObjectId) -> Option<Arc<Resolved>> {
+        Some(Arc::new(resolve::resolve(self, self.stages.gateway.parents.get(id)?)))
+    }
+
+    pub(crate) fn resolve_policy(&self, id: &ObjectId) -> Option<Arc<TlsPolicy>> {
+        backend_tls::resolve(self, id, self.object(id)?).map(Arc::new)
+    }
+
+    pub(crate) fn route_output(&self, id: &ObjectId) -> Option<Arc<RouteOutput>> {
+        output::output(self, self.stages.gateway.routes.get(id)?).map(Arc::new)
+    }
+
+    pub(crate) fn parent_draft(&self, id: &ObjectId) -> Option<Arc<Draft>> {
+        Some(status::draft(self, self.stages.gateway.parents.get(id)?, self.stages.gateway.resolved.get(id)?))
+    }
+
+    /// In a cluster, a policy belongs to this controller only while one of its routes uses a Service of the policy.
+    pub(crate) fn policy_draft(&self, id: &ObjectId) -> Option<Arc<Draft>> {
+        self.reads(|| Key::Attached(id.clone()));
+        let gateways = self.stages.gateway.ancestors.get(id.key());
+        let policy = self.stages.gateway.policies.get(id.key())?;
+        let is_ours = gateways.is_some() || self.cluster.settings().builtin_classes;
+        is_ours.then(|| backend_tls::draft(self, policy, gateways.into_iter().flat_map(SmallMap::keys)))
+    }
+}
+
+impl GatewayClassView for View<'_> {
+    fn controller_settings(&self) -> &Settings {
+        self.cluster.settings()
+    }
+
+    fn gateway_class(&self, name: &str) -> Option<&GatewayObject> {
+        self.reads(|| Key::GatewayClass(name.into()));
+        self.cluster.gateway_class(name)
+    }
+
+    fn gateway_fleet(&self, name: &FleetName) -> Option<&GatewayFleet> {
+        self.fleet_state(name)?.gateway()
+    }
+}
+
+impl ParentView for View<'_> {
+    fn parent(&self, id: &ObjectId) -> Option<&Parent> {
+        self.reads(|| Key::Parent(id.clone()));
+        self.stages.gateway.parents.get(id).map(Arc::as_ref)
+    }
+
+    fn namespace_labels(&self, name: &str) -> Option<StringMap> {
+        self.reads(|| Key::Namespace(name.into()));
+        // A manifest directory need not declare its Namespaces.
+        let implicit = || self.cluster.settings().builtin_classes.then(StringMap::default);
+        self.cluster.namespace(name).map(|namespace| namespace.metadata.labels.clone()).or_else(implicit)
+    }
+
+    fn fleet_addresses(&self, fleet: &FleetName) -> Vec<String> {
+        self.cluster.address_sources(fleet).for_each(|source| self.reads(|| Key::Addresses(source)));
+        self.cluster.fleet_addresses(fleet).and_then(Result::ok).unwrap_or_default()
+    }
+}
+
+impl GrantView for View<'_> {
+    fn grants(&self, from: &str, to: &str) -> Vec<&ReferenceGrantSpec> {
+        self.reads(|| Key::grants(from, to));
+        self.cluster.grants(from, to)
+    }
+}
+
+impl PortView for View<'_> {
+    fn requested_protocol(&self, fleet: &FleetName, port: u16) -> Option<FleetProtocol> {
+        self.reads(|| Key::Ports(fleet.clone()));
+        self.stages.gateway.requested_ports(fleet).get(&port).copied()
+    }
+}
+
+impl TlsPolicyView for View<'_> {
+    fn tls_policies(&self, service: &NamespacedName) -> Option<&TlsPolicies> {
+        self.reads(|| Key::TlsPolicies(service.clone()));
+        self.stages.gateway.policies_of.get(service)
+    }
+}
+
+impl OwnerView for View<'_> {
+    fn port_owner(&self, host: &HostKey, port: u16) -> Option<&PortOwner> {
+        self.reads(|| Key::PortOwners(host.clone()));
+        self.stages.gateway.owners.get(host)?.get(&port)
+    }
+}
+
+impl AttachedView for View<'_> {
+    fn attached_routes(&self, parent: &ObjectId, listener: usize) -> u32 {
+        self.reads(|| Key::Attached(parent.clone()));
+        self.stages.gateway.attached_routes.get(parent).and_then(|counts| counts.get(&listener)).map_or(0, |n| *n)
+    }
+
+    fn attached_listener_sets(&self, gateway: &ObjectId) -> u32 {
+        self.reads(|| Key::Attached(gateway.clone()));
+        self.stages.gateway.attached_sets.get(gateway).map_or(0, |sets| u32::try_from(sets.len()).unwrap_or(u32::MAX))
+    }
+}
+
+impl RouteView for View<'_> {
+    fn client_certificate(&self, gateway: &NamespacedName) -> ClientCertificate {
+        self.reads(|| Key::ClientCertificate(gateway.clone()));
+        let resolved = self.stages.gateway.resolved.get(&ObjectId::new("Gateway", gateway.clone()))?;
+        resolved.client_certificate.clone().map(Result::ok)
+    }
+
+    fn exceeded_cap(&self, route: &ObjectId, fleet: &FleetName) -> Option<&str> {
+        self.reads(|| Key::ExceededCaps(route.clone()));
+        self.stages.gateway.exceeded_caps.get(route)?.get(fleet).map(String::as_str)
+    }
+}

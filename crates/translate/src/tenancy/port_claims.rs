@@ -1,0 +1,156 @@
+//! This index lists the claims of listeners and routes for each port of each host, best first.
+
+use std::sync::Arc;
+
+use config::{CertificateName, ClientAuth, Domain};
+use gateway_types::FrontendValidation;
+
+use crate::collections::{SmallMap, SmallSet, Table};
+use crate::model::{Claimant, HostKey, SecretFile};
+use crate::objects::{NamespacedName, ObjectId};
+
+/// The kind of a claim. Among claims of the same age, the first variant wins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ClaimKind {
+    Ingress,
+    Gateway,
+    ListenerSet,
+    Route,
+}
+
+/// A claim of either input for a host on one port. The best claim sorts first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Claim {
+    /// See [`Claimant::weak`].
+    weak: bool,
+    /// The creation time of the object or, if that is later, of what it attaches to. Otherwise a new Gateway could take
+    /// a host by means of an old route.
+    since: i64,
+    pub(crate) kind: ClaimKind,
+    created: i64,
+    pub(crate) source: ObjectId,
+}
+
+impl Claim {
+    pub(crate) fn of_ingress(claimant: &Claimant) -> Claim {
+        let (weak, created, source) =
+            (claimant.weak, claimant.created, ObjectId::new("Ingress", claimant.source.clone()));
+        Claim { weak, since: created, kind: ClaimKind::Ingress, created, source }
+    }
+
+    pub(crate) fn of_gateway(source: ObjectId, created: i64) -> Claim {
+        Claim { weak: false, since: created, kind: ClaimKind::Gateway, created, source }
+    }
+
+    /// Returns the claim of an object that attaches to the source of this one.
+    pub(crate) fn attached(&self, kind: ClaimKind, source: ObjectId, created: i64) -> Claim {
+        Claim { weak: false, since: self.since.max(created), kind, created, source }
+    }
+
+    pub(crate) fn namespace(&self) -> &str {
+        &self.source.key().namespace
+    }
+}
+
+/// Identifies a listener of a Gateway or ListenerSet.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ListenerId {
+    pub(crate) parent: ObjectId,
+    /// The position in `spec.listeners`.
+    pub(crate) index: usize,
+    /// The parent itself, or the Gateway that it attaches to.
+    pub(crate) gateway: NamespacedName,
+}
+
+impl ListenerId {
+    pub(crate) fn namespace(&self) -> &str {
+        &self.parent.key().namespace
+    }
+}
+
+/// What a listener brings to its host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ListenerClaim {
+    pub(crate) is_https: bool,
+    /// Whether the listener may serve requests. An invalid listener keeps its claim.
+    pub(crate) is_valid: bool,
+    /// The client certificate settings as declared, with explicit namespaces. Listeners share a host only if these are
+    /// equal, so that breaking a CA does not change which of them do.
+    pub(crate) validation: Option<Arc<FrontendValidation>>,
+    pub(crate) client_auth: Option<(ClientAuth, SecretFile)>,
+    pub(crate) certificates: Vec<CertificateName>,
+}
+
+/// The claims of the Gateway API for one host on one port.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PortClaims {
+    /// The listeners that have exactly this hostname.
+    pub(crate) listeners: SmallMap<(Claim, ListenerId), ListenerClaim>,
+    /// The routes that serve exactly this hostname, by their listener and its hostname.
+    pub(crate) routes: SmallMap<(ListenerId, Domain), SmallSet<Claim>>,
+}
+
+impl PortClaims {
+    /// Returns the objects with a claim, possibly more than once.
+    pub(crate) fn claims(&self) -> impl Iterator<Item = &Claim> {
+        self.listeners.keys().map(|(claim, _)| claim).chain(self.routes.values().flat_map(SmallSet::keys))
+    }
+}
+
+/// One entry of the index.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PortEntry {
+    pub(crate) host: HostKey,
+    /// The port that the proxies listen on.
+    pub(crate) port: u16,
+    pub(crate) claim: Claim,
+    pub(crate) listener: ListenerId,
+    pub(crate) claimed_by: ClaimedBy,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ClaimedBy {
+    Listener(Box<ListenerClaim>),
+    /// A route, on a listener with this hostname.
+    Route(Domain),
+}
+
+/// The claims for all hosts, by port.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PortClaimIndex(Table<HostKey, SmallMap<u16, PortClaims>>);
+
+impl PortClaimIndex {
+    pub(crate) fn get(&self, host: &HostKey) -> Option<&SmallMap<u16, PortClaims>> {
+        self.0.get(host)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.len() == 0
+    }
+
+    /// Returns all claimed hosts, sorted.
+    pub(crate) fn host_keys(&self) -> impl Iterator<Item = &HostKey> {
+        self.0.sorted().into_iter().map(|(key, _)| key)
+    }
+
+    pub(crate) fn add(&mut self, entry: &PortEntry) {
+        let PortEntry { host, port, claim, listener, claimed_by } = entry.clone();
+        let claims = self.0.or_default(&host).or_default(port);
+        match claimed_by {
+            ClaimedBy::Listener(value) => drop(claims.listeners.insert((claim, listener), *value)),
+            ClaimedBy::Route(domain) => drop(claims.routes.or_default((listener, domain)).insert(claim, ())),
+        }
+    }
+
+    pub(crate) fn remove(&mut self, entry: &PortEntry) {
+        let PortEntry { host, port, claim, listener, claimed_by } = entry.clone();
+        let Some(claims) = self.0.get_mut(&host).and_then(|ports| ports.get_mut(&port)) else { return };
+        match claimed_by {
+            ClaimedBy::Listener(_) => drop(claims.listeners.remove(&(claim, listener))),
+            ClaimedBy::Route(domain) => claims.routes.remove_nested(&(listener, domain), &claim),
+        }
+        if claims.listeners.is_empty() && claims.routes.is_empty() {
+            self.0.remove_nested(&host, &port);
+        }
+    }
+}

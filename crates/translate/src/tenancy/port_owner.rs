@@ -1,0 +1,211 @@
+//! The oldest claim of either input owns a host on a port (ADR 0069).
+//!
+//! [`super::owner`] first decides among Ingresses. Its winner competes here with listeners and routes.
+
+use std::fmt;
+
+use config::Domain;
+
+use super::port_claims::{Claim, ClaimKind, ListenerClaim, ListenerId, PortClaims};
+use crate::collections::SmallMap;
+use crate::objects::ObjectId;
+
+/// Who serves a host on one port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PortOwner {
+    /// The winning claim.
+    pub(crate) claim: Claim,
+    /// Set if the winning claim is for this wildcard, which covers the host.
+    pub(crate) covered_by: Option<Domain>,
+    /// The result for every listener that claims the host, itself or through a route.
+    pub(crate) listeners: SmallMap<ListenerId, Verdict>,
+    /// The oldest route on a winning listener. Only routes of its kind are served.
+    pub(crate) first_route: Option<ObjectId>,
+    /// Whether only the namespace of `first_route` is served. Otherwise the listener delegates the host.
+    pub(crate) is_exclusive: bool,
+}
+
+/// Whether a listener serves a host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Serves,
+    /// The listener is invalid. Its routes keep their claims and return 503.
+    Invalid,
+    /// As `Invalid`, because this older object validates client certificates differently.
+    Incompatible(ObjectId),
+    /// A more specific listener of the same owner takes the requests (Gateway API, listener isolation).
+    Isolated(Domain),
+    Lost(Conflict),
+}
+
+impl Verdict {
+    /// Returns whether the routes of the listener are sent to the proxies.
+    pub(crate) fn holds_host(&self) -> bool {
+        matches!(self, Verdict::Serves | Verdict::Invalid | Verdict::Incompatible(_))
+    }
+}
+
+/// The claim that won against another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Conflict {
+    pub(crate) winner: ObjectId,
+    pub(crate) wildcard: Option<Domain>,
+}
+
+impl fmt::Display for Conflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} claims ", self.winner.kind(), self.winner.key())?;
+        match &self.wildcard {
+            Some(wildcard) => write!(f, "{}, which covers it,", wildcard.as_str().replace("**", "*"))?,
+            None => f.write_str("it")?,
+        }
+        f.write_str(" and is older or sorts first")
+    }
+}
+
+impl PortOwner {
+    /// Returns the owner of a wildcard that only Ingresses claim.
+    pub(crate) fn of_ingress(claim: Claim) -> PortOwner {
+        PortOwner { claim, covered_by: None, listeners: SmallMap::default(), first_route: None, is_exclusive: false }
+    }
+
+    pub(crate) fn conflict(&self) -> Conflict {
+        Conflict { winner: self.claim.source.clone(), wildcard: self.covered_by.clone() }
+    }
+
+    pub(crate) fn is_ingress(&self) -> bool {
+        self.covered_by.is_none() && self.claim.kind == ClaimKind::Ingress
+    }
+
+    pub(crate) fn is_listener(&self) -> bool {
+        self.covered_by.is_none() && matches!(self.claim.kind, ClaimKind::Gateway | ClaimKind::ListenerSet)
+    }
+
+    /// Returns whether the owner of this wildcard owns the names below it. A delegated route does not.
+    fn covers(&self) -> bool {
+        self.covered_by.is_none() && (self.claim.kind != ClaimKind::Route || self.is_exclusive)
+    }
+}
+
+/// The claims for one host on one port, and what decides between them.
+pub(crate) struct Contest<'a> {
+    pub(crate) domain: &'a Domain,
+    pub(crate) ingress: Option<Claim>,
+    pub(crate) claims: &'a PortClaims,
+    /// The owners of the wildcards that cover the host, most specific first, including `*`.
+    pub(crate) wildcards: Vec<(&'a Domain, &'a PortOwner)>,
+    /// `crossNamespacePaths`, which lifts the rules between namespaces within one input.
+    pub(crate) shares_hosts: bool,
+    /// Whether the fleet's `globalAuth.url` names the host. A route that took its path could admit every request.
+    pub(crate) is_auth_host: bool,
+}
+
+impl Contest<'_> {
+    /// Returns `None` if nothing that could be served claims the host.
+    pub(crate) fn decide(&self) -> Option<PortOwner> {
+        let inherited: Vec<_> = self.claims.routes.keys().filter_map(|key| Some((key, self.inherited(key)?))).collect();
+        let competing = inherited.iter().filter(|(_, verdict)| verdict.holds_host());
+        let routes = competing.filter_map(|(key, _)| {
+            let mut claims = self.claims.routes.get(key)?.keys().peekable();
+            let oldest = *claims.peek()?;
+            let uncovered = claims.find(|claim| self.cover(claim, claim.namespace(), key.0.namespace()).is_none());
+            Some((uncovered.unwrap_or(oldest), key.0.namespace(), Some(*key)))
+        });
+        let listeners = self.claims.listeners.keys().map(|(claim, id)| (claim, &*id.gateway.namespace, None));
+        let all = self.ingress.iter().map(|claim| (claim, "", None)).chain(listeners).chain(routes);
+        let covered = all.map(|(claim, sponsor, key)| (self.cover(claim, claim.namespace(), sponsor), claim, key));
+        let (cover, claim, route) = covered.min_by_key(|(cover, claim, _)| (cover.is_some(), *claim))?;
+
+        let mut owner = PortOwner::of_ingress(claim.clone());
+        if let Some((wildcard, above)) = cover {
+            (owner.claim, owner.covered_by) = (above.claim.clone(), Some(wildcard.clone()));
+        } else if let Some(listener) = route.and_then(|(listener, _)| self.successor(claim, listener)) {
+            owner.claim = listener.clone();
+        }
+        let first_listener = self.claims.listeners.iter().find(|((claim, _), _)| *claim == owner.claim);
+        self.decide_listeners(&mut owner, first_listener.map(|(_, listener)| listener));
+        for ((listener, host), verdict) in &inherited {
+            let verdict = match route {
+                _ if !verdict.holds_host() => verdict.clone(),
+                _ if self.isolates(&owner, listener) => Verdict::Isolated(self.domain.clone()),
+                Some((_, winning)) if owner.claim == *claim && winning == host => verdict.clone(),
+                _ => Verdict::Lost(owner.conflict()),
+            };
+            owner.listeners.insert(listener.clone(), verdict);
+        }
+        self.decide_routes(&mut owner, route.map(|(listener, _)| listener));
+        Some(owner)
+    }
+
+    /// Returns the verdict of a wider listener for this host, before other claims for it are considered.
+    fn inherited(&self, (listener, host): &(ListenerId, Domain)) -> Option<Verdict> {
+        let at = self.wildcards.iter().position(|(wildcard, _)| *wildcard == host)?;
+        let verdict = self.wildcards[at].1.listeners.get(listener)?;
+        let between = self.wildcards[..at].iter().find(|(_, owner)| self.isolates(owner, listener));
+        let isolated = between.filter(|_| verdict.holds_host());
+        Some(isolated.map_or_else(|| verdict.clone(), |(wildcard, _)| Verdict::Isolated((*wildcard).clone())))
+    }
+
+    /// Returns whether `owner` is a listener that takes its names from the routes of a wider `listener`.
+    fn isolates(&self, owner: &PortOwner, listener: &ListenerId) -> bool {
+        let is_sibling = |other: &ListenerId| other.parent == owner.claim.source && other.gateway == listener.gateway;
+        let is_same_owner = owner.claim.namespace() == listener.namespace() || owner.listeners.keys().any(is_sibling);
+        owner.is_listener() && is_same_owner
+    }
+
+    /// Returns the wildcard that keeps `claim` from the host: an older one of another namespace. The namespace
+    /// `sponsor` has admitted the claim, so its listeners do not.
+    fn cover(&self, claim: &Claim, namespace: &str, sponsor: &str) -> Option<(&Domain, &PortOwner)> {
+        let is_ingress = |claim: &Claim| claim.kind == ClaimKind::Ingress;
+        let is_own = |owner: &PortOwner| {
+            owner.claim.namespace() == namespace
+                || (owner.is_listener() && owner.claim.namespace() == sponsor)
+                || (self.shares_hosts && is_ingress(&owner.claim) == is_ingress(claim))
+        };
+        let wildcards = self.wildcards.iter().filter(|(wildcard, owner)| !wildcard.is_any() && owner.covers());
+        wildcards.take_while(|(_, owner)| !is_own(owner)).find(|(_, owner)| owner.claim < *claim).copied()
+    }
+
+    /// Returns a listener for this hostname that replaces a winning route, because it has the same owner.
+    fn successor(&self, route: &Claim, listener: &ListenerId) -> Option<&Claim> {
+        let same_owner = |namespace| [route.namespace(), listener.namespace()].contains(&namespace);
+        self.claims.listeners.keys().map(|(claim, _)| claim).find(|claim| same_owner(claim.namespace()))
+    }
+
+    /// Merges the listeners of the owner, at most one per Gateway. `first` is the winning one.
+    fn decide_listeners(&self, owner: &mut PortOwner, first: Option<&ListenerClaim>) {
+        let mut merged: Vec<&ListenerId> = Vec::new();
+        for ((claim, id), listener) in self.claims.listeners.iter() {
+            let same_owner = self.shares_hosts || claim.namespace() == owner.claim.namespace();
+            let sibling = merged.iter().find(|other| other.gateway == id.gateway);
+            let verdict = match (first.filter(|_| same_owner && owner.is_listener()), sibling) {
+                (None, _) => Verdict::Lost(owner.conflict()),
+                (_, Some(sibling)) => Verdict::Lost(Conflict { winner: sibling.parent.clone(), wildcard: None }),
+                (Some(first), _) if first.validation != listener.validation => {
+                    Verdict::Incompatible(owner.claim.source.clone())
+                }
+                _ if listener.is_valid => Verdict::Serves,
+                _ => Verdict::Invalid,
+            };
+            if verdict.holds_host() {
+                merged.push(id);
+            }
+            owner.listeners.insert(id.clone(), verdict);
+        }
+    }
+
+    /// Decides which routes share the host. `listener` is that of the best route.
+    fn decide_routes(&self, owner: &mut PortOwner, listener: Option<&ListenerId>) {
+        let holds = |listener| owner.listeners.get(listener).is_some_and(Verdict::holds_host);
+        let held = self.claims.routes.iter().filter(|((listener, _), _)| holds(listener));
+        let Some((oldest, host)) = held.filter_map(|((_, host), claims)| Some((claims.keys().next()?, host))).min()
+        else {
+            return;
+        };
+        let route = listener.filter(|_| owner.claim.kind == ClaimKind::Route);
+        // A route that passes a wildcard only because it is in the same namespace must not open the host to others.
+        let is_covered = route.is_some_and(|listener| self.cover(&owner.claim, "", listener.namespace()).is_some());
+        owner.first_route = Some(if route.is_some() { &owner.claim } else { oldest }.source.clone());
+        owner.is_exclusive = is_covered || self.is_auth_host || (host.is_any() && !self.shares_hosts);
+    }
+}

@@ -1,0 +1,283 @@
+//! In random clusters with both Ingresses and the Gateway API, the engine matches the full translation and the
+//! guarantees of `docs/guides/tenancy.md` hold.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use testkit::Rng;
+use translate::{Change, ClusterState, Engine, Settings, Translation, translate};
+
+use crate::fail_closed::{self, REQUEST_PATHS, requests};
+use crate::support::gateway_api::{self, NAMESPACES, manifest};
+use crate::support::proxy::{INTRUDER, Outcome, Proxy, Request, Response};
+use crate::support::{assert_consistent, object, shared_hosts};
+
+const INGRESS_HOSTS: [&str; 6] = ["h.x.io", "g.x.io", "www.h.x.io", "*.x.io", "*.h.x.io", ""];
+
+/// The objects of a cluster, by `Kind/namespace/name`.
+struct Cluster(BTreeMap<String, Value>);
+
+impl Cluster {
+    fn random(rng: &mut Rng) -> Cluster {
+        let mut cluster = Cluster(BTreeMap::new());
+        for mut value in ["a", "b", "c", INTRUDER].into_iter().flat_map(fail_closed::referenced) {
+            if value["kind"] == "ConfigMap" {
+                value["data"] = json!({"ca.crt": ca(&value)});
+            }
+            cluster.put(value);
+        }
+        cluster.put(shared_hosts::fleet(&json!({"crossNamespacePaths": rng.one_in(5)})));
+        ["a", "b"].into_iter().for_each(|from| drop(cluster.put(gateway_api::grant(from))));
+        let kinds = [
+            ("Gateway", 1 + rng.index(3)),
+            ("ListenerSet", rng.index(2)),
+            ("Route", 2 + rng.index(5)),
+            ("Ingress", rng.index(3)),
+        ];
+        for (kind, i) in kinds.into_iter().flat_map(|(kind, count)| (0..count).map(move |i| (kind, i))) {
+            let (namespace, created) = (*rng.pick(&NAMESPACES), rng.index(5));
+            cluster.put(cluster.generate(rng, kind, namespace, &format!("n{i}"), created));
+        }
+        cluster
+    }
+
+    fn put(&mut self, value: Value) -> Change {
+        let object = object(value.clone());
+        self.0.insert(object.id().to_string(), value);
+        Change::Put(object)
+    }
+
+    fn of_kinds(&self, kinds: &[&str]) -> Vec<&Value> {
+        self.0.values().filter(|value| kinds.iter().any(|kind| value["kind"] == *kind)).collect()
+    }
+
+    fn pick(&self, rng: &mut Rng, kinds: &[&str]) -> Option<Value> {
+        Some(self.of_kinds(kinds)).filter(|all| !all.is_empty()).map(|all| (*rng.pick(&all)).clone())
+    }
+
+    fn generate(&self, rng: &mut Rng, kind: &str, namespace: &str, name: &str, created: usize) -> Value {
+        let (gateways, parents) = (self.of_kinds(&["Gateway"]), self.of_kinds(&["Gateway", "ListenerSet"]));
+        match kind {
+            "Ingress" => fail_closed::ingress(rng, &INGRESS_HOSTS, namespace, name, created),
+            "Policy" => gateway_api::tls_policy(rng, namespace, name, created),
+            "ListenerSet" if !gateways.is_empty() => {
+                gateway_api::listener_set(rng, &gateways, namespace, name, created)
+            }
+            "Route" if !parents.is_empty() => gateway_api::route(rng, &parents, namespace, name, created),
+            _ => gateway_api::gateway(rng, namespace, name, created),
+        }
+    }
+
+    fn delete(&mut self, value: Value) -> Change {
+        let object = object(value);
+        self.0.remove(&object.id().to_string());
+        Change::Delete(object.reference())
+    }
+
+    /// Makes one random change that the guarantee covers.
+    fn disturb(&mut self, rng: &mut Rng) -> Option<Change> {
+        Some(match rng.index(12) {
+            0 | 1 => self.delete(self.pick(rng, &["Secret", "Service", "ConfigMap", "ReferenceGrant"])?),
+            2 => {
+                let mut value = self.pick(rng, &["Secret", "ConfigMap"])?;
+                let field = if value["kind"] == "Secret" { "stringData" } else { "data" };
+                value[field] = json!({"tls.crt": "x", "tls.key": "x", "ca.crt": "x"});
+                self.put(value)
+            }
+            3..=5 => {
+                let mut value = self.pick(rng, &["Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "Ingress"])?;
+                if value["kind"] == "Ingress" {
+                    fail_closed::refuse(rng, &mut value);
+                } else {
+                    gateway_api::refuse(rng, &mut value);
+                }
+                self.put(value)
+            }
+            6 => {
+                let mut fleet = self.0.get("ProxyFleet/scalws/default")?.clone();
+                let cap = json!({*rng.pick(&["hosts", "routes", "pools"]): 1 + rng.index(2)});
+                fleet["spec"]["ingress"]["tenancy"]["namespaceCaps"][*rng.pick(&NAMESPACES)] = cap;
+                self.put(fleet)
+            }
+            _ => {
+                let kind = *rng.pick(&["Ingress", "Route", "Route", "Gateway", "ListenerSet"]);
+                let name = format!("new{}", rng.index(1_000_000));
+                self.put(self.generate(rng, kind, INTRUDER, &name, 9))
+            }
+        })
+    }
+
+    /// Makes any change.
+    fn change(&mut self, rng: &mut Rng) -> Option<Change> {
+        let (namespace, name, created) = (*rng.pick(&NAMESPACES), format!("n{}", rng.index(4)), rng.index(5));
+        let value = match rng.index(24) {
+            0..=4 => return self.disturb(rng),
+            5..=7 => {
+                let kinds = [
+                    "Gateway",
+                    "ListenerSet",
+                    "HTTPRoute",
+                    "Ingress",
+                    "BackendTLSPolicy",
+                    "GatewayClass",
+                    "Namespace",
+                    "ProxyFleet",
+                ];
+                return Some(self.delete(self.pick(rng, &kinds)?));
+            }
+            8 => rng.pick(&fail_closed::referenced(namespace)).clone(),
+            9 => gateway_api::grant(namespace),
+            10 => {
+                json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": {"team": rng.pick(&["red", "blue"])}}})
+            }
+            11 => {
+                let fleet = json!({"group": "scalws.io", "kind": "ProxyFleet", "namespace": "scalws", "name": rng.pick(&["default", "second"])});
+                let spec = json!({"controllerName": gateway_types::GATEWAY_CONTROLLER, "parametersRef": fleet});
+                manifest("GatewayClass", "", if rng.one_in(2) { "scalws" } else { "other" }, 0, spec)
+            }
+            12 | 13 => fleet(rng),
+            14 => {
+                let mut gateway = self.pick(rng, &["Gateway"])?;
+                gateway["spec"]["gatewayClassName"] = json!(rng.pick(&["scalws", "other"]));
+                gateway["spec"]["addresses"] =
+                    if rng.one_in(2) { json!([{"value": "192.0.2.1"}]) } else { Value::Null };
+                gateway
+            }
+            15 => {
+                let spec = json!({"ports": [{"port": 80}], "clusterIP": rng.pick(&["192.0.2.1", "192.0.2.2"])});
+                json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "scalws", "name": "edge"}, "spec": spec})
+            }
+            _ => {
+                let kind = *rng.pick(&[
+                    "Ingress",
+                    "Ingress",
+                    "Route",
+                    "Route",
+                    "Route",
+                    "Gateway",
+                    "ListenerSet",
+                    "Policy",
+                    "Policy",
+                ]);
+                self.generate(rng, kind, namespace, &name, created)
+            }
+        };
+        Some(self.put(value))
+    }
+
+    fn changes(&self) -> Vec<Change> {
+        self.0.values().map(|value| Change::Put(object(value.clone()))).collect()
+    }
+
+    fn describe(&self) -> String {
+        let kinds = ["Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "Ingress", "ProxyFleet"];
+        let lines = self
+            .of_kinds(&kinds)
+            .into_iter()
+            .map(|one| format!("{} {} {}\n", one["kind"], one["metadata"], one["spec"]));
+        lines.collect::<String>().replace('"', "")
+    }
+}
+
+/// Returns the CA of the Secret with the same name as a ConfigMap.
+fn ca(config_map: &Value) -> Value {
+    let is_twin = |one: &Value| one["kind"] == "Secret" && one["metadata"]["name"] == config_map["metadata"]["name"];
+    fail_closed::referenced("a").into_iter().find(is_twin).unwrap()["stringData"]["ca.crt"].clone()
+}
+
+fn fleet(rng: &mut Rng) -> Value {
+    let mut fleet = shared_hosts::fleet(&json!({"crossNamespacePaths": rng.one_in(3)}));
+    fleet["metadata"]["name"] = json!(rng.pick(&["default", "default", "second"]));
+    let listener = |port, protocol| json!({"name": "x", "port": port, "protocol": protocol});
+    let options = [
+        (
+            "/spec",
+            "extraPorts",
+            json!([{"port": 9000, "containerPort": 9001, "protocol": rng.pick(&["HTTP", "HTTPS"])}]),
+        ),
+        ("/spec", "serviceName", json!("edge")),
+        ("/spec", "listeners", json!([listener(8080, "HTTP"), listener(*rng.pick(&[8443, 8443, 8080]), "HTTPS")])),
+        ("/spec/ingress", "defaultBackend", json!({"service": "edge"})),
+        ("/spec/ingress", "blockedSources", json!([rng.pick(&["10.0.0.0/8", "10.0.0.0/8", "invalid"])])),
+        ("/spec/ingress/tenancy", "caps", json!({"routes": 3})),
+    ];
+    for (at, field, value) in options.into_iter().filter(|_| rng.one_in(3)) {
+        fleet.pointer_mut(at).unwrap()[field] = value;
+    }
+    fleet
+}
+
+#[test]
+fn the_engine_matches_the_full_translation() {
+    for seed in 0..testkit::scaled(40, 1_500) {
+        let mut rng = Rng::new(seed);
+        let mut cluster = Cluster::random(&mut rng);
+        let is_local = rng.one_in(2);
+        let settings = Settings { opens_ports: is_local, fleets_are_fixed: is_local, ..Settings::local(80, 443) };
+        let (mut engine, mut state) = (Engine::new(settings.clone()), ClusterState::new(settings));
+        let (mut follower, mut step) = (Translation::default(), cluster.changes());
+        for number in 0..25 {
+            step.iter().for_each(|change| state.apply(change));
+            let ids: Vec<_> = step.iter().map(Change::object_id).collect();
+            follower.apply(&engine.apply(step));
+            let whole = translate(&state);
+            let difference = whole.difference(&follower);
+            assert!(whole == follower, "seed {seed}, step {number}: {ids:?}\n{difference:?}\n{}", cluster.describe());
+            assert!(whole == engine.translation(), "seed {seed}, step {number}: the engine's state differs");
+            assert_consistent(&whole);
+            step = (0..=rng.index(3)).filter_map(|_| cluster.change(&mut rng)).collect();
+        }
+    }
+}
+
+/// Returns how a response breaks the guarantee, given the response before the cluster was disturbed.
+fn violation(before: &Response, after: &Response, shares_hosts: bool) -> Option<&'static str> {
+    let Outcome::Forwarded(to) = &after.outcome else { return None };
+    // A name that reached only the catch-all is free. A shared or delegated host is open to other namespaces.
+    let was_free = before.owner.is_none()
+        && (after.owner.is_some() || before.route.as_ref().is_none_or(|(_, is_default)| *is_default));
+    if to == INTRUDER && (was_free || before.is_delegated || shares_hosts) {
+        return None;
+    }
+    if before.outcome == Outcome::Denied {
+        return Some("a denied request is let through");
+    }
+    let from = before.route.as_ref().map(|(source, _)| &source.namespace).or(before.owner.as_ref());
+    from.is_some_and(|from| from != to).then_some("a request goes to another namespace")
+}
+
+#[test]
+fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
+    let (mut denied, mut forwarded) = (0, 0);
+    for seed in 0..testkit::scaled(120, 4_000) {
+        let mut rng = Rng::new(seed);
+        let mut cluster = Cluster::random(&mut rng);
+        let shares_hosts =
+            cluster.0["ProxyFleet/scalws/default"]["spec"]["ingress"]["tenancy"]["crossNamespacePaths"] == true;
+        let mut engine = Engine::new(Settings::local(80, 443));
+        engine.apply(cluster.changes());
+        let proxy = Proxy::new(&engine.translation());
+        let before: Vec<_> = requests(&REQUEST_PATHS).map(|request| (request, proxy.send(request))).collect();
+        let of_routes =
+            before.iter().filter(|(_, one)| one.route.as_ref().is_some_and(|(source, _)| source.kind == "HTTPRoute"));
+        denied += of_routes.clone().filter(|(_, one)| one.outcome == Outcome::Denied).count();
+        forwarded += of_routes.filter(|(_, one)| matches!(one.outcome, Outcome::Forwarded(_))).count();
+        let mut changes = Vec::new();
+        for _ in 0..5 {
+            let Some(change) = cluster.disturb(&mut rng) else { continue };
+            changes.push(change.object_id());
+            engine.apply(vec![change]);
+            let proxy = Proxy::new(&engine.translation());
+            for (request, before) in &before {
+                let after = proxy.send(*request);
+                let Some(kind) = violation(before, &after, shares_hosts) else { continue };
+                let request = Request { ca: request.ca.map(|_| "some"), ..*request };
+                panic!(
+                    "seed {seed}: {kind} after {changes:?}\n{request:?}\n{before:?}\n{after:?}\n{}",
+                    cluster.describe()
+                );
+            }
+        }
+    }
+    assert!(denied > 1_000 && forwarded > 1_000, "routes denied only {denied} and forwarded {forwarded} requests");
+}

@@ -1,0 +1,116 @@
+services: {a/web: [10.0.0.1], b/web: [10.0.0.2], infra/web: [10.0.0.3]}
+certificates: {infra/cert: ["*.x.io"]}
+configMaps: {infra/ca: {ca.crt: CA}}
+stories:
+  without a listener hostname, each name belongs to the namespace of its oldest route:
+    gatewayApi:
+      Gateway/infra/g: &open
+        created: 1
+        gatewayClassName: scalws
+        listeners: [{name: l, port: 80, protocol: HTTP, allowedRoutes: &all {namespaces: {from: All}}}]
+      HTTPRoute/a/r: &first {created: 2, parentRefs: &g [{name: g, namespace: infra}], hostnames: [h.x.io, "*.y.io"], rules: &web [{backendRefs: [{name: web, port: 80}]}]}
+      HTTPRoute/b/r: &second {created: 3, parentRefs: *g, hostnames: [h.x.io, deep.below.y.io], rules: *web}
+    expect:
+      hosts: {"*:80": {owner: infra, routes: [only h.x.io prefix / -> a/web:80, only **.y.io prefix / -> a/web:80]}}
+      conditions: [HTTPRoute/b/r on g Accepted=false HostnameConflict]
+      attached: {Gateway/infra/g#l: 1}
+      findings:
+        - "HTTPRoute/b/r Warning Rejected ... HTTPRoute a/r claims *.y.io, which covers it,"
+        - "HTTPRoute/b/r Warning HostConflict ... HTTPRoute a/r claims it"
+
+  crossNamespacePaths lets routes share a name:
+    fleet: {tenancy: {crossNamespacePaths: true}}
+    gatewayApi: {Gateway/infra/g: *open, HTTPRoute/a/r: *first, HTTPRoute/b/r: *second}
+    expect:
+      attached: {Gateway/infra/g#l: 2}
+
+  a listener's hostname is delegated to the routes that it admits:
+    gatewayApi:
+      Gateway/infra/g: &wildcard
+        created: 2
+        gatewayClassName: scalws
+        listeners: [{name: l, port: 80, protocol: HTTP, hostname: "*.x.io", allowedRoutes: *all}]
+      HTTPRoute/a/r: *first
+      HTTPRoute/b/r: *second
+    expect:
+      hosts: {"**.x.io:80": {owner: infra, routes: [h.x.io prefix / -> a/web:80, h.x.io prefix / -> b/web:80]}}
+
+  an older Ingress keeps its host below a wildcard listener, and a newer one gets only the other port:
+    ingresses:
+      - {name: a/old, created: 1, rules: [h.x.io / Prefix web:80]}
+      - {name: b/new, created: 3, rules: [deep.new.x.io / Prefix web:80]}
+    gatewayApi: {Gateway/infra/g: *wildcard, HTTPRoute/a/r: *first}
+    expect:
+      conditions: [HTTPRoute/a/r on g Accepted=false HostnameConflict]
+      resources: {host/tcp/80/h.x.io: {owner: a}, host/tcp/80/deep.new.x.io: null, host/tcp/443/deep.new.x.io: {owner: b}}
+      findings:
+        - "HTTPRoute/a/r Warning Rejected ... Ingress a/old claims it"
+        - "Ingress/b/new Warning HostConflict ... is not served over HTTP, because Gateway infra/g claims *.x.io"
+
+  an Ingress with only a default backend keeps the catch-all from a newer listener:
+    ingresses: [{name: a/default, created: 1, default: "web:80"}]
+    gatewayApi: {Gateway/infra/g: *open}
+    expect:
+      served: {Gateway/infra/g: Refused, Ingress/a/default: Full}
+      findings: ["Gateway/infra/g Warning HostConflict ... Ingress a/default claims it"]
+
+  a new Gateway cannot take a host by means of an old route:
+    ingresses: [{name: b/i, created: 3, rules: [h.x.io / Prefix web:80]}]
+    gatewayApi:
+      Gateway/infra/g: {created: 4, gatewayClassName: scalws, listeners: [{name: l, port: 80, protocol: HTTP, allowedRoutes: *all}]}
+      HTTPRoute/a/r: *first
+    expect:
+      findings: ["HTTPRoute/a/r Warning HostConflict ... Ingress b/i claims it"]
+
+  Gateways of one namespace merge, unless they validate client certificates differently:
+    gatewayApi:
+      Gateway/infra/first: &https {created: 1, gatewayClassName: scalws, listeners: &tls [{name: l, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}}]}
+      Gateway/infra/second: *https
+      Gateway/infra/strict:
+        created: 2
+        gatewayClassName: scalws
+        listeners: *tls
+        tls: {frontend: {default: {validation: {caCertificateRefs: [{group: "", kind: ConfigMap, name: ca}]}}}}
+      Gateway/a/foreign: {created: 2, gatewayClassName: scalws, listeners: *tls}
+      HTTPRoute/infra/open: {parentRefs: [{name: second}], rules: *web}
+      HTTPRoute/infra/admin: {parentRefs: [{name: strict}], rules: [{matches: [{path: {value: /admin}}], backendRefs: [{name: web, port: 80}]}]}
+    expect:
+      hosts: {"*:443": {owner: infra, certificates: [infra/cert], routes: [prefix /admin -> disabled, prefix / -> infra/web:80]}}
+      findings:
+        - "Gateway/a/foreign Warning HostConflict ... Gateway infra/first claims it"
+        - Gateway/a/foreign Warning ReferenceInvalid
+        - "Gateway/infra/strict Warning HostConflict ... other settings for client certificates"
+        - HTTPRoute/infra/admin Warning ListenerInvalid
+
+  caps count Ingresses and routes together, and a route over the cap keeps its claims:
+    fleet: {tenancy: {caps: {routes: 2}}}
+    ingresses: [{name: a/i, created: 1, rules: [i.x.io / Prefix web:80]}]
+    gatewayApi: {Gateway/infra/g: *open, HTTPRoute/a/r: *first}
+    expect:
+      actions: {"*:80 only h.x.io prefix /": disabled}
+      conditions: [HTTPRoute/a/r on g Accepted=false CapExceeded]
+      findings: ["HTTPRoute/a/r Warning Rejected ... (routes: 2)"]
+
+  the access control of the fleet applies to routes:
+    fleet: {blockedSources: [192.0.2.0/24], globalAuth: {url: "http://sso.x.io/auth"}}
+    gatewayApi:
+      Gateway/infra/g: *open
+      HTTPRoute/a/r:
+        parentRefs: *g
+        rules:
+          - {backendRefs: &backend [{name: web, port: 80}], matches: [{path: {value: /}}, {path: {value: /.well-known/acme-challenge/a}}]}
+          - backendRefs: *backend
+            matches: [{path: {value: /.well-known/acme-challenge/b}}]
+            filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: /admin}}}]
+    expect:
+      actions:
+        "*:80 prefix /": {policies: &both [scalws/default/fleet-blocked, scalws/default/fleet-auth]}
+        "*:80 prefix /.well-known/acme-challenge/a": {policies: [scalws/default/fleet-blocked]}
+        "*:80 prefix /.well-known/acme-challenge/b": {policies: *both}
+
+  the host of global authentication is never delegated or shared:
+    fleet: {globalAuth: {url: "https://h.x.io/auth"}, tenancy: {crossNamespacePaths: true}}
+    gatewayApi: {Gateway/infra/g: *wildcard, HTTPRoute/a/r: *first, HTTPRoute/b/r: *second}
+    expect:
+      hosts: {"**.x.io:80": {owner: infra, routes: [only h.x.io prefix / -> a/web:80]}}
+      findings: ["HTTPRoute/b/r Warning Rejected ... HTTPRoute a/r claims it"]
