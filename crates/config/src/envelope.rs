@@ -26,6 +26,13 @@ pub struct Claims {
     pub listeners: Vec<ListenerName>,
     /// The domain.
     pub host: Domain,
+    /// Restricts the matches to a part of `host`. They are tried before those of wider hostnames and of the whole host
+    /// (Gateway API, `HTTPRoute.spec.hostnames`). Among the hosts of the listener, the hostname stands for `host`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hostname: Option<Domain>,
+    /// Whether requests for `hostname` may fall through only to fragments of the same namespace.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exclusive: bool,
     /// The matches, in the same order as the body's actions.
     pub matches: Vec<Match>,
 }

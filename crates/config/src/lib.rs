@@ -22,23 +22,24 @@ mod validate;
 
 pub use body::Body;
 pub use credentials::certificate::Leaf;
+pub use validate::body::check_route;
 pub use validate::claims::{check_claims, check_match};
 pub use validate::options::read_secret_headers;
 
+pub use body::changes::{HeaderChanges, PathRewrite};
 pub use body::forwarding::{
     Affinity, BODY_BYTES_DEFAULT, Balancing, Canary, CanaryHeader, CanaryRule, ErrorPages, ForwardOptions, Mirror,
-    Replace, Retry, SameSite,
+    Replace, Retry, SameSite, ShareChanges,
 };
 pub use body::host::{CertificateBody, ClientAuth, ClientVerify, HostBody, HostTls};
 pub use body::listener::{
     AccessLogFormat, ClientLimits, Forwarded, ListenerBody, ListenerOptions, ListenerProtocol, TlsVersions, Traces,
     UnknownName,
 };
-pub use body::policy::{AuthMethod, BasicAuth, Cors, ExternalAuth, Limits, PolicyBody, Rate, Satisfy};
-pub use body::pool::{BackendTls, MemberSource, PoolBody, UpstreamProtocol};
+pub use body::policy::{AuthMethod, BasicAuth, Cors, ExtAuthz, ExternalAuth, Limits, PolicyBody, Rate, Satisfy};
+pub use body::pool::{BackendTls, MemberSource, PoolBody, SubjectAltName, UpstreamProtocol};
 pub use body::route::{
-    Action, ForwardAction, FragmentBody, HeaderChanges, PathRewrite, Recording, Redirect, RedirectPath, RouteAction,
-    Share, Span, Timeouts, ToHttps,
+    Action, ForwardAction, FragmentBody, Recording, Redirect, RedirectPath, RouteAction, Share, Span, Timeouts, ToHttps,
 };
 pub use body::template::{Piece, Template, UrlTemplate};
 pub use credentials::ca_bundle::{CaBundleError, ParsedCaBundle};

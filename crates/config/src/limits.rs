@@ -32,6 +32,12 @@ pub const HEADER_VALUE_BYTES_MAX: usize = 8 << 10;
 pub const HEADER_CHANGES_MAX: usize = 256;
 /// The maximum number of shares per route.
 pub const SHARES_MAX: usize = 1_000;
+/// The maximum number of mirrors per route.
+pub const MIRRORS_MAX: usize = 64;
+/// The maximum number of subject alternative names that a pool accepts.
+pub const SUBJECT_ALT_NAMES_MAX: usize = 64;
+/// The maximum size of a request body that is kept in memory for a retry or an authorization service.
+pub const KEPT_BODY_BYTES_MAX: u32 = 1 << 20;
 /// The maximum weight of a share (Gateway API, `BackendRef.weight`).
 pub const WEIGHT_MAX: u32 = 1_000_000;
 /// The maximum number of certificates per host.

@@ -1,11 +1,15 @@
 //! Recognizes the health checks of load balancers, which the proxy responds to itself.
 
-use config::HostName;
+use crate::MatchedHost;
 
 /// Returns whether a request is for `/healthz` on an unclaimed host, as in ingress-nginx.
 ///
-/// `matched_host` returns the host that the request matches. The catch-all host does not count, so that no tenant can
-/// fail the health checks of a whole fleet.
-pub fn is_health_check<'a>(path: &str, matched_host: impl FnOnce() -> Option<&'a HostName>) -> bool {
-    path == "/healthz" && matched_host().is_none_or(|host| host.domain.is_any())
+/// The catch-all host of Ingresses does not count, so that no Ingress can fail the health checks of a whole fleet.
+/// `has_gateway_route` says whether the catch-all host is a Gateway listener with a route for the request.
+pub fn is_health_check<'t, F, H>(
+    path: &str,
+    host: Option<&MatchedHost<'t, F, H>>,
+    has_gateway_route: impl FnOnce(&MatchedHost<'t, F, H>) -> bool,
+) -> bool {
+    path == "/healthz" && host.is_none_or(|host| host.is_catch_all() && !has_gateway_route(host))
 }

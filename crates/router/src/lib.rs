@@ -1,8 +1,8 @@
 //! Matches requests to routes, without I/O.
 //!
 //! A [`Router`] has one [`HostTable`] per listener and domain, merged from the [`Fragment`]s that claim it. The match
-//! with the lowest [`config::OrderKey`] wins, even if its fragment's body is invalid. Callers first normalize the
-//! request with [`authority()`] and [`normalize`].
+//! with the lowest [`config::OrderKey`] wins, even if its fragment's body is invalid. Fragments with a hostname
+//! are indexed separately and tried first. Callers first normalize the request with [`authority()`] and [`normalize`].
 //!
 //! - `authority`, `forwarded`, `networks`: identify the host and the client.
 //! - `health_check`, `routing`: recognize a load balancer's probe, or find the route.
@@ -29,6 +29,7 @@ pub use networks::Networks;
 pub use rewrite::upstream_target;
 pub use routing::access::{Access, AccessRules};
 pub use routing::fragment::{Fragment, Unbuilt};
-pub use routing::table::{Ambiguous, Found, HostTable};
+pub use routing::matched_host::{Ambiguous, MatchedHost};
+pub use routing::table::{Found, HostTable};
 pub use routing::{Change, Router};
 pub use template::RequestInfo;

@@ -10,14 +10,14 @@ use hyper::upgrade::OnUpgrade;
 use router::redirect;
 use tokio::sync::watch;
 
-use crate::forward::{self, local_response};
+use crate::forward::{self, fixed_response, grpc, local_response};
 use crate::peer::{OpenConnections, Peer};
 use crate::policy::{Admission, AdmissionRequest, Admitted, Denial, Reason};
 use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
 use crate::protocol::headers::Origin;
 use crate::protocol::validate;
 use crate::snapshot::route::{self, Action, Route, Routes};
-use crate::snapshot::{Handshake, Host, HostTable, Listener, Snapshot};
+use crate::snapshot::{Handshake, Host, Listener, MatchedHost, Snapshot, is_gateway_listener};
 use crate::telemetry::{Metrics, RequestRecord, Telemetry};
 use crate::tls::client_auth;
 
@@ -64,7 +64,7 @@ struct Exchange<'a> {
 
 /// The result of routing.
 struct Routed<'a> {
-    host: &'a HostTable,
+    host: &'a MatchedHost<'a>,
     route: &'a Route,
     found: router::Found<'a, Routes>,
     /// The normalized path.
@@ -94,28 +94,34 @@ impl Handler {
                 record.set_reason(reject.why);
                 return options.decorate(
                     with_connection_close(local_response(record, reject.status), head.version),
-                    client.https,
+                    client.https && peer.gateway_listener.is_none(),
                 );
             }
         };
-        let body = UnreadBody::new(body, &head, options.clients.body_timeout());
+        let mut body = UnreadBody::new(body, &head, options.clients.body_timeout());
         record.authority = Some(authority.clone());
-        let matched_host = || snapshot.router.find_host(peer.listener, &authority.host).map(|table| table.name());
-        if router::is_health_check(head.uri.path(), matched_host) {
+        let host = snapshot.router.find_host(peer.listener, &authority.host);
+        let is_gateway = host.as_ref().map_or(peer.gateway_listener.is_some(), is_gateway_listener);
+        let is_grpc = is_gateway && grpc::is_request(&head);
+        let finish = |response| {
+            let response = if is_grpc { grpc::convert_local_error(response) } else { response };
+            options.decorate(response, client.https && !is_gateway)
+        };
+        if router::is_health_check(head.uri.path(), host.as_ref(), |host| is_gateway && has_route(host, &head)) {
             record.skip_access_log();
             let status = if *self.draining.borrow() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
-            return options.decorate(local_response(record, status), client.https);
+            return finish(local_response(record, status));
         }
         let origin = peer.origin(client, &authority, &options.forwarding);
-        let routed = match find_route(&snapshot, &authority.host, &head, &mut record) {
+        let routed = match find_route(host.as_ref(), &head, &mut record) {
             Ok(routed) => routed,
-            Err(status) => return options.decorate(unrouted(record, status, head.version), client.https),
+            Err(status) => return finish(unrouted(record, status, head.version)),
         };
         if let Some(recording) = &routed.route.recording {
             record.configure(recording, routed.found.fragment.name(), options.collector.as_ref(), &mut head.headers);
         }
         let mut admission = Admission::new(&routed.route.policies, &head.headers);
-        let mut response = match admit(&routed, &origin, &head, &mut admission, &mut record).await {
+        let mut response = match admit(&routed, &origin, &head, &mut body, &mut admission, &mut record).await {
             Ok(()) => {
                 run_action(&routed, &origin, &admission, Exchange { record, head: &mut head, body, upgrade }).await
             }
@@ -124,23 +130,27 @@ impl Handler {
             Err(EarlyResponse::Denied(denial)) => denied(record, denial),
         };
         // This applies to every response of a route, including local ones and 101.
-        response = options.decorate(response, client.https);
+        response = finish(response);
         routed.route.response_headers.apply(response.headers_mut());
         admission.decorate(&mut response);
         response
     }
 }
 
+fn has_route(host: &MatchedHost<'_>, head: &Parts) -> bool {
+    matches!(host.route(head.method.as_str(), head.uri.path(), &head.headers, head.uri.query()), Ok(Some(_)))
+}
+
 /// Returns the request's route, or the error status.
 fn find_route<'a>(
-    snapshot: &'a Snapshot,
-    host: &str,
+    host: Option<&'a MatchedHost<'a>>,
     head: &Parts,
     record: &mut RequestRecord,
 ) -> Result<Routed<'a>, StatusCode> {
     let path = router::normalize(head.uri.path()).map_err(|error| ambiguous(record, &error))?.into_owned();
-    let table = find_host(snapshot, host, record)?;
-    let found = table
+    let host = host.ok_or_else(|| reject(record, "no such host", StatusCode::NOT_FOUND))?;
+    check_connection(host, record)?;
+    let found = host
         .route_by_access(head.method.as_str(), &path, &head.headers, head.uri.query(), route::access)
         .map_err(|error| ambiguous(record, &error))?
         .ok_or_else(|| reject(record, "no such route", StatusCode::NOT_FOUND))?;
@@ -149,23 +159,26 @@ fn find_route<'a>(
     }
     let route =
         route::of(&found).ok_or_else(|| reject(record, "the route is not live", StatusCode::SERVICE_UNAVAILABLE))?;
-    Ok(Routed { host: table, route, found, path })
+    Ok(Routed { host, route, found, path })
 }
 
-/// Returns the routes of `host` if this connection is allowed to use them.
-fn find_host<'a>(snapshot: &'a Snapshot, host: &str, record: &mut RequestRecord) -> Result<&'a HostTable, StatusCode> {
-    let Some(table) = snapshot.router.find_host(record.peer.listener, host) else {
-        return Err(reject(record, "no such host", StatusCode::NOT_FOUND));
-    };
-    match table.host().map(|host| &**host) {
-        Some(Host::Live(Some(Handshake::Terminate { client_auth: required, .. }))) => {
-            let admitted = client_auth::admit(required.as_deref(), record.peer.client_auth.as_deref());
-            admitted.map(|()| &**table).map_err(|error| reject(record, error.why, error.status))
+/// Checks that this connection is allowed to use the routes of `host`.
+fn check_connection(host: &MatchedHost<'_>, record: &mut RequestRecord) -> Result<(), StatusCode> {
+    let (peer, state) = (&record.peer, host.host().map_or(&Host::NotLive, |state| state));
+    if peer.tls && peer.gateway_listener.as_ref() != is_gateway_listener(host).then_some(&host.name().domain) {
+        return Err(reject(record, "the SNI selected another Gateway listener", StatusCode::MISDIRECTED_REQUEST));
+    }
+    match state.handshake() {
+        Some(Handshake::Terminate { client_auth: required, .. }) => {
+            let admitted = client_auth::admit(required.as_deref(), peer.client_auth.as_deref());
+            admitted.map_err(|error| reject(record, error.why, error.status))
         }
-        Some(Host::Live(_)) if !record.peer.tls => Ok(table),
         // This host rejects or passes through handshakes, so the connection used another SNI.
-        _ if record.peer.tls => Err(reject(record, "the host does not terminate TLS", StatusCode::MISDIRECTED_REQUEST)),
-        _ => Err(reject(record, "the host is not live", StatusCode::SERVICE_UNAVAILABLE)),
+        _ if peer.tls => Err(reject(record, "the host does not terminate TLS", StatusCode::MISDIRECTED_REQUEST)),
+        _ if matches!(state, Host::NotLive) => {
+            Err(reject(record, "the host is not live", StatusCode::SERVICE_UNAVAILABLE))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -201,6 +214,7 @@ async fn admit(
     routed: &Routed<'_>,
     origin: &Origin<'_>,
     head: &Parts,
+    body: &mut UnreadBody,
     admission: &mut Admission<'_>,
     record: &mut RequestRecord,
 ) -> Result<(), EarlyResponse> {
@@ -221,7 +235,8 @@ async fn admit(
     if route.policies.is_empty() {
         return Ok(());
     }
-    let decided = admission.decide(&AdmissionRequest { info, origin, host: routed.host }, &mut record.slots).await;
+    let decided =
+        admission.decide(&AdmissionRequest { info, origin, host: routed.host }, body, &mut record.slots).await;
     record.id = admission.request_id();
     match decided.map_err(EarlyResponse::Denied)? {
         Admitted::Request => Ok(()),
@@ -279,7 +294,10 @@ fn redirected(mut record: RequestRecord, status: StatusCode, location: String) -
 fn denied(mut record: RequestRecord, denial: Denial) -> Response<ResponseBody> {
     record.telemetry().metrics.count_denial(denial.reason);
     record.set_reason(denial.why);
-    let mut response = local_response(record, denial.status);
+    let mut response = match denial.body {
+        Some(body) => fixed_response(record, denial.status, body),
+        None => local_response(record, denial.status),
+    };
     response.headers_mut().extend(denial.headers);
     response
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use config::ListenerName;
+use config::{Domain, ListenerName};
 use http::HeaderMap;
 use prometheus_client::metrics::gauge::Gauge;
 use router::Hop;
@@ -26,6 +26,8 @@ pub struct Peer {
     pub tls: bool,
     /// The result of client certificate verification, if a certificate was requested.
     pub client_auth: Option<Box<ClientAuthResult>>,
+    /// The domain of the Gateway listener that the TLS handshake selected, if it selected one.
+    pub(crate) gateway_listener: Option<Domain>,
     pub(crate) proxy_protocol_port: Option<u16>,
     pub(crate) shutdown_requested: Notify,
     pub(crate) requests: AtomicU64,

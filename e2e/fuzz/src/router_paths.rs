@@ -20,9 +20,15 @@ fn router(lines: &[&str]) -> Option<(Router<(), ()>, Vec<Match>)> {
         Some(("~", path)) => claim(PathMatch::Regex(path.to_owned()), line.len(), number),
         _ => claim(PathMatch::Prefix((*line).to_owned()), line.len(), number),
     });
-    let claims = Claims { listeners: vec![LISTENER], host: domain.clone(), matches: matches.collect() };
+    let claims = Claims {
+        listeners: vec![LISTENER],
+        host: domain.clone(),
+        hostname: None,
+        exclusive: false,
+        matches: matches.collect(),
+    };
     let source = ObjectRef { kind: "Ingress".into(), namespace: "demo".into(), name: "shop".into() };
-    let name = FragmentName { source, domain };
+    let name = FragmentName { source, domain, variant: String::new() };
     // Invalid claims never reach a router.
     config::check_claims(&claims).ok()?;
     assert!(TypedName::of(&config::ResourceId { kind: config::Kind::Fragment, name: (&name).into() }).is_ok());

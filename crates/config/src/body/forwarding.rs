@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
-use crate::{PoolName, Template};
+use crate::{HeaderChanges, PathRewrite, PoolName, Template};
 
 /// The default size limit of a request body, in bytes.
 pub const BODY_BYTES_DEFAULT: u64 = 1 << 20;
@@ -44,9 +44,12 @@ pub struct ForwardOptions {
     /// Sends some requests to a canary pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub canary: Option<Box<Canary>>,
-    /// Sends a copy of each request to another pool.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub mirror: Option<Box<Mirror>>,
+    /// Sends copies of requests to other pools.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mirrors: Vec<Mirror>,
+    /// Changes that apply to one share each: none, or one entry per share, in the same order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub share_changes: Vec<ShareChanges>,
     /// The backend for custom error pages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_pages: Option<Box<ErrorPages>>,
@@ -67,6 +70,24 @@ impl ForwardOptions {
         let retry = Retry { on_timeout: false, ..Retry::default() };
         ForwardOptions { body_bytes: Some(0), stream_request: true, retry, ..ForwardOptions::default() }
     }
+}
+
+/// Changes to the requests and responses of one share (Gateway API, `HTTPBackendRef.filters`).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ShareChanges {
+    /// Replaces the route's path rewrite.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub path: Option<PathRewrite>,
+    /// Replaces the route's `Host` header.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// Changes to the request headers, applied after the route's.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub request_headers: HeaderChanges,
+    /// Changes to the response headers, applied before the route's.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub response_headers: HeaderChanges,
 }
 
 /// A text replacement.
@@ -97,11 +118,29 @@ pub struct Retry {
     /// The deadline for starting a retry, in milliseconds after the first attempt. 0 means unlimited.
     #[serde(default, skip_serializing_if = "is_default")]
     pub within_ms: u64,
+    /// Retries on a member that was already tried once no other is left.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub same_member: bool,
+    /// The base interval of an exponential backoff between attempts, in milliseconds. 0 retries at once.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub backoff_ms: u64,
+    /// Keeps up to this many bytes of a streamed request body, so that the request can be retried.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub replay_bytes: u32,
 }
 
 impl Default for Retry {
     fn default() -> Retry {
-        Retry { on_error: true, on_timeout: true, on_status: Vec::new(), non_idempotent: false, within_ms: 0 }
+        Retry {
+            on_error: true,
+            on_timeout: true,
+            on_status: Vec::new(),
+            non_idempotent: false,
+            within_ms: 0,
+            same_member: false,
+            backoff_ms: 0,
+            replay_bytes: 0,
+        }
     }
 }
 
@@ -149,6 +188,12 @@ pub struct Affinity {
     /// Moves the session to the member that responded after a failed attempt.
     #[serde(default, skip_serializing_if = "is_default")]
     pub change_on_failure: bool,
+    /// Carries the session in the request and response header `name`, in lower case, instead of a cookie.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub in_header: bool,
+    /// Ends a session this many seconds after it began, whatever the client keeps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub absolute_timeout: Option<u32>,
 }
 
 /// The `SameSite` attribute of a cookie.
@@ -211,10 +256,15 @@ pub enum CanaryHeader {
 pub struct Mirror {
     /// The pool that receives the copies.
     pub pool: PoolName,
-    /// The `Host` header of the copy.
-    pub host: Template,
-    /// The path and query of the copy.
-    pub target: Template,
+    /// The `Host` header of the copy. Defaults to that of the forwarded request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<Template>,
+    /// The path and query of the copy. Defaults to those of the forwarded request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<Template>,
+    /// The share of requests to copy, as numerator and denominator. Defaults to all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fraction: Option<(u32, u32)>,
     /// Omits the request body.
     #[serde(default, skip_serializing_if = "is_default")]
     pub without_body: bool,

@@ -15,6 +15,10 @@ pub struct HostBody {
     /// The TLS mode. Unset on listeners without TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<HostTls>,
+    /// Whether the host is a listener of a Gateway. Its responses get no HSTS header, and a request gets 421 if only
+    /// one of its SNI and its `Host` selects this host (GEP-3567).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub gateway_listener: bool,
 }
 
 /// How a host handles TLS.
@@ -23,7 +27,7 @@ pub struct HostBody {
 pub enum HostTls {
     /// Terminates TLS and routes HTTP requests.
     Terminate {
-        /// The first live certificate that the client supports is served. If empty, `fallback` applies.
+        /// The first live certificate that the client supports is served, preferably one that covers the SNI. If empty, `fallback` applies.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         certificates: Vec<CertificateName>,
         /// The behavior when no certificate is live.
@@ -67,6 +71,9 @@ pub struct ClientAuth {
     /// An unanchored regex for the subject (RFC 4514) of the verified certificate. A mismatch returns 403.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
+    /// Fails the TLS handshake instead of returning 400.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fail_handshake: bool,
 }
 
 /// The verification mode for client certificates.

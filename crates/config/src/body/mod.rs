@@ -1,5 +1,6 @@
 //! Defines the body of each resource kind. Unknown fields are errors; default values are not serialized.
 
+pub(crate) mod changes;
 pub(crate) mod forwarding;
 pub(crate) mod host;
 pub(crate) mod listener;

@@ -88,6 +88,27 @@ pub struct ExternalAuth {
     /// Passes the service's `Set-Cookie` to the client for every status, not only below 400.
     #[serde(default, skip_serializing_if = "is_default")]
     pub always_set_cookie: bool,
+    /// Uses the protocol of the Gateway API instead. Only `pool`, `target` and `responseHeaders` then apply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ext_authz: Option<ExtAuthz>,
+}
+
+/// External authorization as in the Gateway API's `ExternalAuth` filter (GEP-1494).
+///
+/// Over HTTP, the subrequest has the method and `Host` of the request. Only 200 admits it, and any other response is
+/// returned to the client.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ExtAuthz {
+    /// Calls `envoy.service.auth.v3.Authorization/Check`. The pool must use HTTP/2.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub grpc: bool,
+    /// The client headers to send, in lower case. HTTP always adds `authorization`; gRPC sends all if this is empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allowed_headers: Vec<String>,
+    /// Sends the request body, and returns 413 for one that is larger than this. 0 sends no body.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub body_bytes: u32,
 }
 
 /// The method of a request to an authentication service.
@@ -148,4 +169,8 @@ pub struct Cors {
     pub credentials: bool,
     /// The value of `Access-Control-Max-Age`, in seconds.
     pub max_age: u32,
+    /// Follows the Gateway API's `CORS` filter (GEP-1767): `*` in an origin matches any number of labels, every
+    /// preflight is answered, and with `credentials` a `*` is replaced by what the request asks for.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub gateway_api: bool,
 }

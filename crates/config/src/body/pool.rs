@@ -58,6 +58,19 @@ pub struct BackendTls {
     /// The allowed TLS versions.
     #[serde(default, skip_serializing_if = "is_default")]
     pub versions: TlsVersions,
+    /// The certificate must have one of these names. `serverName` is then only sent as SNI.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub subject_alt_names: Vec<SubjectAltName>,
+}
+
+/// A subject alternative name (RFC 5280 section 4.2.1.6).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum SubjectAltName {
+    /// A DNS name, which may start with `*.`.
+    Dns(String),
+    /// A URI, such as a SPIFFE ID, compared byte for byte.
+    Uri(String),
 }
 
 /// A set of upstream servers and how to connect to them.

@@ -51,7 +51,7 @@ impl ForwardAction {
         });
         shares
             .chain(self.options.canary.iter().map(|canary| &canary.pool))
-            .chain(self.options.mirror.iter().map(|mirror| &mirror.pool))
+            .chain(self.options.mirrors.iter().map(|mirror| &mirror.pool))
             .chain(self.options.error_pages.iter().map(|pages| &pages.pool))
     }
 }

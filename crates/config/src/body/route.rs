@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
-use crate::{ForwardOptions, PolicyName, PoolName, Template, UrlTemplate};
+use crate::{ForwardOptions, HeaderChanges, PathRewrite, PolicyName, PoolName, UrlTemplate};
 
 /// The actions of a fragment's routes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -152,18 +152,6 @@ pub enum Share {
     },
 }
 
-/// A rewrite of the upstream path. The query is preserved.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub enum PathRewrite {
-    /// Replaces the whole path.
-    Full(String),
-    /// Replaces the matched prefix.
-    Prefix(String),
-    /// Replaces the whole path with a template.
-    Template(Template),
-}
-
 /// A redirect. Unset parts are taken from the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -194,21 +182,6 @@ pub enum RedirectPath {
     Prefix(String),
 }
 
-/// Changes to headers, in this order: remove, set, add. Names are lower case.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct HeaderChanges {
-    /// Names to remove.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub remove: Vec<String>,
-    /// Headers to set, replacing existing values.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub set: Vec<(String, String)>,
-    /// Headers to append.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub add: Vec<(String, String)>,
-}
-
 /// Timeouts in milliseconds. 0 means unlimited.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -225,6 +198,9 @@ pub struct Timeouts {
     /// The timeout from the end of the request head to the end of the response. Unlimited by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_ms: Option<u64>,
+    /// The timeout from the start of one attempt to the end of its response. Unlimited by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attempt_ms: Option<u64>,
 }
 
 /// The access log and tracing options of a route.

@@ -206,6 +206,8 @@ pub struct FragmentName {
     pub source: ObjectRef,
     /// The domain, wildcards included.
     pub domain: Domain,
+    /// Distinguishes the fragments of one object on one domain. It is a fifth part of the name unless it is empty.
+    pub variant: String,
 }
 
 /// Names a pool: `namespace/service/port/variant`.
@@ -348,14 +350,21 @@ impl HostName {
 impl FragmentName {
     /// Encodes the name.
     pub fn to_name(&self) -> Name {
-        Name::encode(&[&self.source.kind, &self.source.namespace, &self.source.name, self.domain.as_str()])
+        let ObjectRef { kind, namespace, name } = &self.source;
+        let parts = [kind, namespace, name, self.domain.as_str(), &self.variant];
+        Name::encode(&parts[..if self.variant.is_empty() { 4 } else { 5 }])
     }
 
     /// Decodes the name.
     pub fn from_name(name: &Name) -> Result<FragmentName, NameError> {
-        let [kind, namespace, object, domain] = name.decode()?;
+        let [kind, namespace, object, domain, variant] = match name.decode::<5>() {
+            Ok(parts) if !parts[4].is_empty() => parts,
+            _ => name
+                .decode()
+                .map(|[kind, namespace, object, domain]| [kind, namespace, object, domain, String::new()])?,
+        };
         let source = ObjectRef { kind, namespace, name: object };
-        Ok(FragmentName { source, domain: parse_domain(&domain)? })
+        Ok(FragmentName { source, domain: parse_domain(&domain)?, variant })
     }
 }
 

@@ -180,7 +180,7 @@ impl Converter<'_> {
         };
         for (name, protocol) in &listeners {
             let tls = (*protocol == ListenerProtocol::Tls).then(|| tls.clone());
-            let body = HostBody { owner: NAMESPACE.to_owned(), tls };
+            let body = HostBody { owner: NAMESPACE.to_owned(), tls, gateway_listener: false };
             let name = HostName { listener: *name, domain: domain.clone() };
             self.put(Kind::Host, name.to_name(), None, &Body::Host(body))?;
         }
@@ -205,8 +205,14 @@ impl Converter<'_> {
         if host.routes.is_empty() {
             return Ok(());
         }
-        let name = FragmentName { source: source(), domain: domain.clone() };
-        let claims = Claims { listeners: listeners.into_iter().map(|(name, _)| name).collect(), host: domain, matches };
+        let name = FragmentName { source: source(), domain: domain.clone(), variant: String::new() };
+        let claims = Claims {
+            listeners: listeners.into_iter().map(|(name, _)| name).collect(),
+            host: domain,
+            hostname: None,
+            exclusive: false,
+            matches,
+        };
         self.put(Kind::Fragment, name.to_name(), Some(claims), &Body::Fragment(FragmentBody { actions }))
     }
 

@@ -57,6 +57,12 @@ impl Domain {
         }
         &*self.0 == name
     }
+
+    /// Returns whether the domain matches every name that `other` matches.
+    pub fn includes(&self, other: &Domain) -> bool {
+        // `covers` takes a leading wildcard for one label, but `**` stands for several.
+        self.covers(&other.0) && (!other.0.starts_with("**") || !self.0.starts_with("*."))
+    }
 }
 
 impl FromStr for Domain {

@@ -4,12 +4,14 @@ use super::options::{
     at_most, check_client_auth, check_forwarding, check_headers, check_listening, check_policy, check_template,
     check_url, digest,
 };
-use crate::limits::{CERTIFICATES_MAX, POLICIES_MAX, RETRIES_MAX, SHARES_MAX, TIMEOUT_MS_MAX, WEIGHT_MAX};
+use crate::limits::{
+    CERTIFICATES_MAX, POLICIES_MAX, RETRIES_MAX, SHARES_MAX, SUBJECT_ALT_NAMES_MAX, TIMEOUT_MS_MAX, WEIGHT_MAX,
+};
 use crate::text::{location_host, sent_authority, sent_path, server_name};
 use crate::{
-    Action, Body, CertificateBody, Claims, ForwardAction, FragmentBody, HostBody, HostTls, ListenerBody,
+    Action, Body, CertificateBody, Claims, ForwardAction, FragmentBody, HeaderChanges, HostBody, HostTls, ListenerBody,
     ListenerProtocol, MemberSource, PathMatch, PathRewrite, PoolBody, Redirect, RedirectPath, RouteAction, Share,
-    Timeouts, Transport, TypedName, UnknownName,
+    SubjectAltName, Timeouts, Transport, TypedName, UnknownName,
 };
 
 /// Validates a body. The error names the field, the value and the rule.
@@ -72,7 +74,11 @@ fn check_fragment(claims: Option<&Claims>, body: &FragmentBody) -> Result<(), St
     Ok(())
 }
 
-fn check_route(path: &PathMatch, route: &RouteAction) -> Result<(), String> {
+/// Validates the action of a match with this path.
+///
+/// # Errors
+/// The error names the field, the value and the rule.
+pub fn check_route(path: &PathMatch, route: &RouteAction) -> Result<(), String> {
     if let Some(to_https) = &route.to_https {
         redirect_status(to_https.status).map_err(|why| format!("toHttps.{why}"))?;
         port("toHttps.port", to_https.port)?;
@@ -106,7 +112,30 @@ fn check_forward(matched: &PathMatch, forward: &ForwardAction) -> Result<(), Str
             return Err(format!("shares[{i}].weight: {weight} exceeds the maximum of {WEIGHT_MAX}"));
         }
     }
-    match &forward.path {
+    check_request_changes(matched, forward.path.as_ref(), forward.host.as_deref(), &forward.request_headers)?;
+    let changes = &forward.options.share_changes;
+    if !changes.is_empty() && changes.len() != forward.shares.len() {
+        return Err(format!("options.shareChanges: {} for {} shares", changes.len(), forward.shares.len()));
+    }
+    for (i, share) in changes.iter().enumerate() {
+        check_request_changes(matched, share.path.as_ref(), share.host.as_deref(), &share.request_headers)
+            .and_then(|()| check_headers(&share.response_headers).map_err(|why| format!("responseHeaders.{why}")))
+            .map_err(|why| format!("options.shareChanges[{i}].{why}"))?;
+    }
+    check_timeouts(&forward.timeouts).map_err(|why| format!("timeouts.{why}"))?;
+    if forward.retries > RETRIES_MAX {
+        return Err(format!("retries: {} exceeds the maximum of {RETRIES_MAX}", forward.retries));
+    }
+    check_forwarding(&forward.options).map_err(|why| format!("options.{why}"))
+}
+
+fn check_request_changes(
+    matched: &PathMatch,
+    path: Option<&PathRewrite>,
+    host: Option<&str>,
+    headers: &HeaderChanges,
+) -> Result<(), String> {
+    match path {
         None => {}
         Some(PathRewrite::Full(path)) => sent_path(path).map_err(|why| format!("path.full: {why}"))?,
         Some(PathRewrite::Prefix(path)) => {
@@ -117,15 +146,10 @@ fn check_forward(matched: &PathMatch, forward: &ForwardAction) -> Result<(), Str
             check_template(template).map_err(|why| format!("path.template: {why}"))?
         }
     }
-    if let Some(host) = &forward.host {
+    if let Some(host) = host {
         sent_authority(host).map_err(|why| format!("host: {why}"))?;
     }
-    check_headers(&forward.request_headers).map_err(|why| format!("requestHeaders.{why}"))?;
-    check_timeouts(&forward.timeouts).map_err(|why| format!("timeouts.{why}"))?;
-    if forward.retries > RETRIES_MAX {
-        return Err(format!("retries: {} exceeds the maximum of {RETRIES_MAX}", forward.retries));
-    }
-    check_forwarding(&forward.options).map_err(|why| format!("options.{why}"))
+    check_headers(headers).map_err(|why| format!("requestHeaders.{why}"))
 }
 
 fn check_redirect(matched: &PathMatch, redirect: &Redirect) -> Result<(), String> {
@@ -161,10 +185,14 @@ fn needs_prefix(matched: &PathMatch) -> Result<(), String> {
 }
 
 fn check_timeouts(timeouts: &Timeouts) -> Result<(), String> {
-    let Timeouts { connect_ms, idle_ms, send_ms, request_ms } = timeouts;
-    for (field, time) in
-        [("connectMs", connect_ms), ("idleMs", idle_ms), ("sendMs", send_ms), ("requestMs", request_ms)]
-    {
+    let Timeouts { connect_ms, idle_ms, send_ms, request_ms, attempt_ms } = timeouts;
+    for (field, time) in [
+        ("connectMs", connect_ms),
+        ("idleMs", idle_ms),
+        ("sendMs", send_ms),
+        ("requestMs", request_ms),
+        ("attemptMs", attempt_ms),
+    ] {
         if let Some(time) = time
             && *time > TIMEOUT_MS_MAX
         {
@@ -184,8 +212,23 @@ fn check_pool(body: &PoolBody) -> Result<(), String> {
         if let Some(ca_bundle) = &tls.ca_bundle {
             digest("tls.caBundle", ca_bundle)?;
         }
+        at_most("tls.subjectAltNames", tls.subject_alt_names.len(), SUBJECT_ALT_NAMES_MAX)?;
+        if tls.insecure_skip_verify && !tls.subject_alt_names.is_empty() {
+            return Err("tls.subjectAltNames: cannot be combined with insecureSkipVerify".to_owned());
+        }
+        for (i, name) in tls.subject_alt_names.iter().enumerate() {
+            check_subject_alt_name(name).map_err(|why| format!("tls.subjectAltNames[{i}]: {why}"))?;
+        }
     }
     Ok(())
+}
+
+fn check_subject_alt_name(name: &SubjectAltName) -> Result<(), String> {
+    match name {
+        SubjectAltName::Dns(name) => server_name(name.strip_prefix("*.").unwrap_or(name)),
+        SubjectAltName::Uri(uri) if uri.contains(':') && uri.bytes().all(|byte| byte.is_ascii_graphic()) => Ok(()),
+        SubjectAltName::Uri(uri) => Err(format!("{uri:?} is not an absolute URI (RFC 3986 section 4.3)")),
+    }
 }
 
 fn check_certificate(body: &CertificateBody) -> Result<(), String> {

@@ -39,6 +39,11 @@ pub fn check_claims(claims: &Claims) -> Result<(), String> {
     if !claims.listeners.is_sorted_by(|a, b| a < b) {
         return Err("claims.listeners: not sorted or not unique".to_owned());
     }
+    if let Some(hostname) = &claims.hostname
+        && (*hostname == claims.host || !claims.host.includes(hostname))
+    {
+        return Err(format!("claims.hostname: {hostname} is not narrower than the host {}", claims.host));
+    }
     if claims.matches.len() > MATCHES_MAX {
         return Err(format!("claims.matches: {} exceeds the maximum of {MATCHES_MAX}", claims.matches.len()));
     }

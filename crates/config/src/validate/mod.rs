@@ -1,6 +1,6 @@
 //! Decodes and validates a resource. Translation runs this before sending, and `scalwsd` before serving.
 
-mod body;
+pub(crate) mod body;
 pub(crate) mod claims;
 pub(crate) mod options;
 

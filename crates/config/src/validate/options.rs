@@ -1,10 +1,13 @@
 //! Validates policies, templates, and route and listener options.
 
-use crate::limits::{HEADER_CHANGES_MAX, HEADER_VALUE_BYTES_MAX, PIECES_MAX, RESPONSE_HEAD_BYTES_MAX, TIMEOUT_MS_MAX};
+use crate::limits::{
+    HEADER_CHANGES_MAX, HEADER_VALUE_BYTES_MAX, KEPT_BODY_BYTES_MAX, MIRRORS_MAX, PIECES_MAX, RESPONSE_HEAD_BYTES_MAX,
+    TIMEOUT_MS_MAX,
+};
 use crate::text::{changeable_header, header_name, header_value, is_token, sent_authority};
 use crate::{
     Balancing, Canary, CanaryHeader, ClientAuth, ClientLimits, ClientVerify, Cors, ErrorPages, ExternalAuth,
-    ForwardOptions, HeaderChanges, Limits, ListenerOptions, Pattern, Piece, PolicyBody, SecretDigest, Template,
+    ForwardOptions, HeaderChanges, Limits, ListenerOptions, Mirror, Pattern, Piece, PolicyBody, SecretDigest, Template,
     UrlTemplate,
 };
 
@@ -73,8 +76,16 @@ fn check_external(external: &ExternalAuth) -> Checked {
     check_computed("requestHeaders", &external.request_headers)?;
     external.secret_headers.iter().try_for_each(|file| digest("secretHeaders", file))?;
     at_most("responseHeaders", external.response_headers.len(), HEADER_CHANGES_MAX)?;
-    each("responseHeaders", &external.response_headers, |name| changeable_header(name))?;
-    each("signin", &external.signin, check_url)
+    each("signin", &external.signin, check_url)?;
+    let Some(ext_authz) = &external.ext_authz else {
+        return each("responseHeaders", &external.response_headers, |name| changeable_header(name));
+    };
+    // The proxy skips the names that it must not copy.
+    each("responseHeaders", &external.response_headers, |name| header_name(name))?;
+    must(external.pool.is_some(), "pool: required with extAuthz")?;
+    at_most("extAuthz.allowedHeaders", ext_authz.allowed_headers.len(), HEADER_CHANGES_MAX)?;
+    each("extAuthz.allowedHeaders", &ext_authz.allowed_headers, |name| header_name(name))?;
+    must(ext_authz.body_bytes <= KEPT_BODY_BYTES_MAX, "extAuthz.bodyBytes: must be at most 1 MiB")
 }
 
 /// Parses and validates the file that [`ExternalAuth::secret_headers`] refers to.
@@ -118,9 +129,12 @@ pub(crate) fn check_forwarding(options: &ForwardOptions) -> Checked {
     })?;
     each("retry.onStatus", &options.retry.on_status, error_status)?;
     must(options.retry.within_ms <= TIMEOUT_MS_MAX, "retry.withinMs: exceeds the maximum timeout")?;
+    must(options.retry.backoff_ms <= TIMEOUT_MS_MAX, "retry.backoffMs: exceeds the maximum timeout")?;
+    must(options.retry.replay_bytes <= KEPT_BODY_BYTES_MAX, "retry.replayBytes: must be at most 1 MiB")?;
     check_balancing(&options.balancing)?;
     each("canary", options.canary.as_deref(), check_canary)?;
-    each("mirror", options.mirror.iter().flat_map(|mirror| [&mirror.host, &mirror.target]), check_template)?;
+    at_most("mirrors", options.mirrors.len(), MIRRORS_MAX)?;
+    each("mirrors", &options.mirrors, check_mirror)?;
     each("errorPages", options.error_pages.as_deref(), check_error_pages)?;
     let replaced = [
         ("location", &options.location),
@@ -132,12 +146,20 @@ pub(crate) fn check_forwarding(options: &ForwardOptions) -> Checked {
         .try_for_each(|(field, replace)| each(field, replace, |r| header_value(&r.from).and(check_template(&r.to))))
 }
 
+fn check_mirror(mirror: &Mirror) -> Checked {
+    mirror.host.iter().chain(&mirror.target).try_for_each(check_template)?;
+    each("fraction", mirror.fraction, |(numerator, denominator)| {
+        must(denominator >= numerator.max(1), "the denominator must be at least 1 and at least the numerator")
+    })
+}
+
 fn check_balancing(balancing: &Balancing) -> Checked {
     match balancing {
         Balancing::LeastLoaded | Balancing::RoundRobin => Ok(()),
         Balancing::Hash(key) => each("balancing.hash", [key], check_template),
         Balancing::Cookie(cookie) => {
             must(is_token(&cookie.name), "balancing.cookie.name: not a valid token (RFC 6265 section 4.1.1)")?;
+            each("balancing.cookie.name", cookie.in_header.then_some(cookie.name.as_str()), changeable_header)?;
             each("balancing.cookie", cookie.domain.iter().chain([&cookie.path]), |value| {
                 header_value(value).and(must(!value.contains(';'), "must not contain ';'"))
             })

@@ -29,7 +29,13 @@ fn prefix(path: &str) -> Match {
 }
 
 fn claims(matches: Vec<Match>) -> Claims {
-    Claims { listeners: vec![ListenerName::tcp(80)], host: "shop.io".parse().expect("a domain"), matches }
+    Claims {
+        listeners: vec![ListenerName::tcp(80)],
+        host: "shop.io".parse().expect("a domain"),
+        hostname: None,
+        exclusive: false,
+        matches,
+    }
 }
 
 /// Checks the bytes, that they load, and that the body is read back as it was.
@@ -76,13 +82,18 @@ fn a_full_listener() {
 fn hosts_without_tls_with_termination_and_passed_through() {
     let name = |port| HostName { listener: ListenerName::tcp(port), domain: "*.shop.io".parse().expect("a domain") };
     let origin = r#"{"origin":[{"kind":"Ingress","namespace":"demo","name":"shop"}],"body":"#;
-    let host = |tls| Body::Host(HostBody { owner: "demo".into(), tls });
+    let host = |tls| Body::Host(HostBody { owner: "demo".into(), tls, gateway_listener: false });
     check(Kind::Host, name(80).to_name(), None, host(None), &format!(r#"{origin}{{"owner":"demo"}}}}"#));
     let tls = HostTls::Terminate { certificates: vec![], fallback: UnknownName::Default, client_auth: None };
     let wanted = format!(r#"{origin}{{"owner":"demo","tls":{{"terminate":{{}}}}}}}}"#);
     check(Kind::Host, name(443).to_name(), None, host(Some(tls)), &wanted);
-    let client_auth =
-        Some(ClientAuth { ca_bundle: digest(), verify: ClientVerify::Optional, depth: None, subject: None });
+    let client_auth = Some(ClientAuth {
+        ca_bundle: digest(),
+        verify: ClientVerify::Optional,
+        depth: None,
+        subject: None,
+        fail_handshake: false,
+    });
     let tls = HostTls::Terminate { certificates: vec![certificate()], fallback: UnknownName::Refuse, client_auth };
     let wanted = format!(
         r#"{origin}{{"owner":"demo","tls":{{"terminate":{{"certificates":["demo/shop-tls"],"fallback":"refuse","clientAuth":{{"caBundle":"{}","verify":"optional"}}}}}}}}}}"#,
@@ -100,7 +111,8 @@ fn hosts_without_tls_with_termination_and_passed_through() {
 }
 
 fn fragment_name() -> Name {
-    FragmentName { source: origin().remove(0), domain: "shop.io".parse().expect("a domain") }.to_name()
+    FragmentName { source: origin().remove(0), domain: "shop.io".parse().expect("a domain"), variant: String::new() }
+        .to_name()
 }
 
 #[test]
@@ -138,7 +150,13 @@ fn a_full_fragment() {
         path: Some(PathRewrite::Prefix("/b".into())),
         host: Some("up.io:8080".into()),
         request_headers: headers.clone(),
-        timeouts: Timeouts { connect_ms: Some(1), idle_ms: Some(0), request_ms: Some(3), send_ms: None },
+        timeouts: Timeouts {
+            connect_ms: Some(1),
+            idle_ms: Some(0),
+            request_ms: Some(3),
+            send_ms: None,
+            attempt_ms: None,
+        },
         retries: 0,
         ..ForwardAction::to(vec![Share::Status { status: 503, weight: 1 }])
     };

@@ -309,8 +309,15 @@ fn action() -> impl Strategy<Value = Action> {
         text().prop_map(PathRewrite::Prefix),
         text().prop_map(|text| PathRewrite::Template(Template::text(text))),
     ];
-    let timeouts = (any::<Option<u64>>(), any::<Option<u64>>(), any::<Option<u64>>())
-        .prop_map(|(connect_ms, idle_ms, request_ms)| Timeouts { connect_ms, idle_ms, request_ms, send_ms: None });
+    let timeouts = (any::<Option<u64>>(), any::<Option<u64>>(), any::<Option<u64>>()).prop_map(
+        |(connect_ms, idle_ms, request_ms)| Timeouts {
+            connect_ms,
+            idle_ms,
+            request_ms,
+            send_ms: None,
+            attempt_ms: None,
+        },
+    );
     let forward = (
         prop::collection::vec(share, 0..3),
         prop::option::of(rewrite),
@@ -357,6 +364,7 @@ fn body() -> impl Strategy<Value = Body> {
         verify: if optional { ClientVerify::Optional } else { ClientVerify::Required },
         depth: None,
         subject: None,
+        fail_handshake: false,
     });
     let tls = prop_oneof![
         (certificates(), any::<bool>(), prop::option::of(client_auth)).prop_map(
@@ -368,7 +376,8 @@ fn body() -> impl Strategy<Value = Body> {
         (certificates(), pool_name()).prop_map(|(certificates, pool)| HostTls::Stream { certificates, pool }),
         pool_name().prop_map(|pool| HostTls::Passthrough { pool, policies: vec![] }),
     ];
-    let host = (text(), prop::option::of(tls)).prop_map(|(owner, tls)| Body::Host(HostBody { owner, tls }));
+    let host = (text(), prop::option::of(tls))
+        .prop_map(|(owner, tls)| Body::Host(HostBody { owner, tls, gateway_listener: false }));
     let certificate = (text(), text())
         .prop_map(|(chain, key)| Body::Certificate(CertificateBody { chain, key: SecretDigest(key.as_str().into()) }));
     let policy = prop::collection::vec(text(), 0..3).prop_map(|response_headers| {
@@ -402,7 +411,7 @@ proptest! {
         let origin: Vec<_> = origin.into_iter().map(|(kind, namespace, name)| ObjectRef { kind, namespace, name }).collect();
         let id = id(body.kind(), name_of(body.kind()));
         let claims = (body.kind() == Kind::Fragment)
-            .then(|| Claims { listeners: vec![], host: "shop.io".parse().expect("a domain"), matches });
+            .then(|| Claims { listeners: vec![], host: "shop.io".parse().expect("a domain"), hostname: None, exclusive: false, matches });
         let mut resource = Envelope::with_body(id.clone(), origin.clone(), claims.clone(), &body);
         if disable {
             let reason = Disabled { code: "Quarantined".into(), message: "it killed a proxy".into() };
@@ -437,7 +446,7 @@ proptest! {
     ) {
         let id = id(body.kind(), name_of(body.kind()));
         let claims = (body.kind() == Kind::Fragment)
-            .then(|| Claims { listeners: vec![], host: "shop.io".parse().expect("a domain"), matches: vec![one] });
+            .then(|| Claims { listeners: vec![], host: "shop.io".parse().expect("a domain"), hostname: None, exclusive: false, matches: vec![one] });
         let mut bytes = Envelope::with_body(id.clone(), vec![], claims, &body).bytes.to_vec();
         for (at, byte, how) in edits {
             let at = at.index(bytes.len());

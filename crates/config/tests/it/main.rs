@@ -1,6 +1,7 @@
 //! Tests the public API of `config`.
 
 mod docs;
+mod gateway_api;
 mod golden;
 mod load;
 mod names;

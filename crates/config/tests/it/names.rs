@@ -42,7 +42,7 @@ proptest! {
         let host = HostName { listener, domain: domain.clone() };
         prop_assert_eq!(HostName::from_name(&host.to_name()), Ok(host));
         let source = ObjectRef { kind, namespace: namespace.clone(), name: name.clone() };
-        let fragment = FragmentName { source, domain };
+        let fragment = FragmentName { source, domain, variant: String::new() };
         prop_assert_eq!(FragmentName::from_name(&fragment.to_name()), Ok(fragment));
         let certificate = CertificateName { namespace: namespace.clone(), name: name.clone() };
         prop_assert_eq!(CertificateName::from_name(&certificate.to_name()), Ok(certificate));

@@ -24,8 +24,16 @@ pub struct Fragment<F> {
     /// The concatenated ranks of all matches.
     ranks: Box<[u32]>,
     rules: Box<[Rule]>,
-    unbuilt: Box<[Unbuilt]>,
+    extras: Option<Box<Extras>>,
     payload: F,
+}
+
+/// The parts of a fragment that an Ingress rarely or never has.
+#[derive(Debug, Default, PartialEq)]
+struct Extras {
+    hostname: Option<Domain>,
+    exclusive: bool,
+    unbuilt: Box<[Unbuilt]>,
 }
 
 /// The part of an order key that identifies the source object.
@@ -91,7 +99,7 @@ impl<F> Fragment<F> {
     /// `name` must be an encoded [`FragmentName`].
     pub fn new(name: impl Into<Name>, claims: Claims, payload: F) -> Fragment<F> {
         let mut builder = Builder { budget: FRAGMENT_PATTERN_BYTES_MAX, unbuilt: Vec::new() };
-        let Claims { listeners, host, matches } = claims;
+        let Claims { listeners, host, hostname, exclusive, matches } = claims;
         let (mut sources, mut ranks): (Vec<Source>, Vec<u32>) = (Vec::with_capacity(1), Vec::new());
         let mut rules = Vec::with_capacity(matches.len());
         for (claim, one) in matches.into_iter().enumerate() {
@@ -107,6 +115,7 @@ impl<F> Fragment<F> {
             let index = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
             rules.push(Rule { path, conditions, rank_end: index(ranks.len()), source: index(at), number, built });
         }
+        let extras = Extras { hostname, exclusive, unbuilt: builder.unbuilt.into() };
         Fragment {
             name: name.into(),
             listeners: listeners.into(),
@@ -114,7 +123,7 @@ impl<F> Fragment<F> {
             sources: sources.into(),
             ranks: ranks.into(),
             rules: rules.into(),
-            unbuilt: builder.unbuilt.into(),
+            extras: (extras != Extras::default()).then(|| Box::new(extras)),
             payload,
         }
     }
@@ -141,7 +150,21 @@ impl<F> Fragment<F> {
 
     /// Returns the matches that failed to compile, in order, with one error each.
     pub fn unbuilt(&self) -> &[Unbuilt] {
-        &self.unbuilt
+        self.extras.as_ref().map_or(&[], |extras| &extras.unbuilt)
+    }
+
+    /// Returns the part of the domain that the fragment is restricted to.
+    pub fn hostname(&self) -> Option<&Domain> {
+        self.extras.as_ref()?.hostname.as_ref()
+    }
+
+    pub(crate) fn is_exclusive(&self) -> bool {
+        self.extras.as_ref().is_some_and(|extras| extras.exclusive)
+    }
+
+    /// Returns the namespace in the order keys, or `None` if there are no matches.
+    pub(crate) fn namespace(&self) -> Option<&str> {
+        self.sources.first().map(|source| &*source.namespace)
     }
 
     pub(crate) fn rules(&self) -> &[Rule] {
@@ -310,6 +333,6 @@ mod tests {
     #[test]
     fn per_route_types_stay_small() {
         assert!(size_of::<Rule>() <= 56, "a rule has {} bytes", size_of::<Rule>());
-        assert!(size_of::<Fragment<()>>() <= 120, "a fragment has {} bytes", size_of::<Fragment<()>>());
+        assert!(size_of::<Fragment<()>>() <= 104, "a fragment has {} bytes", size_of::<Fragment<()>>());
     }
 }

@@ -2,8 +2,10 @@
 
 pub(crate) mod access;
 mod ambiguity;
+mod domain_map;
 pub(crate) mod fragment;
 mod hosts;
+pub(crate) mod matched_host;
 mod request;
 pub(crate) mod table;
 
@@ -13,9 +15,11 @@ use std::sync::Arc;
 
 use config::{Domain, FragmentName, HostName, ListenerName, Name};
 
+use self::domain_map::DomainKey;
 use self::fragment::Fragment;
 use self::hosts::Hosts;
-use self::table::{HostTable, Index};
+use self::matched_host::MatchedHost;
+use self::table::{HostTable, HostnameTable, Index, NamespaceCount};
 use crate::shared_map::SharedMap;
 
 /// The route tables of all listeners. `F` and `H` are the caller's payloads for fragments and hosts.
@@ -40,33 +44,84 @@ pub enum Change<F, H> {
     NoFragment(FragmentName),
 }
 
-/// The pending changes to one table.
+/// The pending changes to one host.
 struct Edit<F, H> {
     host: Option<Option<Arc<H>>>,
+    fragments: Delta<F>,
+}
+
+/// The fragments that leave and join an index.
+struct Delta<F> {
     removed: Vec<Arc<Fragment<F>>>,
     added: Vec<Arc<Fragment<F>>>,
 }
 
-/// A cached index update, reused for other listeners.
+impl<F> Default for Delta<F> {
+    fn default() -> Delta<F> {
+        Delta { removed: Vec::new(), added: Vec::new() }
+    }
+}
+
+impl<F> Delta<F> {
+    fn is(&self, other: &Delta<F>) -> bool {
+        let same =
+            |a: &[Arc<Fragment<F>>], b: &[Arc<Fragment<F>>]| a.iter().map(Arc::as_ptr).eq(b.iter().map(Arc::as_ptr));
+        same(&self.removed, &other.removed) && same(&self.added, &other.added)
+    }
+
+    /// Updates the numbers of exclusive fragments by namespace.
+    fn count_exclusive(&self, old: &[NamespaceCount]) -> Box<[NamespaceCount]> {
+        let mut counts: BTreeMap<_, _> = old.iter().map(|(namespace, count)| (namespace.as_deref(), *count)).collect();
+        for (fragments, change) in [(&self.added, 1), (&self.removed, -1)] {
+            for fragment in fragments.iter().filter(|fragment| fragment.is_exclusive()) {
+                let count = counts.entry(fragment.namespace()).or_default();
+                *count = count.saturating_add_signed(change);
+            }
+        }
+        counts.into_iter().filter(|(_, count)| *count > 0).map(|(name, count)| (name.map(Box::from), count)).collect()
+    }
+
+    /// Groups the fragments that have a hostname.
+    fn by_hostname(&self) -> BTreeMap<&Domain, Delta<F>> {
+        let mut groups: BTreeMap<&Domain, Delta<F>> = BTreeMap::new();
+        for (fragments, is_added) in [(&self.removed, false), (&self.added, true)] {
+            for fragment in fragments {
+                let Some(hostname) = fragment.hostname() else { continue };
+                let group = groups.entry(hostname).or_default();
+                if is_added { &mut group.added } else { &mut group.removed }.push(Arc::clone(fragment));
+            }
+        }
+        groups
+    }
+}
+
+/// The index updates of one batch, by host and hostname. Listeners usually serve a domain with the same routes, and
+/// can then share one index.
+struct IndexUpdates<F>(BTreeMap<(Domain, Option<Domain>), Vec<IndexUpdate<F>>>);
+
 struct IndexUpdate<F> {
     old: Option<Arc<Index<F>>>,
-    removed: Vec<Arc<Fragment<F>>>,
-    added: Vec<Arc<Fragment<F>>>,
+    delta: Delta<F>,
     new: Arc<Index<F>>,
 }
 
-impl<F> IndexUpdate<F> {
-    /// Returns whether this update had the same inputs.
-    fn is(&self, old: &Option<Arc<Index<F>>>, removed: &[Arc<Fragment<F>>], added: &[Arc<Fragment<F>>]) -> bool {
-        let same = |a: &[Arc<Fragment<F>>], b: &[Arc<Fragment<F>>]| {
-            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| Arc::ptr_eq(a, b))
-        };
-        let base = match (&self.old, old) {
-            (Some(a), Some(b)) => Arc::ptr_eq(a, b),
-            (None, None) => true,
-            _ => false,
-        };
-        base && same(&self.removed, removed) && same(&self.added, added)
+impl<F> IndexUpdates<F> {
+    fn apply(
+        &mut self,
+        host: &Domain,
+        hostname: Option<&Domain>,
+        old: Option<&Arc<Index<F>>>,
+        delta: Delta<F>,
+    ) -> Arc<Index<F>> {
+        let others = self.0.entry((host.clone(), hostname.cloned())).or_default();
+        let has_same_base = |other: &IndexUpdate<F>| other.old.as_ref().map(Arc::as_ptr) == old.map(Arc::as_ptr);
+        if let Some(other) = others.iter().find(|other| has_same_base(other) && other.delta.is(&delta)) {
+            return Arc::clone(&other.new);
+        }
+        let empty = Index::default();
+        let new = Arc::new(old.map_or(&empty, |old| old).after(hostname, &delta.removed, &delta.added));
+        others.push(IndexUpdate { old: old.cloned(), delta, new: Arc::clone(&new) });
+        new
     }
 }
 
@@ -95,7 +150,7 @@ impl<F, H> Clone for Router<F, H> {
 
 impl<F, H> Default for Edit<F, H> {
     fn default() -> Edit<F, H> {
-        Edit { host: None, removed: Vec::new(), added: Vec::new() }
+        Edit { host: None, fragments: Delta::default() }
     }
 }
 
@@ -124,61 +179,55 @@ impl<F, H> Router<F, H> {
         for (name, new) in fragments {
             let old = next.fragments.get(name.as_str()).cloned();
             for host in old.iter().flat_map(|old| hosts_of(old)) {
-                edits.entry(host).or_default().removed.extend(old.clone());
+                edits.entry(host).or_default().fragments.removed.extend(old.clone());
             }
             let new = new.map(|mut new| {
                 new.share_domain(shared(&mut domains, new.domain()));
                 Arc::new(new)
             });
             for host in new.iter().flat_map(|new| hosts_of(new)) {
-                edits.entry(host).or_default().added.extend(new.clone());
+                edits.entry(host).or_default().fragments.added.extend(new.clone());
             }
             match new {
                 Some(new) => next.fragments.insert(name.shared(), new),
                 None => next.fragments.remove(name.as_str()),
             }
         }
-        let mut indexed = BTreeMap::new();
+        let mut updates = IndexUpdates(BTreeMap::new());
         for (name, edit) in edits {
-            next.edit(&name, edit, &mut indexed);
+            next.edit(&name, edit, &mut updates);
         }
         next
     }
 
-    fn edit(&mut self, name: &HostName, edit: Edit<F, H>, indexed: &mut BTreeMap<Domain, Vec<IndexUpdate<F>>>) {
+    fn edit(&mut self, name: &HostName, edit: Edit<F, H>, updates: &mut IndexUpdates<F>) {
         let hosts = self.listeners.entry(name.listener).or_default();
-        let old = hosts.get(&name.domain);
+        for (hostname, delta) in edit.fragments.by_hostname() {
+            let old = hosts.hostname(&name.domain, DomainKey::of(hostname));
+            let exclusive = delta.count_exclusive(old.map_or(&[], |old| &old.exclusive));
+            let index = updates.apply(&name.domain, Some(hostname), old.map(|old| &old.index), delta);
+            hosts.set_hostname(hostname, HostnameTable { host: name.domain.clone(), index, exclusive });
+        }
+        let old = hosts.tables.get(DomainKey::of(&name.domain));
         let mut table = old.map_or_else(|| HostTable::new(name.clone()), |table| HostTable::clone(table));
         if let Some(host) = edit.host {
             table.set_host(host);
         }
-        if !edit.removed.is_empty() || !edit.added.is_empty() {
-            // Listeners usually serve a domain with the same routes, and can then share one index.
-            let old = old.map(|table| Arc::clone(table.index()));
-            let others = indexed.entry(name.domain.clone()).or_default();
-            let same = others.iter().find(|other| other.is(&old, &edit.removed, &edit.added));
-            let new = match same {
-                Some(other) => Arc::clone(&other.new),
-                None => {
-                    let new = Arc::new(table.index().after(&edit.removed, &edit.added));
-                    let Edit { removed, added, .. } = edit;
-                    others.push(IndexUpdate { old, removed, added, new: Arc::clone(&new) });
-                    new
-                }
-            };
-            table.set_index(new);
+        if !edit.fragments.removed.is_empty() || !edit.fragments.added.is_empty() {
+            table.set_index(updates.apply(&name.domain, None, old.map(|table| table.index()), edit.fragments));
         }
-        hosts.set(&name.domain, (!table.is_empty()).then(|| Arc::new(table)));
-        if hosts.len() == 0 {
+        hosts.tables.set(&name.domain, (!table.is_empty()).then(|| Arc::new(table)));
+        if hosts.tables.is_empty() {
             self.listeners.remove(&name.listener);
         }
     }
 
-    /// Returns the table for a host name: the exact match, else the longest wildcard, else `*`. Unmatched paths do not
-    /// fall through to another table.
+    /// Returns the host for a name: the exact match, else the longest wildcard (`*.x` before `**.x`), else `*`. The
+    /// hostname of a fragment stands for its host, unless a host has the same domain. Unmatched paths do not fall
+    /// through to another host.
     ///
     /// `name` is case-insensitive (RFC 4343) and must not include a port.
-    pub fn find_host(&self, listener: ListenerName, name: &str) -> Option<&Arc<HostTable<F, H>>> {
+    pub fn find_host(&self, listener: ListenerName, name: &str) -> Option<MatchedHost<'_, F, H>> {
         let lower = if name.bytes().any(|b| b.is_ascii_uppercase()) {
             Cow::Owned(name.to_ascii_lowercase())
         } else {
@@ -189,7 +238,7 @@ impl<F, H> Router<F, H> {
 
     /// Returns the table of exactly this host.
     pub fn host(&self, name: &HostName) -> Option<&Arc<HostTable<F, H>>> {
-        self.listeners.get(&name.listener)?.get(&name.domain)
+        self.listeners.get(&name.listener)?.tables.get(DomainKey::of(&name.domain))
     }
 
     /// Returns the fragment with this name.
@@ -205,7 +254,7 @@ impl<F, H> Router<F, H> {
     /// Returns all tables, sorted by name. Too slow for the request path.
     pub fn hosts(&self) -> Vec<Arc<HostTable<F, H>>> {
         let mut out = Vec::new();
-        self.listeners.values().for_each(|hosts| hosts.for_each(&mut |table| out.push(Arc::clone(table))));
+        self.listeners.values().for_each(|hosts| hosts.tables.for_each(&mut |table| out.push(Arc::clone(table))));
         out.sort_by(|a, b| a.name().cmp(b.name()));
         out
     }
@@ -233,12 +282,16 @@ mod tests {
         let matches = vec![Match { path, method: None, headers: Vec::new(), query: Vec::new(), key }];
         let listeners = listeners.iter().map(|port| ListenerName::tcp(*port)).collect();
         let source = ObjectRef { kind: "Ingress".into(), namespace: "demo".into(), name: object.into() };
-        let name = FragmentName { source, domain: domain.clone() };
-        Change::Fragment(Fragment::new(name, Claims { listeners, host: domain, matches }, ()))
+        let name = FragmentName { source, domain: domain.clone(), variant: String::new() };
+        Change::Fragment(Fragment::new(
+            name,
+            Claims { listeners, host: domain, hostname: None, exclusive: false, matches },
+            (),
+        ))
     }
 
     fn index(router: &Router<(), ()>, port: u16) -> &Arc<Index<()>> {
-        router.find_host(ListenerName::tcp(port), "shop.example").unwrap().index()
+        router.find_host(ListenerName::tcp(port), "shop.example").unwrap().table.index()
     }
 
     #[test]
@@ -250,7 +303,26 @@ mod tests {
         let apart = changed.update([fragment("a", &[443], "/c")]);
         assert!(!Arc::ptr_eq(index(&apart, 80), index(&apart, 443)));
         let tables =
-            [80, 443].map(|port| apart.find_host(ListenerName::tcp(port), "shop.example").unwrap().fragments());
+            [80, 443].map(|port| apart.find_host(ListenerName::tcp(port), "shop.example").unwrap().table.fragments());
         assert_eq!(tables, [1, 2]);
+    }
+
+    #[test]
+    fn a_change_to_one_hostname_shares_the_indexes_of_all_others() {
+        let narrowed = |hostname: &str| {
+            let source = ObjectRef { kind: "HTTPRoute".into(), namespace: "demo".into(), name: hostname.into() };
+            let name = FragmentName { source, domain: Domain::any(), variant: String::new() };
+            let (listeners, hostname) = (vec![ListenerName::tcp(80), ListenerName::tcp(443)], hostname.parse().ok());
+            let claims = Claims { listeners, host: Domain::any(), hostname, exclusive: false, matches: Vec::new() };
+            Change::Fragment(Fragment::new(name, claims, ()))
+        };
+        let before = Router::default().update([narrowed("a.x"), narrowed("b.x")]);
+        let after = before.update([narrowed("a.x")]);
+        let index = |router: &Router<(), ()>, port, name| {
+            Arc::as_ptr(&router.find_host(ListenerName::tcp(port), name).unwrap().hostnames[0].index)
+        };
+        assert_eq!(index(&before, 80, "b.x"), index(&after, 443, "b.x"));
+        assert_eq!(index(&after, 80, "a.x"), index(&after, 443, "a.x"));
+        assert_ne!(index(&before, 80, "a.x"), index(&after, 80, "a.x"));
     }
 }

@@ -4,16 +4,14 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::{Captures, HostName, Pattern};
-use http::HeaderMap;
+use config::{Captures, Domain, HostName, Pattern};
 
-use super::access::Access;
 use super::ambiguity::{self, offsets};
 use super::fragment::{Fragment, PathRule, Rule};
 use super::request::Request;
 use crate::shared_map::{Hasher, SharedMap};
 
-/// The ordered matches of all fragments that claim one domain on one listener.
+/// One domain on one listener, with the ordered matches of its fragments that have no hostname.
 #[derive(Debug)]
 pub struct HostTable<F, H> {
     name: HostName,
@@ -22,9 +20,23 @@ pub struct HostTable<F, H> {
     index: Arc<Index<F>>,
 }
 
+/// The ordered matches of the fragments that narrow a host to one hostname.
+#[derive(Debug)]
+pub(crate) struct HostnameTable<F> {
+    pub(crate) host: Domain,
+    pub(crate) index: Arc<Index<F>>,
+    /// The number of exclusive fragments by namespace. If there are any, requests fall through only to these
+    /// namespaces.
+    pub(crate) exclusive: Box<[NamespaceCount]>,
+}
+
+/// The namespace is `None` for fragments without matches.
+pub(crate) type NamespaceCount = (Option<Box<str>>, usize);
+
 /// The matches of a table, indexed by path.
 #[derive(Debug)]
 pub(crate) struct Index<F> {
+    /// For a host, this includes the fragments of its hostnames.
     fragments: usize,
     /// Keyed by the [`config::compared`] form of the path.
     exact: SharedMap<List<F>>,
@@ -42,8 +54,8 @@ enum List<F> {
 
 /// One match of one fragment.
 #[derive(Debug)]
-struct Entry<F> {
-    fragment: Arc<Fragment<F>>,
+pub(crate) struct Entry<F> {
+    pub(crate) fragment: Arc<Fragment<F>>,
     claim: u32,
 }
 
@@ -62,14 +74,17 @@ pub struct Found<'t, F> {
     pub captures: Option<Captures>,
 }
 
-/// The error for a path that a lenient backend could interpret as one that is protected differently. The request gets
-/// 400.
-///
-/// This concerns `%2F`, `%5C`, `//`, `;`, `%3B` and escaped control characters. Otherwise `/x%5Cadmin` could reach the
-/// handler for `/x/admin` under the policies of `/x`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the path is ambiguous and could bypass the access control of a route")]
-pub struct Ambiguous;
+impl<F> Clone for HostnameTable<F> {
+    fn clone(&self) -> HostnameTable<F> {
+        HostnameTable { host: self.host.clone(), index: Arc::clone(&self.index), exclusive: self.exclusive.clone() }
+    }
+}
+
+impl<F> Default for Index<F> {
+    fn default() -> Index<F> {
+        Index { fragments: 0, exact: SharedMap::default(), prefix: SharedMap::default(), unindexed: None }
+    }
+}
 
 impl<F> Clone for Entry<F> {
     fn clone(&self) -> Entry<F> {
@@ -104,21 +119,21 @@ impl<F> List<F> {
 }
 
 impl<F> Entry<F> {
-    fn rule(&self) -> &Rule {
+    pub(crate) fn rule(&self) -> &Rule {
         &self.fragment.rules()[self.claim()]
     }
 
-    fn claim(&self) -> usize {
+    pub(crate) fn claim(&self) -> usize {
         self.claim as usize
     }
 
     /// Returns the namespace of the source object. It is empty for the fleet's default backend.
-    fn namespace(&self) -> &str {
+    pub(crate) fn namespace(&self) -> &str {
         self.fragment.key(self.claim()).tie.0
     }
 
     /// Locates the match in the path of `written`. `merged` is given if it selected the route.
-    fn found(&self, written: &Request<'_>, merged: Option<&Request<'_>>) -> Found<'_, F> {
+    pub(crate) fn found(&self, written: &Request<'_>, merged: Option<&Request<'_>>) -> Found<'_, F> {
         let (rule, path) = (self.rule(), written.path());
         let captures = rule.pattern().map(|pattern| captures(pattern, written, merged));
         let covered = match &rule.path {
@@ -132,7 +147,7 @@ impl<F> Entry<F> {
     }
 
     /// Keys should be unique within a host. If not, names break the tie so that all proxies agree.
-    fn order(&self, other: &Entry<F>) -> Ordering {
+    pub(crate) fn order(&self, other: &Entry<F>) -> Ordering {
         let keys = self.fragment.key(self.claim()).cmp(&other.fragment.key(other.claim()));
         keys.then_with(|| match Arc::ptr_eq(&self.fragment, &other.fragment) {
             true => Ordering::Equal,
@@ -150,16 +165,7 @@ impl<F, H> Clone for HostTable<F, H> {
 
 impl<F, H> HostTable<F, H> {
     pub(crate) fn new(name: HostName) -> HostTable<F, H> {
-        HostTable {
-            name,
-            host: None,
-            index: Arc::new(Index {
-                fragments: 0,
-                exact: SharedMap::default(),
-                prefix: SharedMap::default(),
-                unindexed: None,
-            }),
-        }
+        HostTable { name, host: None, index: Arc::default() }
     }
 
     /// Returns the listener and domain.
@@ -177,51 +183,12 @@ impl<F, H> HostTable<F, H> {
         self.index.fragments
     }
 
-    /// Returns the first matching route in key order. `path` must come from [`crate::normalize`].
-    ///
-    /// As in nginx, `%2F` is a slash and adjacent slashes are one, unless a literal route contains them.
-    ///
-    /// # Errors
-    /// Fails if a backend could interpret the path as that of any other route, or as one that a lookahead excludes.
-    pub fn route(
-        &self,
-        method: &str,
-        path: &str,
-        headers: &HeaderMap,
-        query: Option<&str>,
-    ) -> Result<Option<Found<'_, F>>, Ambiguous> {
-        self.index.select(&Request::new(method, path, headers, query), |_, _| false)
-    }
-
-    /// Like [`HostTable::route`], but serves an ambiguous path if doing so bypasses nothing.
-    ///
-    /// `access` takes a fragment and the index of a match. It returns `None` if that route serves no request, for
-    /// example because it is not live. It is called only for ambiguous paths.
-    ///
-    /// # Errors
-    /// Fails if a backend could interpret the path as one that a lookahead excludes, or as that of a route that belongs
-    /// to another namespace, serves no request, or has a check that the selected route lacks.
-    pub fn route_by_access(
-        &self,
-        method: &str,
-        path: &str,
-        headers: &HeaderMap,
-        query: Option<&str>,
-        access: impl Fn(&Fragment<F>, usize) -> Option<Access>,
-    ) -> Result<Option<Found<'_, F>>, Ambiguous> {
-        let access = |entry: &Entry<F>| access(&entry.fragment, entry.claim()).filter(|_| entry.rule().built);
-        self.index.select(&Request::new(method, path, headers, query), |selected, other| {
-            ["", selected.namespace()].contains(&other.namespace())
-                && access(selected).is_none_or(|ours| access(other).is_some_and(|theirs| ours.includes(&theirs)))
-        })
-    }
-
     pub(crate) fn set_host(&mut self, host: Option<Arc<H>>) {
         self.host = host;
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.host.is_none() && self.index.fragments == 0
+        self.host.is_none() && self.index.is_empty()
     }
 
     pub(crate) fn index(&self) -> &Arc<Index<F>> {
@@ -234,48 +201,13 @@ impl<F, H> HostTable<F, H> {
 }
 
 impl<F> Index<F> {
-    /// Selects the route. `may_replace` says whether it may serve a request that could be meant for another.
-    fn select(
-        &self,
-        written: &Request<'_>,
-        may_replace: impl Fn(&Entry<F>, &Entry<F>) -> bool,
-    ) -> Result<Option<Found<'_, F>>, Ambiguous> {
-        let as_written = self.first(written);
-        if ambiguity::is_plain(written.path()) {
-            return Ok(as_written.map(|entry| entry.found(written, None)));
-        }
-        let merged = ambiguity::merged(written.path());
-        let merged = written.with_path(&merged);
-        let as_merged = if merged.path() == written.path() { as_written } else { self.first(&merged) };
-        let (selected, by_merged) = match (as_written, as_merged) {
-            (Some(one), Some(other)) if one.rule().pattern().is_none() && one.order(other).is_le() => (one, None),
-            (_, Some(other)) => (other, Some(&merged)),
-            (Some(one), None) => (one, None),
-            (None, None) => return Ok(None),
-        };
-        let pattern = selected.rule().pattern();
-        for interpretation in ambiguity::interpretations(written.path()).ok_or(Ambiguous)? {
-            let request = written.with_path(&interpretation);
-            if pattern.is_some_and(|pattern| request.encodings().any(|path| pattern.excludes(path))) {
-                return Err(Ambiguous);
-            }
-            let other = if interpretation == written.path() { as_written } else { self.first(&request) };
-            let Some(other) = other else { continue };
-            let conflicts = match other.order(selected) {
-                Ordering::Less => true,
-                Ordering::Equal => false,
-                // The literal route `/a;b` is an intended exception to `/`. The regex `/[^/]+\.png` matches
-                // `/admin;.png` by accident.
-                Ordering::Greater => pattern.is_some() || by_merged.is_some(),
-            };
-            if conflicts && !may_replace(selected, other) {
-                return Err(Ambiguous);
-            }
-        }
-        Ok(Some(selected.found(written, by_merged)))
+    pub(crate) fn is_empty(&self) -> bool {
+        self.fragments == 0
     }
 
-    fn first(&self, request: &Request<'_>) -> Option<&Entry<F>> {
+    /// Returns the first matching entry among those that `is_eligible` accepts.
+    pub(crate) fn first(&self, request: &Request<'_>, is_eligible: impl Fn(&Entry<F>) -> bool) -> Option<&Entry<F>> {
+        let matches = |entry: &Entry<F>| is_eligible(entry) && entry.rule().matches_conditions(request);
         let mut best: Option<&Entry<F>> = None;
         let mut hasher = Hasher::new();
         let path = &*request.compared;
@@ -283,29 +215,33 @@ impl<F> Index<F> {
         for (at, byte) in bytes.iter().enumerate() {
             // Every `/` but the first ends an element, and with it a prefix.
             if *byte == b'/' && at > 0 {
-                best = first_of(self.prefix.get_hashed(hasher.hash(), &path[..at]), request, best);
+                best = first_of(self.prefix.get_hashed(hasher.hash(), &path[..at]), matches, best);
             }
             hasher.push(*byte);
             if at == 0 && bytes.len() > 1 {
-                best = first_of(self.prefix.get_hashed(hasher.hash(), &path[..1]), request, best);
+                best = first_of(self.prefix.get_hashed(hasher.hash(), &path[..1]), matches, best);
             }
         }
-        best = first_of(self.prefix.get_hashed(hasher.hash(), path), request, best);
-        best = first_of(self.exact.get_hashed(hasher.hash(), path), request, best);
-        self.unindexed_before(best, request).or(best)
+        best = first_of(self.prefix.get_hashed(hasher.hash(), path), matches, best);
+        best = first_of(self.exact.get_hashed(hasher.hash(), path), matches, best);
+        let mut regexes = self.unindexed_before(best).iter();
+        regexes.find(|entry| entry.rule().matches_regex_path(request) && matches(entry)).or(best)
     }
 
-    /// Returns the first matching regex route that precedes `best`.
-    fn unindexed_before(&self, best: Option<&Entry<F>>, request: &Request<'_>) -> Option<&Entry<F>> {
-        let all = self.unindexed.as_ref()?.iter().as_slice();
-        let end = best.map_or(all.len(), |best| all.partition_point(|entry| entry.order(best) == Ordering::Less));
-        all[..end]
-            .iter()
-            .find(|entry| entry.rule().matches_regex_path(request) && entry.rule().matches_conditions(request))
+    /// Returns the regex routes that precede `best`.
+    fn unindexed_before(&self, best: Option<&Entry<F>>) -> &[Entry<F>] {
+        let Some(all) = self.unindexed.as_ref().map(|list| list.iter().as_slice()) else { return &[] };
+        &all[..best.map_or(all.len(), |best| all.partition_point(|entry| entry.order(best) == Ordering::Less))]
     }
 
-    /// Returns the index with fragments removed and added. Each affected list is rebuilt once.
-    pub(crate) fn after(&self, removed: &[Arc<Fragment<F>>], added: &[Arc<Fragment<F>>]) -> Index<F> {
+    /// Returns the index with fragments removed and added. Each affected list is rebuilt once. Fragments with a
+    /// hostname other than `hostname` are only counted.
+    pub(crate) fn after(
+        &self,
+        hostname: Option<&Domain>,
+        removed: &[Arc<Fragment<F>>],
+        added: &[Arc<Fragment<F>>],
+    ) -> Index<F> {
         let mut index = Index {
             fragments: self.fragments + added.len() - removed.len(),
             exact: self.exact.clone(),
@@ -314,12 +250,12 @@ impl<F> Index<F> {
         };
         let gone: BTreeSet<*const Fragment<F>> = removed.iter().map(Arc::as_ptr).collect();
         let mut touched: BTreeMap<ListKey<'_>, Vec<Entry<F>>> = BTreeMap::new();
-        for fragment in removed {
+        for fragment in removed.iter().filter(|fragment| fragment.hostname() == hostname) {
             for rule in fragment.rules() {
                 touched.entry(ListKey::of(rule)).or_default();
             }
         }
-        for fragment in added {
+        for fragment in added.iter().filter(|fragment| fragment.hostname() == hostname) {
             for (claim, rule) in (0..).zip(fragment.rules()) {
                 touched.entry(ListKey::of(rule)).or_default().push(Entry { fragment: Arc::clone(fragment), claim });
             }
@@ -388,17 +324,17 @@ fn put<F>(map: &mut SharedMap<List<F>>, path: &Arc<str>, merge: impl FnOnce(Opti
     }
 }
 
-/// Returns the earlier of `best` and the first entry whose conditions match.
+/// Returns the earlier of `best` and the first entry that `matches` accepts.
 fn first_of<'t, F>(
     list: Option<&'t List<F>>,
-    request: &Request<'_>,
+    matches: impl Fn(&Entry<F>) -> bool,
     best: Option<&'t Entry<F>>,
 ) -> Option<&'t Entry<F>> {
     for entry in list.into_iter().flat_map(List::iter) {
         if best.is_some_and(|best| best.order(entry) == Ordering::Less) {
             break;
         }
-        if entry.rule().matches_conditions(request) {
+        if matches(entry) {
             return Some(entry);
         }
     }

@@ -1,5 +1,6 @@
 //! Compares the router with a naive implementation that tries all matches in key order.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use config::{
@@ -53,28 +54,35 @@ fn fits(rule: &Match, request: &TestRequest) -> bool {
 
 type Fragments = BTreeMap<FragmentName, Claims>;
 
-/// Returns the domain that serves a name.
-fn naive_domain(fragments: &Fragments, listener: ListenerName, name: &str) -> Option<Domain> {
-    let mut domains: Vec<&Domain> =
-        fragments.values().filter(|claims| claims.listeners.contains(&listener)).map(|claims| &claims.host).collect();
-    domains.retain(|domain| domain.covers(name));
-    let rank = |domain: &Domain| {
-        let text = domain.as_str();
-        let kind = if domain.is_any() { 0 } else { 1 + u8::from(!text.starts_with("**")) };
-        let suffix = text.trim_start_matches('*').len();
-        (!domain.is_wildcard(), !domain.is_any(), suffix, kind)
-    };
-    domains.into_iter().max_by_key(|domain| rank(domain)).cloned()
+/// Higher is more specific.
+fn specificity(domain: &Domain) -> (bool, usize, bool) {
+    let text = domain.as_str();
+    (!domain.is_wildcard(), text.trim_start_matches('*').len(), !text.starts_with("**"))
 }
 
 fn naive(fragments: &Fragments, listener: ListenerName, request: &TestRequest) -> Option<(FragmentName, usize)> {
-    let domain = naive_domain(fragments, listener, &request.name)?;
-    let mut all: Vec<(&OrderKey, &FragmentName, usize, &Match)> = Vec::new();
-    for (name, claims) in fragments.iter().filter(|(_, c)| c.host == domain && c.listeners.contains(&listener)) {
-        all.extend(claims.matches.iter().enumerate().map(|(i, one)| (&one.key, name, i, one)));
+    let served = || fragments.iter().filter(|(_, claims)| claims.listeners.contains(&listener));
+    let hosts = served().map(|(_, claims)| (&claims.host, true, &claims.host));
+    let hostnames = served().filter_map(|(_, claims)| Some((claims.hostname.as_ref()?, false, &claims.host)));
+    let covering = hosts.chain(hostnames).filter(|(domain, ..)| domain.covers(&request.name));
+    let (.., host) =
+        covering.max_by_key(|(domain, is_host, host)| (specificity(domain), *is_host, specificity(host)))?;
+    let applicable: Vec<_> = served()
+        .filter(|(_, claims)| claims.host == *host && claims.hostname.iter().all(|it| it.covers(&request.name)))
+        .map(|(name, claims)| (claims.hostname.as_ref().map(specificity), name, claims))
+        .collect();
+    let narrowest = applicable.iter().map(|(level, ..)| *level).max()?;
+    let exclusive = || applicable.iter().filter(|(level, _, claims)| *level == narrowest && claims.exclusive);
+    let mut all = Vec::new();
+    for (level, name, claims) in &applicable {
+        let is_own = exclusive()
+            .any(|(_, other, claims)| other.source.namespace == name.source.namespace && !claims.matches.is_empty());
+        if *level == narrowest || exclusive().count() == 0 || is_own {
+            all.extend(claims.matches.iter().enumerate().map(|(i, one)| (Reverse(*level), &one.key, *name, i, one)));
+        }
     }
-    all.sort_by_key(|(key, name, i, _)| (*key, *name, *i));
-    all.into_iter().find(|(.., rule)| fits(rule, request)).map(|(_, name, i, _)| (name.clone(), i))
+    all.sort_by_key(|(level, key, name, i, _)| (*level, *key, *name, *i));
+    all.into_iter().find(|(.., rule)| fits(rule, request)).map(|(_, _, name, i, _)| (name.clone(), i))
 }
 
 fn indexed(router: &Router<u32, ()>, listener: ListenerName, request: &TestRequest) -> Option<(FragmentName, usize)> {
@@ -164,14 +172,20 @@ const DOMAINS: [&str; 6] = ["a.x.io", "x.io", "*.x.io", "**.x.io", "**.io", "*"]
 fn step() -> impl Strategy<Value = (FragmentName, Option<Claims>)> {
     let listeners = prop::sample::subsequence(vec![ListenerName::tcp(80), ListenerName::tcp(443)], 0..=2);
     let matches = prop::collection::vec(one_match(), 0..6);
-    (0u8..5, prop::sample::select(DOMAINS.to_vec()), prop::option::weighted(0.8, (listeners, matches))).prop_map(
-        |(object, domain, claims)| {
-            let host: Domain = domain.parse().expect("a legal text");
-            let source = ObjectRef { kind: "Ingress".into(), namespace: "demo".into(), name: format!("i{object}") };
-            let claims = claims.map(|(listeners, matches)| Claims { listeners, host: host.clone(), matches });
-            (FragmentName { source, domain: host }, claims)
-        },
-    )
+    let domain = || prop::sample::select(DOMAINS.to_vec()).prop_map(|text| text.parse::<Domain>().expect("a domain"));
+    let claims =
+        prop::option::weighted(0.8, (listeners, matches, prop::option::weighted(0.8, domain()), any::<bool>()));
+    // Many fragments share the host `*`, so that requests fall through its hostnames.
+    (0u8..5, prop_oneof![domain(), Just(Domain::any())], claims).prop_map(|(object, host, claims)| {
+        let namespace = format!("n{}", object % 2);
+        let claims = claims.map(|(listeners, mut matches, hostname, exclusive)| {
+            matches.iter_mut().for_each(|one| one.key.tie.0.clone_from(&namespace));
+            let hostname = hostname.filter(|hostname| *hostname != host && host.includes(hostname));
+            Claims { listeners, host: host.clone(), exclusive: exclusive && hostname.is_some(), hostname, matches }
+        });
+        let source = ObjectRef { kind: "Ingress".into(), namespace, name: format!("i{object}") };
+        (FragmentName { source, domain: host, variant: String::new() }, claims)
+    })
 }
 
 fn request() -> impl Strategy<Value = TestRequest> {
@@ -193,7 +207,7 @@ proptest! {
 
     #[test]
     fn the_first_match_in_the_order_of_keys_wins(
-        batches in prop::collection::vec(prop::collection::vec(step(), 1..4), 1..6),
+        batches in prop::collection::vec(prop::collection::vec(step(), 1..6), 1..6),
         requests in prop::collection::vec(request(), 1..24),
     ) {
         let mut fragments = Fragments::new();
@@ -242,6 +256,8 @@ fn a_change_leaves_the_tables_of_other_hosts_as_they_are() {
     let claims = |domain: &str| Claims {
         listeners: vec![ListenerName::tcp(80)],
         host: domain.parse().expect("a legal text"),
+        hostname: None,
+        exclusive: false,
         matches: vec![Match {
             path: PathMatch::Prefix("/".to_owned()),
             method: None,
@@ -253,6 +269,7 @@ fn a_change_leaves_the_tables_of_other_hosts_as_they_are() {
     let name = |domain: &str| FragmentName {
         source: ObjectRef { kind: "Ingress".into(), namespace: "demo".into(), name: "i".into() },
         domain: domain.parse().expect("a legal text"),
+        variant: String::new(),
     };
     let put = |domain: &str, n: u32| Change::Fragment(Fragment::new(name(domain), claims(domain), n));
     let before: Router<u32, ()> = Router::default().update([put("a.io", 1), put("b.io", 1)]);
@@ -300,8 +317,14 @@ fn a_prefix_covers_its_normal_form_whatever_its_spelling() {
         one(PathMatch::Prefix("/a b/u@h".to_owned()), 3),
         one(PathMatch::Prefix("/".to_owned()), 4),
     ];
-    let claims = Claims { listeners: vec![ListenerName::tcp(80)], host: host.clone(), matches };
-    let fragment = Fragment::new(FragmentName { source, domain: host }, claims, 0);
+    let claims = Claims {
+        listeners: vec![ListenerName::tcp(80)],
+        host: host.clone(),
+        hostname: None,
+        exclusive: false,
+        matches,
+    };
+    let fragment = Fragment::new(FragmentName { source, domain: host, variant: String::new() }, claims, 0);
     let router: Router<u32, ()> = Router::default().update([Change::Fragment(fragment)]);
     let table = router.find_host(ListenerName::tcp(80), "a.io").expect("the host");
     for (path, rest) in [
@@ -318,5 +341,52 @@ fn a_prefix_covers_its_normal_form_whatever_its_spelling() {
         let found = table.route_by_access("GET", path, &HeaderMap::new(), None, |_, _| Some(Access::default()));
         let found = found.expect("no access control").expect("a route");
         assert_eq!(&path[found.covered..], rest, "{path}");
+    }
+}
+
+/// Returns a fragment of the host `*` with one prefix. Its payload is its namespace.
+fn narrowed(
+    namespace: &'static str,
+    hostname: Option<&str>,
+    exclusive: bool,
+    prefix: &str,
+) -> Change<&'static str, ()> {
+    let key = OrderKey { rank: vec![prefix.len() as u32], created: 0, tie: (namespace.into(), String::new(), 0) };
+    let path = PathMatch::Prefix(prefix.to_owned());
+    let matches = vec![Match { path, method: None, headers: Vec::new(), query: Vec::new(), key }];
+    let source = ObjectRef { kind: "HTTPRoute".into(), namespace: namespace.into(), name: "r".into() };
+    let name = FragmentName { source, domain: Domain::any(), variant: hostname.unwrap_or_default().into() };
+    let hostname = hostname.map(|text| text.parse().expect("a domain"));
+    let claims = Claims { listeners: vec![ListenerName::tcp(80)], host: Domain::any(), hostname, exclusive, matches };
+    Change::Fragment(Fragment::new(name, claims, namespace))
+}
+
+fn namespace_for(router: &Router<&'static str, ()>, path: &str) -> Result<Option<&'static str>, router::Ambiguous> {
+    let host = router.find_host(ListenerName::tcp(80), "a.x.io").expect("the host");
+    let found = host.route_by_access("GET", path, &HeaderMap::new(), None, |_, _| Some(Access::default()))?;
+    Ok(found.map(|found| *found.fragment.payload()))
+}
+
+#[test]
+fn an_exclusive_hostname_falls_through_only_to_its_namespace() {
+    for (exclusive, expected) in
+        [(false, [Some("own"), Some("other"), Some("other")]), (true, [Some("own"), Some("own"), None])]
+    {
+        let router = Router::default().update([
+            narrowed("own", Some("a.x.io"), exclusive, "/a"),
+            narrowed("other", Some("**.x.io"), false, "/"),
+            narrowed("own", None, false, "/b"),
+        ]);
+        assert_eq!(["/a", "/b", "/c"].map(|path| namespace_for(&router, path).expect("a plain path")), expected);
+    }
+}
+
+#[test]
+fn an_ambiguous_path_is_checked_against_every_hostname() {
+    for (protected, open) in [(Some("a.x.io"), None), (Some("a.x.io"), Some("**.io")), (None, None)] {
+        let router = Router::default()
+            .update([narrowed("own", protected, false, "/a/admin"), narrowed("other", open, false, "/")]);
+        assert_eq!(namespace_for(&router, "/a%5Cadmin"), Err(router::Ambiguous), "{protected:?} {open:?}");
+        assert_eq!(namespace_for(&router, "/a%5Cb"), Ok(Some("other")));
     }
 }

@@ -165,8 +165,14 @@ fn router_of(routes: Vec<(&'static str, PathMatch)>) -> Router<&'static str, ()>
         let source = ObjectRef { kind: "Ingress".into(), namespace: "demo".into(), name: name.into() };
         let key = OrderKey { rank: vec![], created: 0, tie: ("demo".to_owned(), String::new(), place) };
         let one = Match { path, method: None, headers: vec![], query: vec![], key };
-        let claims = Claims { listeners: vec![ListenerName::tcp(80)], host: host.clone(), matches: vec![one] };
-        Change::Fragment(Fragment::new(FragmentName { source, domain: host }, claims, name))
+        let claims = Claims {
+            listeners: vec![ListenerName::tcp(80)],
+            host: host.clone(),
+            hostname: None,
+            exclusive: false,
+            matches: vec![one],
+        };
+        Change::Fragment(Fragment::new(FragmentName { source, domain: host, variant: String::new() }, claims, name))
     }))
 }
 

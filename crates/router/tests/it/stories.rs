@@ -112,8 +112,14 @@ fn fragment(place: usize, route: &Route) -> Fragment<&Route> {
     let host: config::Domain = route.host.parse().expect("a legal text");
     let source =
         ObjectRef { kind: "Ingress".into(), namespace: "demo".into(), name: format!("{}-{place}", route.name) };
-    let claims = Claims { listeners: vec![ListenerName::tcp(80)], host: host.clone(), matches: vec![one] };
-    Fragment::new(FragmentName { source, domain: host }, claims, route)
+    let claims = Claims {
+        listeners: vec![ListenerName::tcp(80)],
+        host: host.clone(),
+        hostname: None,
+        exclusive: false,
+        matches: vec![one],
+    };
+    Fragment::new(FragmentName { source, domain: host, variant: String::new() }, claims, route)
 }
 
 /// What a proxy would do with the request.

@@ -8,6 +8,7 @@ use config::ListenerName;
 use http::Response;
 use router::Hop;
 use scalwsd::policy::{Admission, AdmissionRequest, Admitted};
+use scalwsd::protocol::body::UnreadBody;
 use scalwsd::protocol::headers::{ForwardingOptions, Origin};
 use scalwsd::protocol::validate::Authority;
 
@@ -28,8 +29,13 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
         let host = snapshot.router.find_host(ListenerName::tcp(port), info.host).unwrap();
         let found = host.route(info.method, info.path, info.headers, head.uri.query()).unwrap().unwrap();
         let mut admission = Admission::new(&scalwsd::snapshot::route::of(&found).unwrap().policies, info.headers);
-        let admitted =
-            admission.decide(&AdmissionRequest { info, origin: &origin, host: &**host }, &mut Vec::new()).await;
+        let admitted = admission
+            .decide(
+                &AdmissionRequest { info, origin: &origin, host: &host },
+                &mut UnreadBody::default(),
+                &mut Vec::new(),
+            )
+            .await;
         assert_eq!(admitted.unwrap(), Admitted::Request);
         admission.decorate(&mut response);
         black_box(&mut response).headers_mut().clear();

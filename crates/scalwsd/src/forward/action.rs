@@ -3,8 +3,9 @@
 use std::sync::LazyLock;
 
 use config::{BODY_BYTES_DEFAULT, ForwardAction, ForwardOptions, PathRewrite, Replace, Retry, Template};
+use http::header::HOST;
 use http::uri::PathAndQuery;
-use http::{HeaderName, HeaderValue, StatusCode};
+use http::{HeaderName, HeaderValue, Request, StatusCode};
 use router::RequestInfo;
 
 use super::destination::{Balancer, Canary, Destination, Shares};
@@ -39,11 +40,33 @@ pub(super) struct Options {
     pub(super) retry: Retry,
     pub(super) balancer: Balancer,
     pub(super) canary: Option<Box<Canary>>,
-    pub(super) mirror: Option<Box<Mirror>>,
+    pub(super) mirrors: Box<[Mirror]>,
+    share_changes: Box<[ShareChanges]>,
     pub(super) error_pages: Option<Box<ErrorPages>>,
     pub(super) location: Option<Box<Replace>>,
     pub(super) cookie_domain: Option<Box<Replace>>,
     pub(super) cookie_path: Option<Box<Replace>>,
+}
+
+/// The runtime form of [`config::ShareChanges`].
+#[derive(Debug)]
+pub(super) struct ShareChanges {
+    path: Option<PathRewrite>,
+    host: Option<HeaderValue>,
+    pub(super) request_headers: Changes,
+    pub(super) response_headers: Changes,
+}
+
+impl ShareChanges {
+    fn build(changes: &config::ShareChanges) -> Result<ShareChanges, String> {
+        let host = changes.host.as_deref().map(HeaderValue::from_str).transpose();
+        Ok(ShareChanges {
+            path: changes.path.clone(),
+            host: host.map_err(|_| "invalid host")?,
+            request_headers: Changes::compile(&changes.request_headers)?,
+            response_headers: Changes::compile(&changes.response_headers)?,
+        })
+    }
 }
 
 impl Forward {
@@ -74,13 +97,23 @@ impl Forward {
         self.options.as_deref().unwrap_or(&DEFAULT)
     }
 
+    pub(super) fn share_changes(&self, share: Option<usize>) -> Option<&ShareChanges> {
+        self.options.as_ref()?.share_changes.get(share?)
+    }
+
     /// Returns the rewritten path and query, or `None` if unchanged. `covered` is the byte length of the matched
     /// prefix.
     ///
     /// # Errors
     /// Fails with status 400 if the result is invalid.
-    pub fn target(&self, info: &RequestInfo<'_>, covered: usize) -> Result<Option<PathAndQuery>, SendError> {
-        let target = router::upstream_target(self.path.as_deref(), self.options().query.as_ref(), info, covered);
+    pub(super) fn target(
+        &self,
+        share: Option<&ShareChanges>,
+        info: &RequestInfo<'_>,
+        covered: usize,
+    ) -> Result<Option<PathAndQuery>, SendError> {
+        let path = share.and_then(|share| share.path.as_ref()).or(self.path.as_deref());
+        let target = router::upstream_target(path, self.options().query.as_ref(), info, covered);
         let target = target.ok().and_then(|changed| changed.map(PathAndQuery::try_from).transpose().ok());
         target.ok_or_else(|| SendError::new(StatusCode::BAD_REQUEST, "the rewritten path is invalid"))
     }
@@ -89,7 +122,14 @@ impl Forward {
     ///
     /// # Errors
     /// Fails with status 400 if the result is not a valid host.
-    pub fn host(&self, info: &RequestInfo<'_>) -> Result<Option<HeaderValue>, SendError> {
+    pub(super) fn host(
+        &self,
+        share: Option<&ShareChanges>,
+        info: &RequestInfo<'_>,
+    ) -> Result<Option<HeaderValue>, SendError> {
+        if let Some(host) = share.and_then(|share| share.host.clone()) {
+            return Ok(Some(host));
+        }
         match self.options().host.as_ref().map(|host| info.text(host)).filter(|host| !host.is_empty()) {
             Some(host) => as_host(host).map(Some).ok_or_else(SendError::invalid_request),
             None => Ok(self.host.as_deref().cloned()),
@@ -105,6 +145,7 @@ impl Options {
         let computed = computed.into_iter().map(|(name, value)| name.parse().map(|name| (name, value.clone())));
         let canary = options.canary.as_ref().and_then(|c| Some(Canary::build(c, live(&c.pool)?, &options.balancing)));
         let pages = options.error_pages.as_ref().and_then(|pages| Some(ErrorPages::build(pages, live(&pages.pool)?)));
+        let share_changes: Result<_, _> = options.share_changes.iter().map(ShareChanges::build).collect();
         Ok(Options {
             query: options.query.clone(),
             host: hosts.last().map(|(_, host)| host.clone()),
@@ -115,7 +156,12 @@ impl Options {
             retry: options.retry.clone(),
             balancer: Balancer::of_shares(&options.balancing, &action.shares),
             canary: canary.transpose().map_err(|why| format!("canary: {why}"))?.map(Box::new),
-            mirror: options.mirror.as_ref().and_then(|mirror| Some(Box::new(Mirror::new(mirror, live(&mirror.pool)?)))),
+            mirrors: options
+                .mirrors
+                .iter()
+                .filter_map(|mirror| Some(Mirror::new(mirror, live(&mirror.pool)?)))
+                .collect(),
+            share_changes: share_changes.map_err(|why| format!("shareChanges: {why}"))?,
             error_pages: pages.transpose().map_err(|why| format!("errorPages: {why}"))?.map(Box::new),
             location: options.location.clone().map(Box::new),
             cookie_domain: options.cookie_domain.clone().map(Box::new),
@@ -125,9 +171,25 @@ impl Options {
 }
 
 impl Forward {
-    /// Picks a pool by weight, ignoring the canary. Returns `None` for a share with a fixed status.
-    pub fn main_pool(&self) -> Option<&Pool> {
-        self.shares.pick().ok()
+    /// Picks a pool by weight, ignoring the canary, and rewrites the path and `Host` of a subrequest for it.
+    ///
+    /// # Errors
+    /// Fails if the share has a fixed status or a rewrite is invalid.
+    pub fn route_subrequest<B>(
+        &self,
+        info: &RequestInfo<'_>,
+        covered: usize,
+        request: &mut Request<B>,
+    ) -> Result<&Pool, SendError> {
+        let share = self.shares.pick();
+        let changes = self.share_changes(share);
+        if let Some(target) = self.target(changes, info, covered)? {
+            *request.uri_mut() = target.into();
+        }
+        if let Some(host) = self.host(changes, info)? {
+            request.headers_mut().insert(HOST, host);
+        }
+        self.shares.pool(share).map_err(|status| SendError::new(status, "the route to the service has no pool"))
     }
 
     pub(super) async fn destination(&self, info: &RequestInfo<'_>) -> Destination<'_> {
@@ -136,17 +198,18 @@ impl Forward {
             && canary.matches(info, &options.balancer)
             && canary.pool.has_members().await
         {
-            return canary.balancer.select(&canary.pool, info);
+            return canary.balancer.select(&canary.pool, 0, info);
         }
-        let share = self.shares.pick();
-        if let Ok(pool) = share {
+        let share = options.balancer.share_of_session(&self.shares, info).or_else(|| self.shares.pick());
+        let pool = self.shares.pool(share);
+        if let Ok(pool) = pool {
             pool.targets.resolved().await;
         }
-        let empty = || share.map_or_else(|own| own == StatusCode::SERVICE_UNAVAILABLE, |p| p.targets.load().is_empty());
-        match (options.error_pages.as_ref().and_then(|pages| pages.fallback_pool()), share) {
-            (Some(pool), _) if empty() => Destination { is_fallback: true, ..Destination::at(Ok(pool)) },
-            (_, Ok(pool)) => options.balancer.select(pool, info),
-            (_, Err(status)) => Destination::at(Err(status)),
+        let empty = || pool.map_or_else(|own| own == StatusCode::SERVICE_UNAVAILABLE, |p| p.targets.load().is_empty());
+        match (options.error_pages.as_ref().and_then(|pages| pages.fallback_pool()), pool, share) {
+            (Some(pool), ..) if empty() => Destination { is_fallback: true, ..Destination::at(Ok(pool)) },
+            (_, Ok(pool), Some(index)) => Destination { share, ..options.balancer.select(pool, index, info) },
+            _ => Destination::at(pool),
         }
     }
 }

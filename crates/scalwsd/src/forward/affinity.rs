@@ -1,4 +1,4 @@
-//! Implements stateless cookie affinity: the cookie holds a key on the hash ring, which is the same on every proxy.
+//! Implements stateless session affinity: a cookie or header holds a key on a hash ring that all proxies share.
 //!
 //! A random key can move to a new member. A persistent session uses one of its member's own points, which never moves.
 
@@ -6,7 +6,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use config::{PoolName, SameSite};
-use http::HeaderValue;
+use http::header::SET_COOKIE;
+use http::{HeaderName, HeaderValue};
 use router::RequestInfo;
 
 use crate::upstream::member_sets::MemberList;
@@ -22,11 +23,19 @@ pub(super) struct Affinity {
     mask: u64,
 }
 
+/// The content of the cookie or header.
+#[derive(Clone, Copy)]
+pub(super) struct Token {
+    pub(super) key: u64,
+    /// The Unix time in milliseconds at which the session began, if it has an absolute timeout.
+    began_ms: Option<u64>,
+}
+
 /// The session of one request.
 pub(super) struct Session<'a> {
     affinity: &'a Affinity,
-    pub(super) key: u64,
-    /// The client sent no valid cookie.
+    pub(super) token: Token,
+    /// The client sent no valid token.
     new: bool,
     https: bool,
 }
@@ -38,19 +47,41 @@ impl Affinity {
         Affinity { cookie: cookie.clone(), prefix: format!("{:016x}", derived("mark")), mask: derived("mask") }
     }
 
-    /// Returns the keys in the request's cookies for this Service.
-    pub(super) fn keys(&self, info: &RequestInfo<'_>) -> impl Iterator<Item = u64> {
-        let digits = info.cookies(&self.cookie.name).filter_map(|value| value.strip_prefix(&self.prefix));
-        digits.filter_map(|digits| Some(u64::from_str_radix(digits, 16).ok()? ^ self.mask))
+    /// Returns the request's unexpired tokens for this Service.
+    pub(super) fn tokens(&self, info: &RequestInfo<'_>) -> impl Iterator<Item = Token> {
+        let config::Affinity { name, in_header, .. } = &self.cookie;
+        let headers = in_header.then(|| info.headers.get_all(name).iter().filter_map(|value| value.to_str().ok()));
+        let cookies = (!in_header).then(|| info.cookies(name));
+        headers.into_iter().flatten().chain(cookies.into_iter().flatten()).filter_map(|value| self.decode(value))
+    }
+
+    fn decode(&self, value: &str) -> Option<Token> {
+        let (key, began_ms) = value.strip_prefix(&self.prefix)?.split_at_checked(16)?;
+        let key = u64::from_str_radix(key, 16).ok()? ^ self.mask;
+        let Some(seconds) = self.cookie.absolute_timeout else { return Some(Token { key, began_ms: None }) };
+        let began_ms = u64::from_str_radix(began_ms, 16).ok()?;
+        // The clock of the proxy that began the session may be ahead.
+        (unix_ms().abs_diff(began_ms) < u64::from(seconds) * 1000).then_some(Token { key, began_ms: Some(began_ms) })
+    }
+
+    fn encode(&self, token: Token) -> String {
+        let began_ms = token.began_ms.map(|ms| format!("{ms:x}")).unwrap_or_default();
+        format!("{}{:016x}{began_ms}", self.prefix, token.key ^ self.mask)
+    }
+
+    /// Returns the request's token, unless it is bound to a member that is gone.
+    pub(super) fn resume(&self, info: &RequestInfo<'_>, members: &MemberList) -> Option<Token> {
+        self.tokens(info).find(|token| !self.cookie.persistent || members.ring().has_point(token.key))
     }
 
     pub(super) fn session(&self, info: &RequestInfo<'_>, members: &MemberList) -> Session<'_> {
-        let key = self.keys(info).find(|key| !self.cookie.persistent || members.ring().has_point(*key));
-        Session { affinity: self, key: key.unwrap_or_else(rand::random), new: key.is_none(), https: info.https }
+        let token = self.resume(info, members);
+        let begin = || Token { key: rand::random(), began_ms: self.cookie.absolute_timeout.map(|_| unix_ms()) };
+        Session { affinity: self, token: token.unwrap_or_else(begin), new: token.is_none(), https: info.https }
     }
 
     /// Returns the `Set-Cookie` value (RFC 6265 section 4.1.1).
-    fn line(&self, key: u64, https: bool) -> String {
+    fn line(&self, value: &str, https: bool) -> String {
         let cookie = &self.cookie;
         let date = |seconds: u32| httpdate::fmt_http_date(SystemTime::now() + Duration::from_secs(seconds.into()));
         let site = |site| match site {
@@ -58,7 +89,7 @@ impl Affinity {
             SameSite::Lax => "Lax",
             SameSite::Strict => "Strict",
         };
-        let mut line = format!("{}={}{:016x}", cookie.name, self.prefix, key ^ self.mask);
+        let mut line = format!("{}={value}", cookie.name);
         line.extend(cookie.expires.map(|seconds| format!("; Expires={}", date(seconds))));
         line.extend(cookie.max_age.map(|seconds| format!("; Max-Age={seconds}")));
         line.extend(cookie.domain.as_ref().map(|domain| format!("; Domain={domain}")));
@@ -69,10 +100,10 @@ impl Affinity {
 }
 
 impl Session<'_> {
-    /// Returns the cookie that binds the client to `responder`, if a new one is needed.
-    pub(super) fn cookie(&self, responder: SocketAddr, members: &MemberList) -> Option<HeaderValue> {
+    /// Returns the response header that binds the client to `responder`, if a new one is needed.
+    pub(super) fn header(&self, responder: SocketAddr, members: &MemberList) -> Option<(HeaderName, HeaderValue)> {
         let cookie = &self.affinity.cookie;
-        let failed_over = || members.by_key(self.key, |_| true).is_none_or(|member| member.address != responder);
+        let failed_over = || members.by_key(self.token.key, |_| true).is_none_or(|member| member.address != responder);
         if !(self.new || cookie.change_on_failure && failed_over()) {
             return None;
         }
@@ -80,8 +111,16 @@ impl Session<'_> {
             // A random point spreads the member's sessions over the others if it fails.
             ring::points_of(responder).nth(rand::random_range(0..ring::POINTS))?
         } else {
-            self.key
+            self.token.key
         };
-        self.affinity.line(key, self.https).try_into().ok()
+        let value = self.affinity.encode(Token { key, ..self.token });
+        if cookie.in_header {
+            return Some((cookie.name.parse().ok()?, value.try_into().ok()?));
+        }
+        Some((SET_COOKIE, self.affinity.line(&value, self.https).try_into().ok()?))
     }
+}
+
+fn unix_ms() -> u64 {
+    jiff::Timestamp::now().as_millisecond().unsigned_abs()
 }

@@ -15,6 +15,8 @@ use crate::upstream::{Pool, Pools, SendError, Strategy, ring};
 pub(super) struct Destination<'a> {
     /// `Err` is the fixed status of a share without a live pool.
     pub(super) pool: Result<&'a Pool, StatusCode>,
+    /// The index of the share that the pool belongs to.
+    pub(super) share: Option<usize>,
     pub(super) strategy: Strategy<'a>,
     pub(super) session: Option<Session<'a>>,
     /// The pool is the error backend, because the selected share has no members.
@@ -34,7 +36,8 @@ pub(super) enum Balancer {
     LeastLoaded,
     RoundRobin(AtomicUsize),
     Hash(Template),
-    Cookie(Box<Affinity>),
+    /// One entry per share; `None` for a fixed status.
+    Cookie(Box<[Option<Affinity>]>),
 }
 
 /// The runtime form of [`config::Canary`].
@@ -48,7 +51,7 @@ pub(super) struct Canary {
 
 impl<'a> Destination<'a> {
     pub(super) fn at(pool: Result<&'a Pool, StatusCode>) -> Destination<'a> {
-        Destination { pool, strategy: Strategy::LeastLoaded, session: None, is_fallback: false }
+        Destination { pool, share: None, strategy: Strategy::LeastLoaded, session: None, is_fallback: false }
     }
 
     /// Returns the status for the client. If the fallback also fails, this is the original 503.
@@ -73,43 +76,60 @@ impl Shares {
         shares.iter().map(build).collect::<Result<_, _>>().map(Shares)
     }
 
-    pub(super) fn pick(&self) -> Result<&Pool, StatusCode> {
+    /// Returns the index of a random share, or `None` if all weights are 0.
+    pub(super) fn pick(&self) -> Option<usize> {
         let total: u64 = self.0.iter().map(|(weight, _)| u64::from(*weight)).sum();
         self.at(if self.0.len() > 1 && total > 0 { rand::random_range(0..total) } else { 0 })
     }
 
-    /// Returns 500 if all weights are 0 (Gateway API, HTTPBackendRef.weight).
-    fn at(&self, mut point: u64) -> Result<&Pool, StatusCode> {
-        for (weight, target) in &self.0 {
-            match point.checked_sub(u64::from(*weight)) {
-                Some(rest) => point = rest,
-                None => return target.as_deref().map_err(|status| *status),
-            }
-        }
-        Err(StatusCode::INTERNAL_SERVER_ERROR)
+    fn at(&self, point: u64) -> Option<usize> {
+        let mut end = 0;
+        self.0.iter().position(|(weight, _)| {
+            end += u64::from(*weight);
+            point < end
+        })
+    }
+
+    /// Returns 500 without a share (Gateway API, HTTPBackendRef.weight).
+    pub(super) fn pool(&self, share: Option<usize>) -> Result<&Pool, StatusCode> {
+        let (_, target) = share.and_then(|share| self.0.get(share)).ok_or(StatusCode::INTERNAL_SERVER_ERROR)?;
+        target.as_deref().map_err(|status| *status)
     }
 }
 
 impl Balancer {
     pub(super) fn of_shares(balancing: &Balancing, shares: &[Share]) -> Balancer {
-        let first = shares.iter().find_map(|share| match share {
+        let pools = shares.iter().map(|share| match share {
             Share::Pool { name, .. } => Some(name),
             Share::Status { .. } => None,
         });
-        first.map(|pool| Balancer::new(balancing, pool)).unwrap_or_default()
+        Balancer::new(balancing, pools)
     }
 
-    fn new(balancing: &Balancing, pool: &PoolName) -> Balancer {
+    fn new<'p>(balancing: &Balancing, pools: impl IntoIterator<Item = Option<&'p PoolName>>) -> Balancer {
         match balancing {
             Balancing::LeastLoaded => Balancer::LeastLoaded,
             // A random offset keeps proxies and routes from all starting with the same member.
             Balancing::RoundRobin => Balancer::RoundRobin(AtomicUsize::new(rand::random::<u16>().into())),
             Balancing::Hash(key) => Balancer::Hash(key.clone()),
-            Balancing::Cookie(cookie) => Balancer::Cookie(Box::new(Affinity::new(cookie, pool))),
+            Balancing::Cookie(cookie) => {
+                Balancer::Cookie(pools.into_iter().map(|pool| Some(Affinity::new(cookie, pool?))).collect())
+            }
         }
     }
 
-    pub(super) fn select<'a>(&'a self, pool: &'a Pool, info: &RequestInfo<'_>) -> Destination<'a> {
+    /// Returns the share that the request has a valid session with, whatever its weight.
+    pub(super) fn share_of_session(&self, shares: &Shares, info: &RequestInfo<'_>) -> Option<usize> {
+        let Balancer::Cookie(affinities) = self else { return None };
+        let has_session = |share: &usize| match (&affinities[*share], shares.pool(Some(*share))) {
+            (Some(affinity), Ok(pool)) => affinity.resume(info, &pool.targets.load()).is_some(),
+            _ => false,
+        };
+        // A single share needs no lookup, unless it has weight 0.
+        if let [(1.., _)] = *shares.0 { None } else { (0..affinities.len()).find(has_session) }
+    }
+
+    pub(super) fn select<'a>(&'a self, pool: &'a Pool, share: usize, info: &RequestInfo<'_>) -> Destination<'a> {
         let (strategy, session) = match self {
             Balancer::LeastLoaded => (Strategy::LeastLoaded, None),
             Balancer::RoundRobin(counter) => (Strategy::RoundRobin(counter), None),
@@ -118,16 +138,17 @@ impl Balancer {
                 "" => (Strategy::LeastLoaded, None),
                 text => (Strategy::Key(ring::key_of(text)), None),
             },
-            Balancer::Cookie(affinity) => {
-                let session = affinity.session(info, &pool.targets.load());
-                (Strategy::Key(session.key), Some(session))
+            Balancer::Cookie(affinities) => {
+                let affinity = affinities.get(share).and_then(Option::as_ref);
+                let session = affinity.map(|affinity| affinity.session(info, &pool.targets.load()));
+                (session.as_ref().map_or(Strategy::LeastLoaded, |session| Strategy::Key(session.token.key)), session)
             }
         };
         Destination { strategy, session, ..Destination::at(Ok(pool)) }
     }
 
     fn has_session(&self, info: &RequestInfo<'_>) -> bool {
-        matches!(self, Balancer::Cookie(affinity) if affinity.keys(info).next().is_some())
+        matches!(self, Balancer::Cookie(all) if all.iter().flatten().any(|one| one.tokens(info).next().is_some()))
     }
 }
 
@@ -142,7 +163,7 @@ impl Canary {
         };
         Ok(Canary {
             pool,
-            balancer: Balancer::new(balancing, &canary.pool),
+            balancer: Balancer::new(balancing, [Some(&canary.pool)]),
             rule: CanaryRule::new(&canary.rule)?,
             sticky,
         })
@@ -168,8 +189,9 @@ mod tests {
         let share = |status, weight| Share::Status { status, weight };
         let shares = |shares: &[Share]| Shares::build(shares, &Pools::new()).unwrap();
         let three = shares(&[share(201, 1), share(202, 0), share(203, 3)]);
-        assert_eq!([0, 1, 2, 3].map(|point| three.at(point).unwrap_err()), [201, 203, 203, 203]);
-        assert_eq!(shares(&[share(201, 0)]).pick().unwrap_err(), 500);
-        assert_eq!(shares(&[share(201, 0), share(202, 0)]).pick().unwrap_err(), 500);
+        assert_eq!([0, 1, 2, 3].map(|point| three.pool(three.at(point)).unwrap_err()), [201, 203, 203, 203]);
+        for weightless in [shares(&[share(201, 0)]), shares(&[share(201, 0), share(202, 0)])] {
+            assert_eq!(weightless.pool(weightless.pick()).unwrap_err(), 500);
+        }
     }
 }

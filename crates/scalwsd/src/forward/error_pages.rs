@@ -104,7 +104,7 @@ impl ErrorPages {
         request: Request<Bytes>,
         mut record: RequestRecord,
     ) -> Response<ResponseBody> {
-        let UpstreamResponse { response, lease } = upstream;
+        let UpstreamResponse { response, lease, .. } = upstream;
         let status = response.status();
         let challenges: Vec<_> = response.headers().get_all(WWW_AUTHENTICATE).iter().cloned().collect();
         if is_request_sent(&record) {
@@ -128,7 +128,7 @@ impl ErrorPages {
     ) -> Response<ResponseBody> {
         request.headers_mut().insert(CODE, status.as_u16().into());
         match self.pool.send_head(request, deadline()).await {
-            Ok(UpstreamResponse { response, lease }) if !response.status().is_informational() => {
+            Ok(UpstreamResponse { response, lease, .. }) if !response.status().is_informational() => {
                 record.set_status(response.status());
                 for_client(ResponseBody::upstream(response, TIMEOUT_MS, None, Box::new(InFlight { record, lease })))
             }

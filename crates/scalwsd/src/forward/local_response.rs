@@ -8,19 +8,24 @@ use crate::protocol::body::ResponseBody;
 use crate::telemetry::RequestRecord;
 
 /// Returns a response whose body is the status code and reason phrase, and finishes `record`.
-pub fn local_response(mut record: RequestRecord, status: StatusCode) -> Response<ResponseBody> {
-    record.set_status(status);
-    let bodiless = status == StatusCode::NO_CONTENT || status == StatusCode::NOT_MODIFIED;
-    let text = match status.canonical_reason() {
-        _ if bodiless => Bytes::new(),
-        Some(reason) => Bytes::from(format!("{} {reason}\n", status.as_u16())),
-        None => Bytes::from(format!("{}\n", status.as_u16())),
-    };
-    record.set_sent(if *record.method() == http::Method::HEAD { 0 } else { text.len() as u64 }, true);
-    let mut response = Response::new(ResponseBody::fixed(text));
-    *response.status_mut() = status;
-    if !bodiless {
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+pub fn local_response(record: RequestRecord, status: StatusCode) -> Response<ResponseBody> {
+    if status == StatusCode::NO_CONTENT || status == StatusCode::NOT_MODIFIED {
+        return fixed_response(record, status, Bytes::new());
     }
+    let text = match status.canonical_reason() {
+        Some(reason) => format!("{} {reason}\n", status.as_u16()),
+        None => format!("{}\n", status.as_u16()),
+    };
+    let mut response = fixed_response(record, status, text.into());
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    response
+}
+
+/// Returns a response with this body and no headers, and finishes `record`.
+pub fn fixed_response(mut record: RequestRecord, status: StatusCode, body: Bytes) -> Response<ResponseBody> {
+    record.set_status(status);
+    record.set_sent(if *record.method() == http::Method::HEAD { 0 } else { body.len() as u64 }, true);
+    let mut response = Response::new(ResponseBody::fixed(body));
+    *response.status_mut() = status;
     response
 }

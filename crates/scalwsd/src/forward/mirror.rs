@@ -36,7 +36,7 @@ pub(super) struct Mirror {
 /// A mirror request that has not been sent yet.
 pub(super) struct MirrorRequest<'a> {
     mirror: &'a Mirror,
-    target: PathAndQuery,
+    target: Option<PathAndQuery>,
     /// The headers that differ from the original request.
     headers: HeaderMap,
 }
@@ -46,15 +46,19 @@ impl Mirror {
         Mirror { pool, config: config.clone(), slots: Arc::new(Semaphore::new(MAX_PER_ROUTE)) }
     }
 
-    /// Returns `None` if the request is a looped copy or the mirror request would be invalid.
+    /// Returns `None` if the request is not sampled or is a looped copy, or if the mirror request would be invalid.
     pub(super) fn prepare(&self, info: &RequestInfo<'_>) -> Option<MirrorRequest<'_>> {
-        if has_token(info.headers, &CDN_LOOP, &PSEUDONYM) {
+        let is_sampled = self.config.fraction.is_none_or(|(part, whole)| rand::random_range(0..whole.max(1)) < part);
+        if !is_sampled || has_token(info.headers, &CDN_LOOP, &PSEUDONYM) {
             return None;
         }
         let mut headers: HeaderMap = info.headers.get_all(CDN_LOOP).iter().map(|by| (CDN_LOOP, by.clone())).collect();
         headers.append(CDN_LOOP, PSEUDONYM.as_str().try_into().ok()?);
-        headers.insert(HOST, as_host(info.text(&self.config.host))?);
-        Some(MirrorRequest { mirror: self, target: info.target(&self.config.target).try_into().ok()?, headers })
+        if let Some(host) = &self.config.host {
+            headers.insert(HOST, as_host(info.text(host))?);
+        }
+        let target = self.config.target.as_ref().map(|target| info.target(target).try_into()).transpose().ok()?;
+        Some(MirrorRequest { mirror: self, target, headers })
     }
 }
 
@@ -63,7 +67,7 @@ impl MirrorRequest<'_> {
     pub(super) fn send_after(self, original: &mut Request<RequestBody>) {
         let mut copy = Request::new(());
         *copy.method_mut() = original.method().clone();
-        *copy.uri_mut() = self.target.into();
+        *copy.uri_mut() = self.target.map_or_else(|| original.uri().clone(), Into::into);
         *copy.headers_mut() = original.headers().clone();
         copy.headers_mut().extend(self.headers);
         let (pool, slots) = (Arc::clone(&self.mirror.pool), Arc::clone(&self.mirror.slots));

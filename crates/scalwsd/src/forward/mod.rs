@@ -4,6 +4,7 @@ mod action;
 mod affinity;
 mod destination;
 mod error_pages;
+pub mod grpc;
 mod in_flight;
 mod local_response;
 mod mirror;
@@ -27,8 +28,9 @@ use crate::protocol::headers::{self, Origin};
 use crate::telemetry::RequestRecord;
 use crate::upstream::{Attempts, SendError, UpstreamResponse};
 pub use action::Forward;
+use action::ShareChanges;
 use destination::Destination;
-pub use local_response::local_response;
+pub use local_response::{fixed_response, local_response};
 use response_rewrite::Replacements;
 use upgrade::UpgradeRequest;
 
@@ -112,7 +114,7 @@ impl<'a> ForwardContext<'a> {
         }
     }
 
-    /// Moves the client's head into the upstream request and schedules the mirror request.
+    /// Moves the client's head into the upstream request and schedules the mirror requests.
     fn prepare(
         &self,
         head: &mut Parts,
@@ -124,10 +126,11 @@ impl<'a> ForwardContext<'a> {
         let (forward, options) = (self.forward, self.forward.options());
         // Templates refer to the original request, so expand them before modifying it.
         let info = origin.request_info(head, self.path, self.captures);
-        let target = forward.target(&info, self.covered)?.or_else(|| head.uri.path_and_query().cloned());
-        let host = forward.host(&info)?;
+        let share = forward.share_changes(plan.destination.share);
+        let target = forward.target(share, &info, self.covered)?.or_else(|| head.uri.path_and_query().cloned());
+        let host = forward.host(share, &info)?;
         let computed = computed_headers(&options.computed_headers, &info);
-        let copy = options.mirror.as_ref().and_then(|mirror| mirror.prepare(&info));
+        let copies: Vec<_> = options.mirrors.iter().filter_map(|mirror| mirror.prepare(&info)).collect();
         *request.method_mut() = head.method.clone();
         *request.uri_mut() = Uri::from(target.ok_or_else(SendError::invalid_request)?);
         *request.headers_mut() = std::mem::take(&mut head.headers);
@@ -145,11 +148,11 @@ impl<'a> ForwardContext<'a> {
             Some(pages) => plan.page = pages.request(head, headers, self.admission),
             None => {}
         }
-        self.change_headers(headers, origin, host, computed);
+        self.change_headers(headers, origin, share, host, computed);
         if request.body().size_hint().lower() > forward.body_bytes {
             return Err(BodyError::TooLarge.into());
         }
-        if let Some(copy) = copy {
+        for copy in copies {
             copy.send_after(request);
         }
         if plan.upgrade.take_if(|_| http2).is_some_and(|upgrade| upgrade.is_websocket()) {
@@ -168,10 +171,14 @@ impl<'a> ForwardContext<'a> {
         &self,
         headers: &mut http::HeaderMap,
         origin: &Origin<'_>,
+        share: Option<&ShareChanges>,
         host: Option<HeaderValue>,
         computed: Vec<(&HeaderName, Option<HeaderValue>)>,
     ) {
         self.forward.request_headers.apply(headers);
+        if let Some(share) = share {
+            share.request_headers.apply(headers);
+        }
         if let Some(host) = host {
             headers.insert(HOST, host);
         }

@@ -15,7 +15,7 @@ use crate::upstream::UpstreamResponse;
 impl ForwardContext<'_> {
     pub(super) fn respond(
         &self,
-        UpstreamResponse { mut response, lease }: UpstreamResponse,
+        UpstreamResponse { mut response, lease, deadline }: UpstreamResponse,
         plan: Plan<'_>,
         mut record: RequestRecord,
         upgrade: OnUpgrade,
@@ -23,10 +23,16 @@ impl ForwardContext<'_> {
         if let Some(replacements) = plan.replacements {
             replacements.apply(response.headers_mut());
         }
+        if let Some(share) = self.forward.share_changes(plan.destination.share) {
+            share.response_headers.apply(response.headers_mut());
+        }
         if let (Some(session), Ok(pool)) = (plan.destination.session, plan.destination.pool)
-            && let Some(cookie) = session.cookie(lease.member().address, &pool.targets.load())
+            && let Some((name, value)) = session.header(lease.member().address, &pool.targets.load())
         {
-            response.headers_mut().append(SET_COOKIE, cookie);
+            if name != SET_COOKIE {
+                response.headers_mut().remove(&name);
+            }
+            response.headers_mut().append(name, value);
         }
         if plan.destination.is_fallback {
             record.set_reason("the pool has no members; using the error backend");
@@ -46,9 +52,9 @@ impl ForwardContext<'_> {
         let buffered =
             self.forward.options().buffer_response && !response.body().is_end_stream() && is_request_sent(&record);
         for_client(match plan.destination.pool {
-            Ok(pool) if buffered => ResponseBody::upstream(response, idle_ms, plan.deadline, Box::new(lease))
+            Ok(pool) if buffered => ResponseBody::upstream(response, idle_ms, deadline, Box::new(lease))
                 .map(|body| body.read_ahead(&pool.account, Box::new(record))),
-            _ => ResponseBody::upstream(response, idle_ms, plan.deadline, Box::new(InFlight { record, lease })),
+            _ => ResponseBody::upstream(response, idle_ms, deadline, Box::new(InFlight { record, lease })),
         })
     }
 }

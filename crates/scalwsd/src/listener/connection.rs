@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use config::{ClientLimits, ListenerName};
+use config::{ClientLimits, Domain, ListenerName};
 use http::header::{CONNECTION, EXPECT, UPGRADE};
 use http::{HeaderValue, Request, StatusCode};
 use hyper::body::{Body, Incoming};
@@ -51,6 +51,8 @@ pub(super) struct Accepted {
     pub proxy_protocol_port: Option<u16>,
     /// The result of client certificate verification, if a certificate was requested.
     pub client_auth: Option<Box<ClientAuthResult>>,
+    /// The domain of the Gateway listener that the TLS handshake selected, if it selected one.
+    pub gateway_listener: Option<Domain>,
     pub open: ConnectionGuard,
     /// Becomes `true` to request a graceful shutdown.
     pub stop: watch::Receiver<bool>,
@@ -106,7 +108,8 @@ async fn detect_version(io: &mut (impl AsyncRead + Unpin)) -> io::Result<(Bytes,
 }
 
 async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: Accepted, version: Version, tls: bool) {
-    let Accepted { client, listener, accepted_by, proxy_protocol_port, client_auth, open, mut stop } = accepted;
+    let Accepted { client, listener, accepted_by, proxy_protocol_port, client_auth, gateway_listener, open, mut stop } =
+        accepted;
     let scanner = (version == Version::Http1).then(Scanner::default);
     let violations = scanner.as_ref().map(Scanner::violations);
     let limits = accepted_by.options.clients;
@@ -116,6 +119,7 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
         listener,
         tls,
         client_auth,
+        gateway_listener,
         proxy_protocol_port,
         shutdown_requested: Notify::new(),
         requests: AtomicU64::new(0),

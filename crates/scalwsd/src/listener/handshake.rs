@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use config::ListenerName;
+use config::{Domain, ListenerName};
 use rustls::ServerConfig;
 use rustls_pki_types::UnixTime;
 use tokio::io::AsyncWriteExt;
@@ -15,7 +15,7 @@ use super::client_hello;
 use super::connection::{Accepted, Version, serve_tls, stopped};
 use super::passthrough::PeekedStream;
 use crate::handler::Proxy;
-use crate::snapshot::{Handshake, Host, Passthrough, Protocol, Snapshot};
+use crate::snapshot::{Handshake, Passthrough, Protocol, Snapshot, is_gateway_listener};
 use crate::tls::client_auth::{ClientAuth, ClientAuthResult};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -24,31 +24,34 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const UNRECOGNIZED_NAME: [u8; 7] = [21, 3, 3, 0, 2, 2, 112];
 
 enum Decision {
-    Terminate(Arc<ServerConfig>, Option<Arc<ClientAuth>>),
+    Terminate { server: Arc<ServerConfig>, client_auth: Option<Arc<ClientAuth>>, gateway_listener: Option<Domain> },
     Passthrough(Arc<Passthrough>),
 }
 
 /// A connection after the proxy's part of the handshake.
 enum Established {
-    Terminated(Box<TlsStream<TcpStream>>, Option<Box<ClientAuthResult>>),
+    Terminated {
+        stream: Box<TlsStream<TcpStream>>,
+        client_auth: Option<Box<ClientAuthResult>>,
+        gateway_listener: Option<Domain>,
+    },
     Passthrough(Arc<Passthrough>, PeekedStream),
 }
 
 /// Returns `None` to reject the handshake. Without SNI, the catch-all host applies.
 fn decide(snapshot: &Snapshot, listener: ListenerName, name: &str) -> Option<Decision> {
     let Protocol::Tls(termination, unknown) = &snapshot.listeners.get(&listener)?.protocol else { return None };
-    let handshake = match snapshot.router.find_host(listener, name.strip_suffix('.').unwrap_or(name)) {
+    let host = snapshot.router.find_host(listener, name.strip_suffix('.').unwrap_or(name));
+    let handshake = match &host {
         None => unknown,
-        Some(table) => match &**table.host()? {
-            Host::Live(Some(handshake)) => handshake,
-            // Never fall back to another host.
-            Host::Live(None) | Host::NotLive => return None,
-        },
+        // Never fall back to another host.
+        Some(host) => host.host()?.handshake()?,
     };
     match handshake {
         Handshake::Terminate { certificates, client_auth } => {
             let server = termination.server(certificates.as_ref(), client_auth.as_ref())?;
-            Some(Decision::Terminate(Arc::new(server), client_auth.clone()))
+            let gateway_listener = host.filter(is_gateway_listener).map(|host| host.name().domain.clone());
+            Some(Decision::Terminate { server: Arc::new(server), client_auth: client_auth.clone(), gateway_listener })
         }
         Handshake::Passthrough(passthrough) => Some(Decision::Passthrough(Arc::clone(passthrough))),
         Handshake::Refuse => None,
@@ -65,12 +68,12 @@ pub(super) async fn serve(proxy: Arc<Proxy>, stream: TcpStream, accepted: Accept
         () = stopped(&mut stop) => return,
     };
     match established {
-        Ok(Ok(Established::Terminated(stream, client_auth))) => {
+        Ok(Ok(Established::Terminated { stream, client_auth, gateway_listener })) => {
             let version = match stream.get_ref().1.alpn_protocol() {
                 Some(b"h2") => Version::Http2,
                 _ => Version::Http1,
             };
-            serve_tls(proxy, stream, Accepted { client_auth, ..accepted }, version).await;
+            serve_tls(proxy, stream, Accepted { client_auth, gateway_listener, ..accepted }, version).await;
         }
         Ok(Ok(Established::Passthrough(passthrough, peeked))) => {
             Box::pin(passthrough.serve(&proxy, peeked, accepted)).await
@@ -91,11 +94,11 @@ async fn handshake(proxy: &Proxy, mut stream: TcpStream, listener: ListenerName)
     let name = hello.client_hello().server_name().unwrap_or("").to_owned();
     let decision = decide(&proxy.snapshot.load(), listener, &name);
     match decision {
-        Some(Decision::Terminate(server, client_auth)) => {
+        Some(Decision::Terminate { server, client_auth, gateway_listener }) => {
             let stream = StartHandshake::from_parts(hello, stream).into_stream(server).await?;
             let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
             let client_auth = client_auth.map(|auth| Box::new(auth.verify_chain(chain, UnixTime::now())));
-            Ok(Established::Terminated(Box::new(stream), client_auth))
+            Ok(Established::Terminated { stream: Box::new(stream), client_auth, gateway_listener })
         }
         Some(Decision::Passthrough(passthrough)) => {
             Ok(Established::Passthrough(passthrough, PeekedStream { stream, name, taken }))

@@ -164,6 +164,7 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
                     accepted_by,
                     proxy_protocol_port: None,
                     client_auth: None,
+                    gateway_listener: None,
                     open,
                     stop,
                 };

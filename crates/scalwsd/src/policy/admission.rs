@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use config::Satisfy;
-use http::header::{AUTHORIZATION, SET_COOKIE};
+use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use router::RequestInfo;
 
-use super::cors::Cors;
+use super::cors::{Cors, Grant};
 use super::external::AuthOutput;
 use super::{AdmissionRequest, Denial, Policy, Reason, Slot};
 use crate::clock;
+use crate::protocol::body::UnreadBody;
 use crate::protocol::headers::{self, X_REQUEST_ID};
 
 /// The next step for an allowed request.
@@ -26,8 +27,8 @@ pub enum Admitted {
 #[derive(Debug)]
 pub struct Admission<'a> {
     policies: &'a [Arc<Policy>],
-    /// The first CORS policy, and the origin that it allows.
-    cors: Option<(&'a Cors, Option<HeaderValue>)>,
+    /// The first CORS policy, and what it grants to the request.
+    cors: Option<(&'a Cors, Option<Grant>)>,
     auth_output: AuthOutput,
 }
 
@@ -35,7 +36,7 @@ impl<'a> Admission<'a> {
     /// Prepares to evaluate `policies` for a request with these headers.
     pub fn new(policies: &'a [Arc<Policy>], headers: &HeaderMap) -> Admission<'a> {
         let cors = policies.iter().find_map(|policy| policy.cors.as_deref());
-        let cors = cors.map(|cors| (cors, router::cors::allowed_origin(&cors.origins, headers)));
+        let cors = cors.map(|cors| (cors, cors.grant(headers)));
         Admission { policies, cors, auth_output: AuthOutput::default() }
     }
 
@@ -44,7 +45,12 @@ impl<'a> Admission<'a> {
     ///
     /// # Errors
     /// Fails if the request is denied.
-    pub async fn decide(&mut self, incoming: &AdmissionRequest<'_>, slots: &mut Vec<Slot>) -> Result<Admitted, Denial> {
+    pub async fn decide(
+        &mut self,
+        incoming: &AdmissionRequest<'_>,
+        body: &mut UnreadBody,
+        slots: &mut Vec<Slot>,
+    ) -> Result<Admitted, Denial> {
         let RequestInfo { client, method, headers, .. } = incoming.info;
         if self.policies.iter().any(|policy| policy.deny.contains(client)) {
             return Err(forbidden("the address is on the deny list"));
@@ -53,17 +59,28 @@ impl<'a> Admission<'a> {
             slots.extend(limits.take(client, clock::now_ns())?);
         }
         // Preflight requests carry no credentials.
-        if self.cors.as_ref().is_some_and(|(cors, _)| router::cors::is_preflight(&cors.origins, method, headers)) {
+        if let Some((cors, _)) =
+            self.cors.as_ref().filter(|(cors, _)| router::cors::is_preflight(&cors.config, method, headers))
+        {
+            let mut earlier = self.policies.iter().take_while(|policy| policy.cors.is_none());
+            if cors.config.gateway_api && earlier.any(|policy| policy.excludes_address(client)) {
+                return Err(forbidden("the address is not on the allow list"));
+            }
             return Ok(Admitted::Preflight);
         }
         for policy in self.policies {
-            self.satisfy(policy, incoming).await?;
+            self.satisfy(policy, incoming, body).await?;
         }
         Ok(Admitted::Request)
     }
 
     /// Evaluates a policy's access controls, stopping once `satisfy` determines the result.
-    async fn satisfy(&mut self, policy: &Policy, incoming: &AdmissionRequest<'_>) -> Result<(), Denial> {
+    async fn satisfy(
+        &mut self,
+        policy: &Policy,
+        incoming: &AdmissionRequest<'_>,
+        body: &mut UnreadBody,
+    ) -> Result<(), Denial> {
         let mut denied = None;
         let mut conclude = |vote: Result<(), Denial>| match (policy.satisfy, vote) {
             (Satisfy::All, Ok(())) => None,
@@ -86,7 +103,7 @@ impl<'a> Admission<'a> {
         }
         // Boxed to keep the future small for requests without external authentication.
         if let Some(external) = &policy.external
-            && let Some(outcome) = conclude(Box::pin(external.check(incoming, &mut self.auth_output)).await)
+            && let Some(outcome) = conclude(Box::pin(external.check(incoming, body, &mut self.auth_output)).await)
         {
             return outcome;
         }
@@ -106,7 +123,8 @@ impl<'a> Admission<'a> {
 
     /// Returns the headers that only an authentication service may set.
     pub fn reserved(&self) -> impl Iterator<Item = &HeaderName> {
-        self.policies.iter().flat_map(|policy| &policy.external).flat_map(|external| &external.response_headers)
+        let services = self.policies.iter().flat_map(|policy| &policy.external);
+        services.flat_map(|external| &external.response_headers).chain(&self.auth_output.removed)
     }
 
     /// Returns the request ID sent to authentication services, if any were called.
@@ -124,15 +142,15 @@ impl<'a> Admission<'a> {
         }
     }
 
-    /// Adds CORS headers and authentication cookies to a response.
+    /// Adds the headers from CORS and authentication services to a response.
     pub fn decorate<B>(self, response: &mut Response<B>) {
-        if let Some((cors, allowed)) = self.cors {
-            cors.decorate(allowed, response.headers_mut());
-        }
-        for (cookie, always) in self.auth_output.cookies {
+        for (name, value, always) in self.auth_output.for_client {
             if always || response.status() < StatusCode::BAD_REQUEST {
-                response.headers_mut().append(SET_COOKIE, cookie);
+                response.headers_mut().append(name, value);
             }
+        }
+        if let Some((cors, grant)) = self.cors {
+            cors.decorate(grant, response.headers_mut());
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
-    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, HeaderMap, HeaderName,
-    HeaderValue, VARY,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS,
+    ACCESS_CONTROL_REQUEST_METHOD, HeaderMap, HeaderName, HeaderValue, VARY,
 };
 
 use crate::protocol::headers::has_token;
@@ -12,13 +12,27 @@ use crate::resource::Fault;
 /// The runtime form of [`config::Cors`].
 #[derive(Debug)]
 pub(super) struct Cors {
-    pub(super) origins: Box<[String]>,
+    pub(super) config: config::Cors,
     /// The headers sent to allowed origins.
     granted: Box<[(HeaderName, HeaderValue)]>,
+    /// Response headers that repeat a request header in place of `*`.
+    echoed: Box<[(HeaderName, HeaderName)]>,
+    /// Whether the names of the response's headers replace `*` in `Access-Control-Expose-Headers`.
+    exposes_all: bool,
+}
+
+/// The response headers that depend on a request from an allowed origin.
+#[derive(Debug)]
+pub(super) struct Grant {
+    origin: HeaderValue,
+    echoed: Box<[(HeaderName, HeaderValue)]>,
 }
 
 impl Cors {
     pub(super) fn build(cors: &config::Cors) -> Result<Cors, Fault> {
+        // Browsers take `*` literally in a request with credentials.
+        let is_replaced =
+            |list: &str| cors.gateway_api && cors.credentials && list.split(',').any(|name| name.trim() == "*");
         let max_age = cors.max_age.to_string();
         let all = [
             (ACCESS_CONTROL_ALLOW_CREDENTIALS, cors.credentials.then_some("true")),
@@ -27,23 +41,47 @@ impl Cors {
             (ACCESS_CONTROL_EXPOSE_HEADERS, cors.expose.as_deref()),
             (ACCESS_CONTROL_MAX_AGE, Some(&max_age)),
         ];
-        let given = all.into_iter().filter_map(|(name, text)| Some(HeaderValue::from_str(text?).map(|v| (name, v))));
+        let is_sent = |text: &&str| !(is_replaced(text) || cors.gateway_api && text.is_empty());
+        let given = all
+            .into_iter()
+            .filter_map(|(name, text)| Some(HeaderValue::from_str(text.filter(is_sent)?).map(|v| (name, v))));
         let granted = given.collect::<Result<_, _>>().map_err(|_| Fault::invalid("cors: invalid header value"))?;
-        Ok(Cors { origins: cors.origins.as_slice().into(), granted })
+        let echoed = [
+            is_replaced(&cors.methods).then_some((ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_REQUEST_METHOD)),
+            is_replaced(&cors.headers).then_some((ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_REQUEST_HEADERS)),
+        ];
+        let exposes_all = cors.expose.as_deref().is_some_and(is_replaced);
+        Ok(Cors { config: cors.clone(), granted, echoed: echoed.into_iter().flatten().collect(), exposes_all })
     }
 
-    /// Sets the headers for the `allowed` origin. A backend cannot allow other origins or credentials.
-    pub(super) fn decorate(&self, allowed: Option<HeaderValue>, headers: &mut HeaderMap) {
+    /// Returns `None` unless the origin of the request is allowed.
+    pub(super) fn grant(&self, request: &HeaderMap) -> Option<Grant> {
+        let origin = router::cors::allowed_origin(&self.config, request)?;
+        let echoed = self.echoed.iter().flat_map(|(name, asked)| {
+            request.get_all(asked).iter().filter(|value| !value.is_empty()).map(|value| (name.clone(), value.clone()))
+        });
+        Some(Grant { origin, echoed: echoed.collect() })
+    }
+
+    /// Sets the response headers. A backend cannot allow other origins or credentials.
+    pub(super) fn decorate(&self, grant: Option<Grant>, headers: &mut HeaderMap) {
         headers.remove(ACCESS_CONTROL_ALLOW_ORIGIN);
         headers.remove(ACCESS_CONTROL_ALLOW_CREDENTIALS);
-        if let Some(origin) = allowed {
+        if let Some(Grant { origin, echoed }) = grant {
+            if self.exposes_all
+                && !headers.is_empty()
+                && let Ok(names) = headers.keys().map(HeaderName::as_str).collect::<Vec<_>>().join(", ").try_into()
+            {
+                headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, names);
+            }
             headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
             for (name, value) in &self.granted {
                 headers.insert(name, value.clone());
             }
+            headers.extend(echoed);
         }
         // Needed for disallowed origins too, or a cache could serve this response to an allowed one.
-        if !router::cors::is_any(&self.origins) && !has_token(headers, &VARY, "origin") {
+        if !router::cors::is_constant(&self.config) && !has_token(headers, &VARY, "origin") {
             headers.append(VARY, HeaderValue::from_static("Origin"));
         }
     }

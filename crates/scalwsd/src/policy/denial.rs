@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use bytes::Bytes;
 use http::{HeaderName, HeaderValue, StatusCode};
 
 /// The check that denied a request.
@@ -19,7 +20,7 @@ pub enum Reason {
     Basic,
     /// The password verification queue is full.
     BasicBusy,
-    /// The authentication service returned 401 or 403.
+    /// The authentication service denied the request.
     External,
     /// The authentication service failed or returned an unexpected status.
     ExternalError,
@@ -38,14 +39,16 @@ pub struct Denial {
     pub(crate) status: StatusCode,
     /// For the access log.
     pub(crate) why: Cow<'static, str>,
-    /// `WWW-Authenticate` or `Location`.
+    /// The response headers, such as `WWW-Authenticate` or `Location`.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
+    /// The response body from an authorization service.
+    pub(crate) body: Option<Bytes>,
 }
 
 impl Denial {
     /// Creates a denial. `why` goes to the access log, never to the client.
     pub fn new(reason: Reason, status: StatusCode, why: impl Into<Cow<'static, str>>) -> Denial {
-        Denial { reason, status, why: why.into(), headers: Vec::new() }
+        Denial { reason, status, why: why.into(), headers: Vec::new(), body: None }
     }
 
     pub(super) fn with<'v>(mut self, name: HeaderName, values: impl IntoIterator<Item = &'v HeaderValue>) -> Denial {

@@ -49,6 +49,12 @@ impl Policy {
             && !self.deny.contains(client)
             && self.allow.as_ref().is_none_or(|allow| allow.contains(client))
     }
+
+    /// Returns whether the allow list denies `client` regardless of its credentials.
+    fn excludes_address(&self, client: IpAddr) -> bool {
+        let has_alternative = self.satisfy == Satisfy::Any && (self.basic.is_some() || self.external.is_some());
+        !has_alternative && self.allow.as_ref().is_some_and(|allow| !allow.contains(client))
+    }
 }
 
 /// The live policies, and the state that survives their rebuilds.

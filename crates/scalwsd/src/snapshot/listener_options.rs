@@ -53,11 +53,11 @@ impl ListenerOptions {
         })
     }
 
-    /// Applies the response header changes. HSTS is sent only over HTTPS (RFC 6797 section 7.2).
-    pub fn decorate<B>(&self, mut response: Response<B>, https: bool) -> Response<B> {
+    /// Applies the response header changes. `with_hsts` must be `false` without HTTPS (RFC 6797 section 7.2).
+    pub fn decorate<B>(&self, mut response: Response<B>, with_hsts: bool) -> Response<B> {
         let headers = response.headers_mut();
         self.response_headers.apply(headers);
-        if let Some(hsts) = self.hsts.as_ref().filter(|_| https) {
+        if let Some(hsts) = self.hsts.as_ref().filter(|_| with_hsts) {
             headers.entry(STRICT_TRANSPORT_SECURITY).or_insert_with(|| hsts.clone());
         }
         response

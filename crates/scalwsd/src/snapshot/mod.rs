@@ -21,15 +21,33 @@ use route::Routes;
 pub enum Host {
     /// The host is served, with its TLS handling if it has any.
     Live(Option<Handshake>),
+    /// As `Live`, for a listener of a Gateway. Boxed, so that other hosts stay small.
+    GatewayListener(Option<Box<Handshake>>),
     /// Handshakes are rejected and plain requests get 503, without falling back to a wildcard host.
     NotLive,
+}
+
+impl Host {
+    /// Returns the TLS handling of a live host that has any.
+    pub fn handshake(&self) -> Option<&Handshake> {
+        match self {
+            Host::Live(handshake) => handshake.as_ref(),
+            Host::GatewayListener(handshake) => handshake.as_deref(),
+            Host::NotLive => None,
+        }
+    }
+}
+
+/// Returns whether a host is a live listener of a Gateway.
+pub fn is_gateway_listener(host: &MatchedHost<'_>) -> bool {
+    host.host().is_some_and(|host| matches!(**host, Host::GatewayListener(_)))
 }
 
 /// The router of a proxy.
 pub type Router = router::Router<Routes, Host>;
 
-/// The routes of one host.
-pub type HostTable = router::HostTable<Routes, Host>;
+/// The host that serves a name, and its routes.
+pub type MatchedHost<'t> = router::MatchedHost<'t, Routes, Host>;
 
 /// A live listener.
 #[derive(Debug)]

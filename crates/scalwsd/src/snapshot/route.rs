@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use config::{FragmentBody, Redirect, RouteAction, UrlTemplate};
-use http::header::HOST;
 use http::{HeaderMap, Request, StatusCode};
 use router::{Access, Fragment, RequestInfo};
 
-use super::HostTable;
+use super::MatchedHost;
 use crate::forward::Forward;
 use crate::policy::{Policies, Policy, SubrequestRouter};
 use crate::protocol::final_status;
@@ -138,7 +137,7 @@ fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Result<
     })
 }
 
-impl SubrequestRouter for HostTable {
+impl SubrequestRouter for MatchedHost<'_> {
     fn route_subrequest(&self, info: &RequestInfo<'_>, request: &mut Request<Bytes>) -> Result<&Pool, String> {
         // Header matches and canaries are ignored, so that a client cannot choose its authentication service.
         let found = self.route(info.method, info.path, &HeaderMap::new(), info.query()).map_err(|e| e.to_string())?;
@@ -151,12 +150,6 @@ impl SubrequestRouter for HostTable {
             return Err("the route to the service does not forward".into());
         };
         let info = RequestInfo { captures: found.captures.as_ref(), ..*info };
-        if let Some(target) = forward.target(&info, found.covered).map_err(|e| e.to_string())? {
-            *request.uri_mut() = target.into();
-        }
-        if let Some(host) = forward.host(&info).map_err(|e| e.to_string())? {
-            request.headers_mut().insert(HOST, host);
-        }
-        Ok(forward.main_pool().ok_or("the route to the service has no pool")?)
+        forward.route_subrequest(&info, found.covered, request).map_err(|e| e.to_string())
     }
 }

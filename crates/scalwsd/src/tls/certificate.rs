@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use config::CertificateBody;
 use proxy_api::admin::codes;
+use rustls::client::verify_server_name;
 use rustls::crypto::CryptoProvider;
-use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls_pki_types::PrivateKeyDer;
+use rustls_pki_types::{PrivateKeyDer, ServerName};
 
 use crate::resource::{Fault, Keys};
 
@@ -24,15 +25,23 @@ pub fn load(body: &CertificateBody, keys: &Keys) -> Result<Arc<CertifiedKey>, Fa
     body.with_key(&pem).map(Arc::new).map_err(Fault::invalid)
 }
 
-/// Serves the first of several certificates whose key the client can verify (RFC 8446 section 4.4.2.2).
+/// Serves the first of several certificates whose key the client can verify (RFC 8446 section 4.4.2.2), preferably one
+/// that is valid for the SNI.
 #[derive(Debug)]
 pub struct Candidates(pub Vec<Arc<CertifiedKey>>);
 
 impl ResolvesServerCert for Candidates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let schemes = hello.signature_schemes();
-        self.0.iter().find(|c| c.key.choose_scheme(schemes).is_some()).map(Arc::clone)
+        let supported = || self.0.iter().filter(|c| c.key.choose_scheme(schemes).is_some());
+        let name = hello.server_name().filter(|_| self.0.len() > 1).and_then(|name| ServerName::try_from(name).ok());
+        name.and_then(|name| supported().find(|c| is_valid_for(c, &name))).or_else(|| supported().next()).cloned()
     }
+}
+
+fn is_valid_for(certificate: &CertifiedKey, name: &ServerName<'_>) -> bool {
+    let leaf = certificate.end_entity_cert().and_then(ParsedCertificate::try_from);
+    leaf.and_then(|leaf| verify_server_name(&leaf, name)).is_ok()
 }
 
 /// Generates the self-signed default certificate, which exists only in this process's memory.

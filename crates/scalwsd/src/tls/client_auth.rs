@@ -1,5 +1,5 @@
-//! Verifies client certificates. The handshake only proves possession of the key; the chain is verified afterward, so
-//! that a failure produces an HTTP response.
+//! Verifies client certificates. Unless `failHandshake` is set, the handshake only proves possession of the key; the
+//! chain is verified afterward, so that a failure produces an HTTP response.
 
 use std::sync::Arc;
 
@@ -136,10 +136,10 @@ fn public_key(certificate: &CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDe
     Ok(parsed.public_key().raw.to_vec().into())
 }
 
-/// Accepts any chain and checks only possession of the key. `verify_chain` does the rest.
+/// Without `failHandshake`, accepts any chain and checks only possession of the key. `verify_chain` does the rest.
 impl ClientCertVerifier for ClientAuth {
     fn client_auth_mandatory(&self) -> bool {
-        false
+        self.config.fail_handshake && self.config.verify == ClientVerify::Required
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
@@ -148,10 +148,16 @@ impl ClientCertVerifier for ClientAuth {
 
     fn verify_client_cert(
         &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: UnixTime,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
+        if self.config.fail_handshake {
+            let chain: Vec<_> = std::iter::once(leaf).chain(intermediates).cloned().collect();
+            if self.verify_chain(&chain, now).reject.is_some() {
+                return Err(CertificateError::ApplicationVerificationFailure.into());
+            }
+        }
         Ok(ClientCertVerified::assertion())
     }
 

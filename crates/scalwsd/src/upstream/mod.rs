@@ -101,7 +101,7 @@ impl Pool {
     /// Fails if no member responds in time.
     pub async fn send(&self, request: Request<Bytes>, limit: Duration) -> Result<Response<ResponseBody>, SendError> {
         let deadline = Instant::now() + limit;
-        let UpstreamResponse { response, lease } = self.send_head(request, deadline).await?;
+        let UpstreamResponse { response, lease, .. } = self.send_head(request, deadline).await?;
         Ok(ResponseBody::upstream(response, 0, Some(deadline), Box::new(lease)))
     }
 
@@ -115,7 +115,10 @@ impl Pool {
             return Err(SendError::no_member());
         }
         let headers = request.headers_mut();
-        headers.remove(CONTENT_LENGTH);
+        // Any other length is replaced with that of the body.
+        if headers.get(CONTENT_LENGTH).is_some_and(|length| length != "0") {
+            headers.remove(CONTENT_LENGTH);
+        }
         if !headers.contains_key(HOST) {
             headers.insert(HOST, self.authority().ok_or_else(SendError::no_member)?);
         }

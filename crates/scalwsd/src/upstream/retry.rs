@@ -1,12 +1,13 @@
 //! Decides when a failed upstream request is retried, and runs the attempts.
 //!
-//! A request that reached no member is safe to retry. Any other is retried only if its body is fully buffered and its
+//! A request that reached no member is safe to retry. Any other is retried only if its body can be sent again and its
 //! method is idempotent (or `nonIdempotent` is set). The route's [`Retry`] selects which failures qualify.
 //!
 //! `Attempts::attempt` maps each outcome to a `Decision`. The tests are in `tests/it/retries.rs`.
 
 use std::net::SocketAddr;
 use std::pin::pin;
+use std::time::Duration;
 
 use config::Retry;
 use http::header::UPGRADE;
@@ -23,6 +24,9 @@ use crate::protocol::validate::normalize_framing;
 
 /// The retries for subrequests and TLS passthrough, which have no route setting.
 pub(super) const DEFAULT_RETRIES: u8 = 2;
+
+/// The longest backoff, as a multiple of the base interval.
+const BACKOFF_FACTOR_MAX: u64 = 10;
 
 /// The parameters for sending one request to a pool.
 #[derive(Debug)]
@@ -52,6 +56,8 @@ pub struct UpstreamResponse {
     pub response: Response<ReceivedBody>,
     /// The member and the connection.
     pub lease: Lease,
+    /// The deadline for the response body.
+    pub deadline: Option<Instant>,
 }
 
 /// Receives the events of [`Attempts::run`] for metrics and the access log. `()` ignores them.
@@ -70,7 +76,7 @@ impl AttemptObserver for () {}
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Decision {
     Stop,
-    /// Only on a member that has not been tried.
+    /// Only on a member that has not been tried, unless `sameMember` is set.
     RetryOtherMember,
     /// The request was never sent, so even the same member is safe.
     RetryAnyMember,
@@ -119,6 +125,9 @@ impl Attempts<'_> {
     ) -> Result<UpstreamResponse, SendError> {
         self.pool.adapt_to_protocol(request)?;
         self.pool.targets.resolved().await;
+        if self.retry.replay_bytes > 0 && self.may_resend(request) {
+            request.body_mut().keep_for_replay(&self.pool.account, self.retry.replay_bytes as usize);
+        }
         let until_ms = (self.retry.within_ms > 0).then(|| clock::now_ms() + self.retry.within_ms);
         let (mut tried, mut left, mut fresh) = (Vec::new(), self.retries, false);
         loop {
@@ -134,14 +143,33 @@ impl Attempts<'_> {
             if !fresh {
                 tried.push(address);
             }
-            if decision == Decision::RetryOtherMember {
+            if decision == Decision::RetryOtherMember && !self.retry.same_member {
                 // Never resend to a member that has received the request, even if all others fail.
                 left = left.min(self.untried_members(&tried));
             }
-            let Some(fewer) = left.checked_sub(1) else { return result };
-            left = fewer;
+            if left == 0 || !request.body().rewind() {
+                return result;
+            }
+            left -= 1;
+            drop(result);
+            if self.retry.backoff_ms > 0 && decision != Decision::RetryStaleConnection {
+                Box::pin(self.back_off(tried.len())).await?;
+            }
             observer.on_retry();
         }
+    }
+
+    fn may_resend(&self, request: &Request<RequestBody>) -> bool {
+        self.retries > 0 && (request.method().is_idempotent() || self.retry.non_idempotent)
+    }
+
+    /// Waits for a random time between the base interval and a limit that doubles with each failed attempt.
+    async fn back_off(&self, failures: usize) -> Result<(), SendError> {
+        let (base, factor) = (self.retry.backoff_ms, BACKOFF_FACTOR_MAX.min(1 << failures.min(8)));
+        let end = Instant::now() + Duration::from_millis(rand::random_range(base..=base.saturating_mul(factor)));
+        let deadline = self.deadline.filter(|deadline| *deadline <= end);
+        tokio::time::sleep_until(deadline.unwrap_or(end)).await;
+        deadline.map_or(Ok(()), |_| Err(SendError::new(StatusCode::GATEWAY_TIMEOUT, "timed out before the next retry")))
     }
 
     fn is_timed_out(&self, until_ms: Option<u64>) -> bool {
@@ -163,12 +191,13 @@ impl Attempts<'_> {
         observer: &impl AttemptObserver,
     ) -> (Result<UpstreamResponse, SendError>, Decision) {
         let (member, key) = (load.member(), self.pool.connection_key(self.head_bytes));
+        let deadline = self.timeouts.attempt_deadline(self.deadline);
         let upgrade = request.headers().contains_key(UPGRADE);
         let idle = if fresh || upgrade { None } else { member.connections().reuse(key).await };
         let (mut sender, reused) = match idle {
             Some(sender) => (sender, true),
             None => {
-                let connect_ms = self.timeouts.connect_within(self.deadline);
+                let connect_ms = self.timeouts.connect_within(deadline);
                 // Boxed, because the handshake future is large and rarely needed.
                 match Box::pin(self.pool.connect(member, key, connect_ms, upgrade)).await {
                     Ok(sender) => (sender, false),
@@ -177,8 +206,7 @@ impl Attempts<'_> {
             }
         };
         let idempotent = request.method().is_idempotent();
-        let may_resend = self.retries > 0 && (idempotent || self.retry.non_idempotent);
-        let copy = if may_resend { try_clone(request) } else { None };
+        let copy = if self.may_resend(request) { try_clone(request) } else { None };
         let replayable = copy.is_some();
         // Buffering or an earlier attempt has already taken the body to its last stage.
         if let Some(progress) = self.progress.filter(|_| !request.body().is_end_stream()) {
@@ -186,7 +214,7 @@ impl Attempts<'_> {
         }
         let sent = {
             let sending = pin!(sender.send(copy.unwrap_or_else(|| std::mem::take(request))));
-            self.timeouts.wait(sending, self.progress, self.deadline).await
+            self.timeouts.wait(sending, self.progress, deadline).await
         };
         let (error, decision) = match sent {
             Ok(Ok(mut response)) => {
@@ -197,7 +225,7 @@ impl Attempts<'_> {
                 }
                 let decision = Decision::RetryOtherMember
                     .only_if(replayable && self.retry.on_status.contains(&response.status().as_u16()));
-                return (Ok(UpstreamResponse { response, lease: Lease { load, key, sender } }), decision);
+                return (Ok(UpstreamResponse { response, lease: Lease { load, key, sender }, deadline }), decision);
             }
             Ok(Err(SendFailure { error, unsent, is_malformed })) => {
                 let decision = match unsent {
@@ -267,7 +295,7 @@ fn timed_out(stage: Stage, address: SocketAddr) -> SendError {
     }
 }
 
-/// Returns a copy of a request whose body is fully buffered.
+/// Returns a copy of a request whose body is fully buffered or kept for replay.
 fn try_clone(request: &Request<RequestBody>) -> Option<Request<RequestBody>> {
     let mut copy = Request::new(request.body().try_clone()?);
     *copy.method_mut() = request.method().clone();

@@ -19,6 +19,8 @@ pub struct Timeouts {
     pub send_ms: u64,
     /// For the whole request, including retries.
     pub request_ms: u64,
+    /// For one attempt, including its response body.
+    pub attempt_ms: u64,
 }
 
 impl From<&config::Timeouts> for Timeouts {
@@ -29,6 +31,7 @@ impl From<&config::Timeouts> for Timeouts {
             idle_ms,
             send_ms: timeouts.send_ms.unwrap_or(idle_ms),
             request_ms: timeouts.request_ms.unwrap_or(0),
+            attempt_ms: timeouts.attempt_ms.unwrap_or(0),
         }
     }
 }
@@ -37,6 +40,15 @@ impl Timeouts {
     /// Returns the deadline of a request that starts now.
     pub fn deadline(&self) -> Option<Instant> {
         (self.request_ms > 0).then(|| Instant::now() + Duration::from_millis(self.request_ms))
+    }
+
+    /// Returns the deadline of an attempt that starts now, capped by that of the request.
+    pub(super) fn attempt_deadline(&self, request: Option<Instant>) -> Option<Instant> {
+        if self.attempt_ms == 0 {
+            return request;
+        }
+        let own = Instant::now() + Duration::from_millis(self.attempt_ms);
+        Some(request.map_or(own, |request| request.min(own)))
     }
 
     /// Returns the connect timeout, capped by `deadline`.
@@ -90,7 +102,7 @@ mod tests {
     #[tokio::test]
     async fn wait_enforces_idle_timeouts_and_the_deadline() {
         let mut never = std::pin::pin!(std::future::pending::<()>());
-        let timeouts = |idle_ms, send_ms| Timeouts { connect_ms: 0, idle_ms, send_ms, request_ms: 0 };
+        let timeouts = |idle_ms, send_ms| Timeouts { connect_ms: 0, idle_ms, send_ms, request_ms: 0, attempt_ms: 0 };
         assert_eq!(timeouts(10, 0).wait(never.as_mut(), None, None).await, Err(Stage::Done));
         let soon = Instant::now() + Duration::from_millis(5);
         assert_eq!(timeouts(0, 0).wait(never.as_mut(), None, Some(soon)).await, Err(Stage::Done));

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use config::{BackendTls, TlsVersions, UpstreamProtocol};
+use config::{BackendTls, Domain, SubjectAltName, TlsVersions, UpstreamProtocol};
 use proxy_api::admin::codes;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
+use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -21,6 +21,7 @@ use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, ServerName,
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use webpki::KeyUsage;
+use x509_parser::extensions::GeneralName;
 
 use super::member::ConnectError;
 use super::member_stream::MemberStream;
@@ -30,10 +31,10 @@ use crate::tls::ca_bundle::CaBundle;
 static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
 
 /// The system's root CAs, loaded on first use.
-static SYSTEM: LazyLock<Option<Arc<WebPkiServerVerifier>>> = LazyLock::new(|| {
+static SYSTEM: LazyLock<RootCertStore> = LazyLock::new(|| {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&PROVIDER)).build().ok()
+    roots
 });
 
 /// The runtime form of [`BackendTls`].
@@ -69,7 +70,11 @@ impl MemberTls {
             TlsVersions::Tls12 => &[&TLS12],
             TlsVersions::Tls13 => &[&TLS13],
         };
-        let verifier = Verifier { roots: Roots::of(tls, keys)?, depth: tls.depth.unwrap_or(u8::MAX) };
+        let verifier = Verifier {
+            roots: Roots::of(tls, keys)?,
+            depth: tls.depth.unwrap_or(u8::MAX),
+            names: tls.subject_alt_names.clone(),
+        };
         let builder = ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
             .with_protocol_versions(versions)
             .map_err(|e| Fault::invalid(format!("tls.versions: {e}")))?
@@ -107,7 +112,9 @@ impl MemberTls {
 
 /// Describes a handshake error for the access log, with the fix if verification failed.
 fn reason(error: &std::io::Error) -> String {
-    use CertificateError::{Expired, ExpiredContext, NotValidForName, NotValidForNameContext, Other};
+    use CertificateError::{
+        ApplicationVerificationFailure, Expired, ExpiredContext, NotValidForName, NotValidForNameContext, Other,
+    };
     const SET_CA: &str = "for an Ingress backend, set proxy-ssl-secret to a Secret with the ca.crt that validates it";
     // The error may contain names from the member's certificate.
     let text = config::text::sanitize(&error.to_string(), 300);
@@ -118,6 +125,7 @@ fn reason(error: &std::io::Error) -> String {
         NotValidForName | NotValidForNameContext { .. } => {
             format!("{text}; for an Ingress backend, set proxy-ssl-name to a name in its certificate")
         }
+        ApplicationVerificationFailure => "the certificate has none of the required subjectAltNames".to_owned(),
         Expired | ExpiredContext { .. } => format!("{text}; renew it"),
         Other(why) => format!("invalid peer certificate: {why}; {SET_CA}"),
         _ => format!("{text}; {SET_CA}"),
@@ -127,7 +135,7 @@ fn reason(error: &std::io::Error) -> String {
 #[derive(Debug)]
 enum Roots {
     Insecure,
-    System(Option<Arc<WebPkiServerVerifier>>),
+    System(&'static RootCertStore),
     /// A CA bundle, and those of its certificates that a member may present directly.
     Custom(Box<CaBundle>, Vec<CertificateDer<'static>>),
 }
@@ -137,7 +145,7 @@ impl Roots {
         if tls.insecure_skip_verify {
             return Ok(Roots::Insecure);
         }
-        let Some(digest) = &tls.ca_bundle else { return Ok(Roots::System(SYSTEM.clone())) };
+        let Some(digest) = &tls.ca_bundle else { return Ok(Roots::System(&SYSTEM)) };
         let pem = keys.read(digest).map_err(|why| Fault {
             code: codes::KEY_MISSING,
             message: format!("failed to load CA bundle {digest}: {why}"),
@@ -157,6 +165,28 @@ impl Roots {
 struct Verifier {
     roots: Roots,
     depth: u8,
+    /// If there are any, they replace the server name.
+    names: Vec<SubjectAltName>,
+}
+
+/// Returns whether the certificate has a subject alternative name that `wanted` accepts.
+fn has_name(leaf: &CertificateDer<'_>, parsed: &ParsedCertificate<'_>, wanted: &SubjectAltName) -> bool {
+    let any = |accepts: &dyn Fn(&GeneralName<'_>) -> bool| {
+        let Ok((_, leaf)) = x509_parser::parse_x509_certificate(leaf) else { return false };
+        matches!(leaf.subject_alternative_name(), Ok(Some(names)) if names.value.general_names.iter().any(accepts))
+    };
+    match wanted {
+        SubjectAltName::Uri(wanted) => any(&|name| matches!(name, GeneralName::URI(uri) if uri == wanted)),
+        // A wildcard stands for one or more labels (Gateway API, `Hostname`).
+        SubjectAltName::Dns(wanted) if wanted.starts_with("*.") => {
+            format!("*{wanted}").parse().is_ok_and(|wanted: Domain| {
+                any(&|name| matches!(name, GeneralName::DNSName(name) if wanted.covers(&name.to_ascii_lowercase())))
+            })
+        }
+        SubjectAltName::Dns(wanted) => {
+            ServerName::try_from(wanted.as_str()).is_ok_and(|wanted| verify_server_name(parsed, &wanted).is_ok())
+        }
+    }
 }
 
 fn is_valid_at(certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
@@ -171,12 +201,14 @@ impl ServerCertVerifier for Verifier {
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        ocsp: &[u8],
+        _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         match &self.roots {
-            Roots::Insecure => Ok(ServerCertVerified::assertion()),
-            Roots::System(None) => Err(Error::General("no system CA certificates found; set SSL_CERT_FILE".to_owned())),
+            Roots::Insecure => return Ok(ServerCertVerified::assertion()),
+            Roots::System(roots) if roots.is_empty() => {
+                return Err(Error::General("no system CA certificates found; set SSL_CERT_FILE".to_owned()));
+            }
             Roots::Custom(ca_bundle, pinned) => {
                 // Self-signed certificates usually have CA:TRUE, which webpki rejects for a leaf.
                 if !(pinned.iter().any(|own| own == leaf) && is_valid_at(leaf, now)) {
@@ -184,14 +216,21 @@ impl ServerCertVerifier for Verifier {
                     let verified = ca_bundle.verify(&chain, KeyUsage::server_auth(), self.depth, now);
                     verified.map_err(|why| CertificateError::Other(OtherError(Arc::new(why))))?;
                 }
-                verify_server_name(&ParsedCertificate::try_from(leaf)?, name).map(|()| ServerCertVerified::assertion())
             }
-            Roots::System(Some(chains)) => {
+            Roots::System(roots) => {
                 // Chains are ordered (RFC 8446 section 4.4.2), so truncating enforces the depth.
                 let allowed = intermediates.get(..usize::from(self.depth)).unwrap_or(intermediates);
-                chains.verify_server_cert(leaf, allowed, name, ocsp, now)
+                let algorithms = PROVIDER.signature_verification_algorithms.all;
+                verify_server_cert_signed_by_trust_anchor(&leaf.try_into()?, roots, allowed, now, algorithms)?;
             }
         }
+        let parsed = ParsedCertificate::try_from(leaf)?;
+        if self.names.is_empty() {
+            verify_server_name(&parsed, name)?;
+        } else if !self.names.iter().any(|wanted| has_name(leaf, &parsed, wanted)) {
+            return Err(CertificateError::ApplicationVerificationFailure.into());
+        }
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

@@ -325,3 +325,31 @@ async fn an_invalid_ca_bundle_or_certificate_rejects_handshakes() {
         Tls::default().connect(fixture.https, Some("a.example")).await.unwrap_err();
     }
 }
+
+#[tokio::test]
+async fn fail_handshake_rejects_clients_before_any_request_and_never_resumes() {
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
+    let (good, expired) = (root.issue("good"), generate("old", Some(&root), expire));
+    let untrusted = ca("other", None).issue("good");
+    for (verify, expected) in
+        [("required", [true, false, false, false]), ("optional", [true, true, false, false]), ("reportOnly", [true; 4])]
+    {
+        protect(&mut fixture, "a.example", &root.pem(), json!({"verify": verify, "failHandshake": true})).await;
+        for tls in each_version() {
+            for (chain, is_served) in [&[&good][..], &[], &[&untrusted], &[&expired]].into_iter().zip(expected) {
+                let client = presenting(&tls, chain);
+                for _ in 0..2 {
+                    // With TLS 1.3, the client sees the alert only when it reads.
+                    let exchange = async {
+                        let mut stream = connect_tls(client.clone(), fixture.https, Some("a.example")).await?;
+                        assert_eq!(stream.get_ref().1.handshake_kind(), Some(HandshakeKind::Full));
+                        stream.write_all(b"GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await?;
+                        let mut status = [0; 12];
+                        stream.read_exact(&mut status).await.map(|_| status)
+                    };
+                    assert_eq!(within(exchange).await.ok(), is_served.then_some(*b"HTTP/1.1 200"), "{verify}");
+                }
+            }
+        }
+    }
+}

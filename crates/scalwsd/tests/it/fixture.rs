@@ -154,6 +154,14 @@ impl Fixture {
         assert_eq!(response.not_live, []);
     }
 
+    /// Adds a self-signed certificate for a DNS name, under that name, and returns it in DER.
+    pub(crate) async fn self_signed(&mut self, name: &str) -> Vec<u8> {
+        let made = rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
+        let key = self.write_key(&made.signing_key.serialize_pem());
+        self.commit([certificate(name, &made.cert.pem(), key)]).await;
+        made.cert.der().to_vec()
+    }
+
     /// Writes a key file as the agent does.
     pub(crate) fn write_key(&self, pem: &str) -> SecretDigest {
         let digest = SecretDigest(Digest::of(pem.as_bytes()).to_string().into());
@@ -200,7 +208,18 @@ pub(crate) fn listener_with_default(port: u16, certificate: &str) -> Edit {
 }
 
 pub(crate) fn host(port: u16, domain: &str, tls: Option<HostTls>) -> Edit {
-    put(Kind::Host, host_id(port, domain).name, None, &Body::Host(HostBody { owner: "t".to_owned(), tls }))
+    put(
+        Kind::Host,
+        host_id(port, domain).name,
+        None,
+        &Body::Host(HostBody { owner: "t".to_owned(), tls, gateway_listener: false }),
+    )
+}
+
+/// A host that is a listener of a Gateway.
+pub(crate) fn gateway_listener(port: u16, domain: &str, tls: Option<HostTls>) -> Edit {
+    let body = Body::Host(HostBody { owner: "t".to_owned(), tls, gateway_listener: true });
+    put(Kind::Host, host_id(port, domain).name, None, &body)
 }
 
 pub(crate) fn host_id(port: u16, domain: &str) -> ResourceId {
@@ -272,7 +291,10 @@ pub(crate) fn act(action: Action) -> RouteAction {
 
 pub(crate) fn fragment_id(domain: &str) -> ResourceId {
     let source = ObjectRef { kind: "Ingress".to_owned(), namespace: "t".to_owned(), name: domain.replace('*', "w") };
-    ResourceId { kind: Kind::Fragment, name: FragmentName { source, domain: domain.parse().unwrap() }.to_name() }
+    ResourceId {
+        kind: Kind::Fragment,
+        name: FragmentName { source, domain: domain.parse().unwrap(), variant: String::new() }.to_name(),
+    }
 }
 
 pub(crate) fn claims(ports: &[u16], domain: &str, paths: &[PathMatch]) -> Claims {
@@ -291,7 +313,7 @@ pub(crate) fn claims(ports: &[u16], domain: &str, paths: &[PathMatch]) -> Claims
         };
         Match { path: path.clone(), method: None, headers: Vec::new(), query: Vec::new(), key }
     });
-    Claims { listeners, host: domain.parse().unwrap(), matches: matches.collect() }
+    Claims { listeners, host: domain.parse().unwrap(), hostname: None, exclusive: false, matches: matches.collect() }
 }
 
 /// A fragment whose matches are prefixes.

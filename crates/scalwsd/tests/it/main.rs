@@ -14,6 +14,8 @@ mod compatibility;
 mod draining;
 mod error_pages;
 mod forwarding;
+mod gateway_listeners;
+mod gateway_routes;
 mod integrity;
 mod isolation;
 mod listener_options;

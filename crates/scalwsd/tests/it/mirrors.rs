@@ -11,7 +11,9 @@ use crate::fixture::{Fixture, pool_name};
 fn mirrored(without_body: bool, streamed: bool) -> impl FnOnce(&mut ForwardAction) {
     move |forward| {
         let (host, target) = (Template::text("m.example"), Template(vec![Piece::Text("/copy".into()), Piece::Target]));
-        forward.options.mirror = Some(Box::new(Mirror { pool: pool_name("mirror"), host, target, without_body }));
+        let (host, target) = (Some(host), Some(target));
+        forward.options.mirrors =
+            vec![Mirror { pool: pool_name("mirror"), host, target, fraction: None, without_body }];
         forward.options.stream_request = streamed;
     }
 }
@@ -69,4 +71,32 @@ async fn a_mirror_that_hangs_holds_a_bounded_number_of_copies() {
     }
     let copies = fixture.worker.members.targets(crate::fixture::set_name("mirror").to_name().as_str()).load()[0].load();
     assert!((1..=128).contains(&copies), "{copies} mirror requests are in flight");
+}
+
+#[tokio::test]
+async fn each_mirror_gets_its_fraction_of_the_forwarded_requests() {
+    let (mut fixture, all) = fixture_with(|_| {}).await;
+    let (half, none) = (Backend::start("half").await, Backend::start("none").await);
+    fixture.serve("half", &[&half.address], |_| {}).await;
+    fixture.serve("none", &[&none.address], |_| {}).await;
+    let mirror =
+        |name, fraction| Mirror { pool: pool_name(name), host: None, target: None, fraction, without_body: false };
+    let change = |forward: &mut ForwardAction| {
+        forward.options.mirrors =
+            vec![mirror("half", Some((1, 2))), mirror("none", Some((0, 1))), mirror("mirror", None)];
+        (forward.path, forward.host) = (Some(config::PathRewrite::Full("/new".into())), Some("b.example".into()));
+        forward.request_headers.set.push(("x-route".into(), "1".into()));
+    };
+    fixture.serve("a.example", &[&Backend::start("one").await.address], change).await;
+    let mut client = connect(fixture.http).await;
+    for _ in 0..40 {
+        send(&mut client, "POST /old?q HTTP/1.1\r\nHost: a.example\r\nContent-Length: 1\r\n\r\n!").await;
+        let (head, mut stream) = next_copy(&all).await;
+        for line in ["POST /new?q HTTP/1.1", "host: b.example", "x-route: 1"] {
+            assert!(head.lines().any(|has| has == line), "{line} is not in {head}");
+        }
+        assert_eq!(within(stream.read_u8()).await.unwrap(), b'!');
+    }
+    crate::client::until(|| half.requests() > 0).await;
+    assert!(half.requests() < 39 && none.requests() == 0, "{} and {} of 40", half.requests(), none.requests());
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use config::{Action, BackendTls, MemberSource, PoolBody, TlsVersions, UpstreamProtocol};
+use config::{Action, BackendTls, MemberSource, PoolBody, SubjectAltName, TlsVersions, UpstreamProtocol};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
@@ -19,12 +19,14 @@ use crate::upgrades::{ACCEPT, UPGRADE_REQUEST};
 type Issued = CertifiedIssuer<'static, KeyPair>;
 
 const NAME: &str = "web.t.svc";
+const SPIFFE_ID: &str = "spiffe://t/web";
 const CA: IsCa = IsCa::Ca(BasicConstraints::Unconstrained);
 
-/// A certificate for the name and 127.0.0.1, with serial number 7.
+/// A certificate for the name, 127.0.0.1 and the SPIFFE ID, with serial number 7.
 fn make(name: &str, is_ca: IsCa, issuer: Option<&Issued>, until: i32) -> Issued {
     let mut params = CertificateParams::new([name.to_owned(), "127.0.0.1".to_owned()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
+    params.subject_alt_names.push(rcgen::SanType::URI(SPIFFE_ID.try_into().unwrap()));
     (params.is_ca, params.serial_number, params.not_after) = (is_ca, Some(7.into()), date_time_ymd(until, 1, 1));
     match issuer {
         Some(issuer) => Issued::signed_by(params, KeyPair::generate().unwrap(), issuer).unwrap(),
@@ -115,8 +117,24 @@ async fn upstream_certificates_are_verified_and_failures_are_logged() {
     let [own, old_own] = [4000, 2001].map(|until| make(NAME, CA, None, until));
     let good = trusting(&fixture, &root.pem());
     let named = |name: &str, tls| BackendTls { server_name: name.into(), ..tls };
+    let (dns, uri) = (|name: &str| SubjectAltName::Dns(name.into()), |uri: &str| SubjectAltName::Uri(uri.into()));
+    let with = |subject_alt_names, tls| BackendTls { subject_alt_names, ..tls };
     let cases = [
         (&[&leaf][..], good.clone(), None),
+        (&[&leaf], with(vec![dns("other"), dns(NAME)], named("other", good.clone())), None),
+        (&[&leaf], with(vec![dns("*.svc")], named("other", good.clone())), None),
+        (&[&leaf], with(vec![uri(SPIFFE_ID)], named("other", good.clone())), None),
+        (
+            &[&leaf],
+            with(vec![dns("t.svc"), dns("*.web.t.svc"), uri("spiffe://t")], good.clone()),
+            Some("subjectAltNames"),
+        ),
+        (&[&leaf], with(vec![uri(SPIFFE_ID)], trusting(&fixture, &own.pem())), Some("UnknownIssuer")),
+        (
+            &[&leaf],
+            with(vec![uri(SPIFFE_ID)], BackendTls { ca_bundle: None, ..good.clone() }),
+            Some("TLS handshake with"),
+        ),
         (&[&leaf], named("127.0.0.1", good.clone()), None),
         (&[&leaf], named("other", good.clone()), Some("not valid for name")),
         (&[&leaf], named("other", good.clone()), Some("set proxy-ssl-name")),

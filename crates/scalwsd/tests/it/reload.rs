@@ -81,6 +81,8 @@ async fn an_unknown_kind_is_not_live_and_hurts_nothing() {
 async fn listeners_come_and_go_without_a_restart() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;
+    let (mut other, request) = (connect(fixture.http).await, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n");
+    assert_eq!(crate::client::send(&mut other, request).await.status, 200);
     let port = fixture.keeper.pin(0).unwrap();
     let edits = [
         listener_on(port, ListenerProtocol::Http),
@@ -98,6 +100,8 @@ async fn listeners_come_and_go_without_a_restart() {
     assert_eq!(rest, b"", "its connections close gracefully");
     assert_eq!(fixture.worker.loader.config().listening.len(), 2);
     assert_eq!(get(fixture.http, "a.example", "/").await.status, 200);
+    let reply = crate::client::send(&mut other, request).await;
+    assert_eq!((reply.status, reply.header("connection")), (200, None), "other listeners keep their connections");
 }
 
 #[tokio::test]

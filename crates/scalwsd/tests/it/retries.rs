@@ -83,8 +83,13 @@ async fn a_failed_new_connection_is_not_retried_on_the_same_member() {
 
 fn limits(idle_ms: u64, request_ms: u64) -> impl FnOnce(&mut ForwardAction) {
     move |forward| {
-        forward.timeouts =
-            Timeouts { connect_ms: None, idle_ms: Some(idle_ms), request_ms: Some(request_ms), send_ms: None };
+        forward.timeouts = Timeouts {
+            connect_ms: None,
+            idle_ms: Some(idle_ms),
+            request_ms: Some(request_ms),
+            send_ms: None,
+            attempt_ms: None,
+        };
     }
 }
 

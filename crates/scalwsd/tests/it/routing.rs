@@ -34,6 +34,7 @@ async fn a_fragment_that_is_not_live_keeps_its_claims_and_returns_503() {
         name: config::FragmentName {
             source: config::ObjectRef { kind: "Ingress".into(), namespace: "t".into(), name: "dead".into() },
             domain: "a.example".parse().unwrap(),
+            variant: String::new(),
         }
         .to_name(),
     };

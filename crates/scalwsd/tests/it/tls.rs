@@ -169,6 +169,7 @@ async fn a_host_with_client_authentication_is_never_reached_without_it() {
         verify: Default::default(),
         depth: None,
         subject: None,
+        fail_handshake: false,
     };
     let strict = HostTls::Terminate { certificates: vec![], fallback: UnknownName::Default, client_auth: Some(auth) };
     serve(&mut fixture, &backend, "open.example", terminate(&[])).await;

@@ -3,6 +3,7 @@
 mod budget;
 mod buffer;
 mod received;
+mod replay;
 mod request;
 mod response;
 

@@ -28,6 +28,15 @@ enum Kind {
     Empty,
     Http1(Incoming),
     Http2(Box<Http2Body>),
+    Stored(Box<StoredBody>),
+}
+
+/// A body that has already been read.
+#[derive(Debug)]
+struct StoredBody {
+    data: Bytes,
+    trailers: Option<HeaderMap>,
+    has_length: bool,
 }
 
 #[derive(Debug)]
@@ -56,6 +65,11 @@ impl From<Incoming> for ReceivedBody {
 }
 
 impl ReceivedBody {
+    /// Yields a body again. Unless it `has_length`, it is still sent in chunks, which can carry the trailers.
+    pub(super) fn stored(data: Bytes, trailers: Option<HeaderMap>, has_length: bool) -> ReceivedBody {
+        ReceivedBody(Kind::Stored(Box::new(StoredBody { data, trailers, has_length })))
+    }
+
     /// Starts to receive the body of an HTTP/2 message with these headers.
     pub fn http2(mut stream: RecvStream, headers: &HeaderMap) -> ReceivedBody {
         if stream.is_end_stream() {
@@ -122,6 +136,10 @@ impl Body for ReceivedBody {
                 polled
             }
             Kind::Http2(body) => body.poll_frame(cx),
+            Kind::Stored(body) if body.data.is_empty() => {
+                Poll::Ready(body.trailers.take().map(Frame::trailers).map(Ok))
+            }
+            Kind::Stored(body) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut body.data))))),
         }
     }
 
@@ -129,6 +147,7 @@ impl Body for ReceivedBody {
         match &self.0 {
             Kind::Empty => true,
             Kind::Http1(incoming) => incoming.is_end_stream(),
+            Kind::Stored(body) => body.data.is_empty() && body.trailers.is_none(),
             Kind::Http2(body) => {
                 let inbox = body.inbox.lock();
                 inbox.is_closed && inbox.data.is_empty() && inbox.last.is_none()
@@ -140,6 +159,8 @@ impl Body for ReceivedBody {
         match &self.0 {
             Kind::Empty => SizeHint::with_exact(0),
             Kind::Http1(incoming) => incoming.size_hint(),
+            Kind::Stored(body) if body.has_length => SizeHint::with_exact(body.data.len() as u64),
+            Kind::Stored(_) => SizeHint::new(),
             Kind::Http2(body) => body.remaining.map_or_else(SizeHint::new, SizeHint::with_exact),
         }
     }

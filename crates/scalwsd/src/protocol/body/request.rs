@@ -16,6 +16,7 @@ use tokio::time::timeout;
 
 use super::buffer::{BodyReader, BodyWriter, MEMORY_MAX, MemoryBuffer};
 use super::received::ReceivedBody;
+use super::replay::Replay;
 use super::{Account, BodyError, Polled};
 use crate::clock;
 use crate::protocol::headers;
@@ -78,6 +79,8 @@ impl Progress {
 pub struct RequestBody {
     buffered: BodyReader,
     rest: Option<Box<Remaining>>,
+    /// Replaces `buffered` and `rest` if the body is kept for retries while it is streamed.
+    replay: Option<Box<Replay<RequestBody>>>,
     progress: Option<Arc<Progress>>,
 }
 
@@ -95,7 +98,7 @@ struct Remaining {
 /// Collects a copy of a body as it is read.
 struct Tap {
     buffer: MemoryBuffer,
-    then: Box<dyn FnOnce(Bytes) + Send + Sync>,
+    receivers: Vec<Box<dyn FnOnce(Bytes) + Send + Sync>>,
 }
 
 impl std::fmt::Debug for Tap {
@@ -131,17 +134,38 @@ impl RequestBody {
         }
     }
 
-    /// Returns a copy of the body if all of it is buffered.
+    /// Returns a copy of the body if all of it is buffered or it is kept for replay.
     pub fn try_clone(&self) -> Option<RequestBody> {
-        let copy = || RequestBody { buffered: self.buffered.clone(), rest: None, progress: self.progress.clone() };
-        self.rest.is_none().then(copy)
+        self.rest.is_none().then(|| RequestBody {
+            buffered: self.buffered.clone(),
+            rest: None,
+            replay: self.replay.as_ref().map(|replay| Box::new(replay.reader())),
+            progress: self.progress.clone(),
+        })
+    }
+
+    /// Keeps up to `max_bytes` of a streamed body as it is sent, so that [`RequestBody::try_clone`] succeeds.
+    pub fn keep_for_replay(&mut self, account: &Account, max_bytes: usize) {
+        if self.rest.is_some() {
+            let buffer = MemoryBuffer::new(account.buffers.requests.reservation(&account.namespace), max_bytes);
+            let (progress, source) = (self.progress.clone(), std::mem::take(self));
+            (self.progress, self.replay) = (progress, Some(Box::new(Replay::new(source, buffer))));
+        }
+    }
+
+    /// Prepares for another attempt. Returns `false` if more of the body has been sent than was kept.
+    pub fn rewind(&self) -> bool {
+        self.replay.as_ref().is_none_or(|replay| replay.rewind())
     }
 
     /// Calls `then` with a copy once the body has been read, unless it fails or is too large. Call this before reading.
     pub fn copy_to(&mut self, account: &Account, then: impl FnOnce(Bytes) + Send + Sync + 'static) {
         let Some(rest) = &mut self.rest else { return then(Bytes::new()) };
-        let buffer = MemoryBuffer::new(account.buffers.mirrors.reservation(&account.namespace), COPY_MAX);
-        rest.tap = Some(Tap { buffer, then: Box::new(then) });
+        let tap = rest.tap.get_or_insert_with(|| Tap {
+            buffer: MemoryBuffer::new(account.buffers.mirrors.reservation(&account.namespace), COPY_MAX),
+            receivers: Vec::new(),
+        });
+        tap.receivers.push(Box::new(then));
     }
 
     /// Buffers an unread body and drops its trailers. Afterwards, the body has an exact length.
@@ -220,8 +244,9 @@ impl Remaining {
         }
         if data.is_none() || incoming.is_end_stream() {
             self.unread.incoming = None;
-            if let Some(Tap { buffer, then }) = self.tap.take() {
-                then(buffer.freeze());
+            if let Some(Tap { buffer, receivers }) = self.tap.take() {
+                let copy = buffer.freeze();
+                receivers.into_iter().for_each(|receiver| receiver(copy.clone()));
             }
         }
         Poll::Ready(frame.map(Ok))
@@ -229,7 +254,7 @@ impl Remaining {
 }
 
 /// The part of a request body that has not been read. Dropping it drains it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct UnreadBody {
     /// `None` if nothing is left.
     incoming: Option<ReceivedBody>,
@@ -243,6 +268,31 @@ impl UnreadBody {
         let incoming = Some(incoming).filter(|incoming| !incoming.is_end_stream());
         let awaits_continue = incoming.is_some() && head.headers.contains_key(http::header::EXPECT);
         UnreadBody { incoming, awaits_continue, read_timeout }
+    }
+
+    /// Returns the whole body, which remains available with its trailers.
+    ///
+    /// # Errors
+    /// Fails if the body is larger than `max_bytes`, cannot be read, or does not fit the budget of `account`.
+    pub async fn peek(&mut self, account: &Account, max_bytes: usize) -> Result<Bytes, BodyError> {
+        let Some(incoming) = &mut self.incoming else { return Ok(Bytes::new()) };
+        let declared = incoming.size_hint().exact();
+        if declared.is_some_and(|length| length > max_bytes as u64) {
+            return Err(BodyError::TooLarge);
+        }
+        self.awaits_continue = false;
+        let mut buffer = MemoryBuffer::new(account.buffers.requests.reservation(&account.namespace), max_bytes);
+        let mut trailers = None;
+        while let Some(frame) = timeout(self.read_timeout, incoming.frame()).await.map_err(|_| BodyError::TimedOut)? {
+            match frame?.into_data() {
+                Ok(data) if buffer.as_ref().len() + data.len() > max_bytes => return Err(BodyError::TooLarge),
+                Ok(data) => buffer.push(&data).then_some(()).ok_or(BodyError::NoBufferSpace)?,
+                Err(frame) => trailers = frame.into_trailers().ok(),
+            }
+        }
+        let data = buffer.freeze();
+        *incoming = ReceivedBody::stored(data.clone(), trailers, declared.is_some());
+        Ok(data)
     }
 }
 
@@ -263,21 +313,28 @@ impl Body for RequestBody {
     type Error = BodyError;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Polled {
-        if self.buffered.remaining() == 0 {
-            return self.rest.as_mut().map_or(Poll::Ready(None), |rest| rest.poll_next(cx));
-        }
-        let data = ready!(self.buffered.poll_read(cx))?;
+        let has_buffered = self.buffered.remaining() > 0;
+        let frame = match &mut self.replay {
+            Some(replay) => ready!(replay.poll_next(cx)).transpose()?,
+            None if has_buffered => Some(Frame::data(ready!(self.buffered.poll_read(cx))?)),
+            None => return self.rest.as_mut().map_or(Poll::Ready(None), |rest| rest.poll_next(cx)),
+        };
         if let Some(progress) = &self.progress {
             progress.enter(if self.is_end_stream() { Stage::Done } else { Stage::Sending });
         }
-        Poll::Ready(Some(Ok(Frame::data(data))))
+        Poll::Ready(frame.map(Ok))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.buffered.remaining() == 0 && self.rest.as_ref().is_none_or(|rest| rest.is_finished())
+        self.buffered.remaining() == 0
+            && self.rest.as_ref().is_none_or(|rest| rest.is_finished())
+            && self.replay.as_ref().is_none_or(|replay| replay.is_end_stream())
     }
 
     fn size_hint(&self) -> SizeHint {
+        if let Some(replay) = &self.replay {
+            return replay.remaining().map_or_else(SizeHint::new, SizeHint::with_exact);
+        }
         let rest = self.rest.as_ref().map_or(Some(0), |rest| {
             let unread = rest.unread.incoming.as_ref().map_or(Some(0), |incoming| incoming.size_hint().exact())?;
             Some(unread.saturating_add(rest.next.as_ref().map_or(0, Bytes::len) as u64))

@@ -226,6 +226,9 @@ impl Changes {
         }
         for (name, value) in &self.add {
             headers.append(name.clone(), value.clone());
+            if name == COOKIE {
+                join_cookies(headers);
+            }
         }
     }
 }

@@ -86,6 +86,9 @@ impl Builder {
             }
             (TypedName::Host(name), body) => {
                 let built = match body {
+                    Some(Body::Host(body)) if body.gateway_listener => {
+                        self.host(&body, state, batch).map(|handshake| Host::GatewayListener(handshake.map(Box::new)))
+                    }
                     Some(Body::Host(body)) => self.host(&body, state, batch).map(Host::Live),
                     _ => Ok(Host::NotLive),
                 };
@@ -135,7 +138,9 @@ impl Builder {
             Some(HostTls::Terminate { certificates: names, fallback, client_auth }) => {
                 let client_auth = client_auth.as_ref().map(|auth| self.client_auth(auth, batch)).transpose()?;
                 // With client authentication, the default certificate never replaces a configured one.
-                let falls_back = *fallback == UnknownName::Default && (client_auth.is_none() || names.is_empty());
+                let falls_back = *fallback == UnknownName::Default
+                    && !body.gateway_listener
+                    && (client_auth.is_none() || names.is_empty());
                 match candidates(names, state) {
                     None if !falls_back => Handshake::Refuse,
                     certificates => Handshake::Terminate { certificates, client_auth },

@@ -72,3 +72,50 @@ async fn a_switch_of_protocols_a_denial_and_an_error_of_the_proxy_are_decorated_
         assert_eq!((reply.status, lines(&reply, ALLOWED), lines(&reply, "x-route")), (status, vec!["*"], vec!["1"]));
     }
 }
+
+fn gateway_cors(origins: &[&str], list: &str, credentials: bool) -> Value {
+    json!({"cors": {
+        "origins": origins, "methods": list, "headers": list, "expose": list, "credentials": credentials, "maxAge": 5,
+        "gatewayApi": true,
+    }})
+}
+
+#[tokio::test]
+async fn the_gateway_api_answers_every_preflight_and_never_sends_a_star_with_credentials() {
+    let mut guarded = Guarded::new().await;
+    let origin = Some("https://x.b.example");
+    for (origins, list, credentials, expected) in [
+        (&["*"][..], "*", true, [origin, Some("PUT"), Some("x-a, x-b"), None, Some("true")]),
+        (&["*"], "*", false, [origin, Some("*"), Some("*"), Some("*"), None]),
+        (&["https://*.example:443"], "A,B", true, [origin, Some("A,B"), Some("A,B"), Some("A,B"), Some("true")]),
+        (&["https://*"], "", false, [origin, None, None, None, None]),
+        (&["http://*"], "*", true, [None; 5]),
+        (&[], "*", true, [None; 5]),
+    ] {
+        guarded.set_policy(gateway_cors(origins, list, credentials)).await;
+        let reply = guarded
+            .fetch(1, "OPTIONS /", &[ALLOWED_ORIGIN, PREFLIGHT, "Access-Control-Request-Headers: x-a, x-b"])
+            .await;
+        let names = ["allow-origin", "allow-methods", "allow-headers", "expose-headers", "allow-credentials"];
+        assert_eq!(names.map(|name| reply.header(&format!("access-control-{name}"))), expected, "{origins:?} {list}");
+        assert_eq!((reply.status, reply.header("vary"), guarded.backend.requests()), (204, Some("Origin"), 0));
+    }
+    guarded.set_policy(gateway_cors(&["*"], "*", true)).await;
+    let reply = guarded.get(&[ALLOWED_ORIGIN]).await;
+    assert!(reply.header("access-control-expose-headers").unwrap().contains("x-backend"), "{reply:?}");
+    assert_eq!((reply.header(ALLOWED), reply.header("access-control-allow-methods")), (origin, None));
+}
+
+#[tokio::test]
+async fn a_gateway_preflight_skips_authentication_but_not_an_earlier_allow_list() {
+    let mut guarded = Guarded::new().await;
+    let fleet = json!({"allow": ["127.0.0.1/32"], "basic": {"users": guarded.fixture.write_key(ALI)}});
+    guarded.fixture.commit([crate::fixture::policy("fleet", &fleet)]).await;
+    guarded.set_policy(gateway_cors(&["*"], "*", false)).await;
+    let mut route = guarded_route();
+    route.policies.insert(0, crate::fixture::policy_name("fleet"));
+    guarded.routes(vec![("/", route)]).await;
+    for (client, status) in [(1, 204), (2, 403)] {
+        assert_eq!(guarded.fetch(client, "OPTIONS /", &[ALLOWED_ORIGIN, PREFLIGHT]).await.status, status);
+    }
+}

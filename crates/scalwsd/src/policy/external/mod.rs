@@ -1,11 +1,16 @@
-//! Implements external authentication: a request is allowed only if a subrequest returns 2xx.
+//! Implements external authentication: a request is allowed only if a subrequest succeeds.
+
+mod envoy;
+mod ext_authz;
+mod protobuf;
 
 use std::fmt::{self, Display};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use config::{AuthMethod, ExternalAuth, Piece, SecretDigest, Template, UrlTemplate};
+use config::text::changeable_header;
+use config::{AuthMethod, ExtAuthz, ExternalAuth, Piece, SecretDigest, Template, UrlTemplate};
 use http::header::{
     CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue, LOCATION, PROXY_AUTHORIZATION, SET_COOKIE, TRAILER,
     WWW_AUTHENTICATE,
@@ -15,6 +20,7 @@ use proxy_api::admin::codes;
 use router::RequestInfo;
 
 use super::{AdmissionRequest, Denial, Reason};
+use crate::protocol::body::UnreadBody;
 use crate::protocol::headers::{self, X_REQUEST_ID};
 use crate::resource::{Fault, Keys};
 use crate::upstream::{Pool, Pools};
@@ -34,6 +40,7 @@ pub(super) struct External {
     pub(super) response_headers: Box<[HeaderName]>,
     signin: Option<UrlTemplate>,
     always_set_cookie: bool,
+    ext_authz: Option<Box<ExtAuthz>>,
 }
 
 /// Omits the request headers, whose values may be credentials.
@@ -58,8 +65,10 @@ pub(super) struct AuthOutput {
     pub(super) id: Option<HeaderValue>,
     /// Headers for the backend.
     pub(super) identity: Vec<(HeaderName, HeaderValue)>,
-    /// `Set-Cookie` values for the client, and whether each is also sent with error responses.
-    pub(super) cookies: Vec<(HeaderValue, bool)>,
+    /// Client headers that a gRPC service replaced or removed.
+    pub(super) removed: Vec<HeaderName>,
+    /// Headers for the client, and whether each is also sent with error responses.
+    pub(super) for_client: Vec<(HeaderName, HeaderValue, bool)>,
 }
 
 impl External {
@@ -88,9 +97,15 @@ impl External {
                 AuthMethod::Post => Method::POST,
             },
             request_headers: request_headers.collect::<Result<_, Fault>>()?,
-            response_headers: auth.response_headers.iter().map(|text| name(text)).collect::<Result<_, _>>()?,
+            response_headers: auth
+                .response_headers
+                .iter()
+                .filter(|text| changeable_header(text).is_ok())
+                .map(|text| name(text))
+                .collect::<Result<_, _>>()?,
             signin: auth.signin.clone(),
             always_set_cookie: auth.always_set_cookie,
+            ext_authz: auth.ext_authz.clone().map(Box::new),
         })
     }
 
@@ -98,21 +113,29 @@ impl External {
     pub(super) async fn check(
         &self,
         incoming: &AdmissionRequest<'_>,
+        body: &mut UnreadBody,
         auth_output: &mut AuthOutput,
     ) -> Result<(), Denial> {
+        if let Some(settings) = &self.ext_authz {
+            return Box::pin(self.authorize(settings, incoming, body, auth_output)).await;
+        }
         let (pool, request) = self.subrequest(incoming, &mut auth_output.id)?;
         let (response, body) = pool.send(request, TIMEOUT).await.map_err(failed)?.into_parts();
         body.discard();
         let cookies = response.headers.get_all(SET_COOKIE).iter();
-        auth_output.cookies.extend(cookies.map(|cookie| (cookie.clone(), self.always_set_cookie)));
+        auth_output.for_client.extend(cookies.map(|cookie| (SET_COOKIE, cookie.clone(), self.always_set_cookie)));
         if !response.status.is_success() {
             return Err(self.denial(response.status, &response.headers, &incoming.info));
         }
+        self.copy_identity(&response.headers, auth_output);
+        Ok(())
+    }
+
+    fn copy_identity(&self, response: &HeaderMap, auth_output: &mut AuthOutput) {
         for name in &self.response_headers {
-            let values = response.headers.get_all(name).iter().filter(|value| !value.is_empty());
+            let values = response.get_all(name).iter().filter(|value| !value.is_empty());
             auth_output.identity.extend(values.map(|value| (name.clone(), value.clone())));
         }
-        Ok(())
     }
 
     fn denial(&self, status: StatusCode, headers: &HeaderMap, info: &RequestInfo<'_>) -> Denial {

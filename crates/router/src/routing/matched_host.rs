@@ -1,0 +1,162 @@
+//! Selects the route of a request within the host that serves its name.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use config::HostName;
+use http::HeaderMap;
+
+use super::access::Access;
+use super::ambiguity;
+use super::fragment::Fragment;
+use super::request::Request;
+use super::table::{Entry, Found, HostTable, HostnameTable};
+
+/// The host that serves a name, and the routes that apply to that name.
+#[derive(Debug)]
+pub struct MatchedHost<'t, F, H> {
+    pub(crate) table: &'t HostTable<F, H>,
+    /// The hostnames that cover the name, the most specific first.
+    pub(crate) hostnames: Vec<&'t HostnameTable<F>>,
+}
+
+/// The error for a path that a lenient backend could interpret as one that is protected differently. The request gets
+/// 400.
+///
+/// This concerns `%2F`, `%5C`, `//`, `;`, `%3B` and escaped control characters. Otherwise `/x%5Cadmin` could reach the
+/// handler for `/x/admin` under the policies of `/x`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the path is ambiguous and could bypass the access control of a route")]
+pub struct Ambiguous;
+
+/// A matching entry, and the number of indexes that were tried before its own.
+struct Candidate<'t, F> {
+    depth: usize,
+    entry: &'t Entry<F>,
+}
+
+impl<F> Clone for Candidate<'_, F> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<F> Copy for Candidate<'_, F> {}
+
+impl<F> Candidate<'_, F> {
+    fn order(self, other: Self) -> Ordering {
+        self.depth.cmp(&other.depth).then_with(|| self.entry.order(other.entry))
+    }
+}
+
+impl<'t, F, H> MatchedHost<'t, F, H> {
+    /// Returns the listener and the host's domain.
+    pub fn name(&self) -> &'t HostName {
+        self.table.name()
+    }
+
+    /// Returns the host's payload, or `None` if only fragments reference the host.
+    pub fn host(&self) -> Option<&'t Arc<H>> {
+        self.table.host()
+    }
+
+    /// Returns whether the name is covered only by the host `*`, and by none of its hostnames.
+    pub fn is_catch_all(&self) -> bool {
+        self.hostnames.is_empty() && self.name().domain.is_any()
+    }
+
+    /// Returns the first matching route in key order, from the most specific hostname that has one. `path` must come from [`crate::normalize`].
+    ///
+    /// As in nginx, `%2F` is a slash and adjacent slashes are one, unless a literal route contains them.
+    ///
+    /// # Errors
+    /// Fails if a backend could interpret the path as that of any other route, or as one that a lookahead excludes.
+    pub fn route(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &HeaderMap,
+        query: Option<&str>,
+    ) -> Result<Option<Found<'t, F>>, Ambiguous> {
+        self.select(&Request::new(method, path, headers, query), |_, _| false)
+    }
+
+    /// Like [`MatchedHost::route`], but serves an ambiguous path if doing so bypasses nothing.
+    ///
+    /// `access` takes a fragment and the index of a match. It returns `None` if that route serves no request, for
+    /// example because it is not live. It is called only for ambiguous paths.
+    ///
+    /// # Errors
+    /// Fails if a backend could interpret the path as one that a lookahead excludes, or as that of a route that belongs
+    /// to another namespace, serves no request, or has a check that the selected route lacks.
+    pub fn route_by_access(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &HeaderMap,
+        query: Option<&str>,
+        access: impl Fn(&Fragment<F>, usize) -> Option<Access>,
+    ) -> Result<Option<Found<'t, F>>, Ambiguous> {
+        let access = |entry: &Entry<F>| access(&entry.fragment, entry.claim()).filter(|_| entry.rule().built);
+        self.select(&Request::new(method, path, headers, query), |selected, other| {
+            ["", selected.namespace()].contains(&other.namespace())
+                && access(selected).is_none_or(|ours| access(other).is_some_and(|theirs| ours.includes(&theirs)))
+        })
+    }
+
+    /// Selects the route. `may_replace` says whether it may serve a request that could be meant for another.
+    fn select(
+        &self,
+        written: &Request<'_>,
+        may_replace: impl Fn(&Entry<F>, &Entry<F>) -> bool,
+    ) -> Result<Option<Found<'t, F>>, Ambiguous> {
+        let as_written = self.first(written);
+        if ambiguity::is_plain(written.path()) {
+            return Ok(as_written.map(|first| first.entry.found(written, None)));
+        }
+        let merged = ambiguity::merged(written.path());
+        let merged = written.with_path(&merged);
+        let as_merged = if merged.path() == written.path() { as_written } else { self.first(&merged) };
+        let (selected, by_merged) = match (as_written, as_merged) {
+            (Some(one), Some(other)) if one.entry.rule().pattern().is_none() && one.order(other).is_le() => (one, None),
+            (_, Some(other)) => (other, Some(&merged)),
+            (Some(one), None) => (one, None),
+            (None, None) => return Ok(None),
+        };
+        let pattern = selected.entry.rule().pattern();
+        for interpretation in ambiguity::interpretations(written.path()).ok_or(Ambiguous)? {
+            let request = written.with_path(&interpretation);
+            if pattern.is_some_and(|pattern| request.encodings().any(|path| pattern.excludes(path))) {
+                return Err(Ambiguous);
+            }
+            let other = if interpretation == written.path() { as_written } else { self.first(&request) };
+            let Some(other) = other else { continue };
+            let conflicts = match other.order(selected) {
+                Ordering::Less => true,
+                Ordering::Equal => false,
+                // The literal route `/a;b` is an intended exception to `/`. The regex `/[^/]+\.png` matches
+                // `/admin;.png` by accident.
+                Ordering::Greater => pattern.is_some() || by_merged.is_some(),
+            };
+            if conflicts && !may_replace(selected.entry, other.entry) {
+                return Err(Ambiguous);
+            }
+        }
+        Ok(Some(selected.entry.found(written, by_merged)))
+    }
+
+    fn first(&self, request: &Request<'_>) -> Option<Candidate<'t, F>> {
+        let Some(narrowest) = self.hostnames.first() else {
+            return self.table.index().first(request, |_| true).map(|entry| Candidate { depth: 0, entry });
+        };
+        let is_shared = |entry: &Entry<F>| {
+            let exclusive = &narrowest.exclusive;
+            exclusive.is_empty()
+                || exclusive.iter().any(|(namespace, _)| namespace.as_deref() == Some(entry.namespace()))
+        };
+        let indexes = self.hostnames.iter().map(|table| &table.index).chain([self.table.index()]);
+        indexes.enumerate().find_map(|(depth, index)| {
+            index.first(request, |entry| depth == 0 || is_shared(entry)).map(|entry| Candidate { depth, entry })
+        })
+    }
+}

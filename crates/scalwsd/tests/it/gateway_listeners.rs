@@ -1,0 +1,153 @@
+//! Tests hosts that are listeners of a Gateway: route hostnames, 421, certificates, HSTS and local responses.
+
+use config::{Action, Kind, ListenerName, PathMatch, ResourceId};
+use http::Request;
+use http_body_util::Full;
+use serde_json::json;
+
+use crate::client::{H2, Reply, Tls, connect, get, send, served};
+use crate::fixture::{Edit, Fixture, act, claims, fragment, fragment_id, gateway_listener, host, raw, terminate};
+
+fn responding(port: u16, domain: &str, path: &str, status: u16) -> Edit {
+    fragment(&[port], domain, vec![(path, act(Action::Respond(status)))])
+}
+
+/// A fragment that narrows the host `*` to `hostname`.
+fn narrowed(port: u16, hostname: &str, path: &str, status: u16) -> Edit {
+    let mut claims = claims(&[port], "*", &[PathMatch::Prefix(path.to_owned())]);
+    claims.hostname = Some(hostname.parse().unwrap());
+    let name = config::FragmentName::from_name(&fragment_id("*").name).unwrap();
+    let name = config::FragmentName { variant: hostname.to_owned(), ..name }.to_name();
+    let body = json!({"actions": [{"action": {"respond": status}}]});
+    raw(ResourceId { kind: Kind::Fragment, name }, Some(claims), &body.to_string())
+}
+
+async fn over_tls(fixture: &Fixture, sni: Option<&str>, host: &str) -> Reply {
+    let mut stream = Tls::default().connect(fixture.https, sni).await.unwrap();
+    send(&mut stream, &format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n")).await
+}
+
+#[tokio::test]
+async fn requests_fall_through_hostnames_but_never_to_another_host() {
+    let mut fixture = Fixture::new().await;
+    let port = fixture.http;
+    let edits = [
+        gateway_listener(port, "*", None),
+        responding(port, "*", "/any", 201),
+        narrowed(port, "**.example", "/wide", 202),
+        narrowed(port, "a.x.example", "/exact", 203),
+        host(port, "*.x.example", None),
+        responding(port, "*.x.example", "/", 206),
+    ];
+    assert_eq!(fixture.commit(edits).await.not_live, []);
+    for (name, expected) in [
+        ("A.x.example", [203, 202, 201]),
+        ("b.x.example", [206, 206, 206]),
+        ("c.b.x.example", [404, 202, 201]),
+        ("other.test", [404, 404, 201]),
+    ] {
+        for (path, status) in ["/exact", "/wide", "/any"].into_iter().zip(expected) {
+            assert_eq!(get(port, name, path).await.status, status, "{name}{path}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_request_is_misdirected_if_only_its_sni_or_its_host_selects_a_gateway_listener() {
+    let mut fixture = Fixture::new().await;
+    let port = fixture.https;
+    fixture.self_signed("any").await;
+    for (domain, is_gateway) in [("**.g.test", true), ("one.g.test", true), ("a.test", false), ("b.test", false)] {
+        let host = if is_gateway { gateway_listener } else { host };
+        fixture.commit([host(port, domain, terminate(&["any"])), responding(port, domain, "/", 200)]).await;
+    }
+    for (sni, name, status) in [
+        (Some("x.g.test"), "y.z.g.test", 200),
+        (Some("ONE.g.test"), "one.g.test.", 200),
+        (Some("x.g.test"), "one.g.test", 421),
+        (Some("one.g.test"), "x.g.test", 421),
+        (Some("one.g.test"), "a.test", 421),
+        (Some("a.test"), "one.g.test", 421),
+        (Some("unknown.test"), "one.g.test", 421),
+        (None, "one.g.test", 421),
+        (Some("one.g.test"), "unknown.test", 404),
+        (Some("a.test"), "b.test", 200),
+        (None, "b.test", 200),
+    ] {
+        assert_eq!(over_tls(&fixture, sni, name).await.status, status, "{name} with SNI {sni:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_gateway_listener_gets_neither_hsts_nor_the_default_certificate() {
+    let mut fixture = Fixture::new().await;
+    let port = fixture.https;
+    fixture.self_signed("any").await;
+    let listener = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(port).to_name() };
+    let edits = [
+        raw(listener, None, r#"{"protocol":"tls","options":{"hsts":"max-age=1"}}"#),
+        host(port, "ingress.test", terminate(&["any"])),
+        gateway_listener(port, "g.test", terminate(&["any"])),
+        responding(port, "g.test", "/", 200),
+        gateway_listener(port, "bare.test", terminate(&[])),
+    ];
+    assert_eq!(fixture.commit(edits).await.not_live, []);
+    for (sni, name, hsts) in
+        [("ingress.test", "ingress.test", Some("max-age=1")), ("g.test", "g.test", None), ("g.test", "x.test", None)]
+    {
+        assert_eq!(over_tls(&fixture, Some(sni), name).await.header("strict-transport-security"), hsts, "{name}");
+    }
+    Tls::default().connect(port, Some("bare.test")).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn the_certificate_that_covers_the_sni_is_preferred() {
+    let mut fixture = Fixture::new().await;
+    let (first, second) = (fixture.self_signed("a.test").await, fixture.self_signed("*.b.test").await);
+    fixture.commit([gateway_listener(fixture.https, "*", terminate(&["a.test", "*.b.test"]))]).await;
+    for (sni, expected) in
+        [(Some("a.test"), &first), (Some("x.b.test"), &second), (Some("c.test"), &first), (None, &first)]
+    {
+        assert_eq!(&served(&Tls::default().connect(fixture.https, sni).await.unwrap()), expected, "{sni:?}");
+    }
+}
+
+#[tokio::test]
+async fn healthz_is_built_in_only_where_no_gateway_route_applies() {
+    let mut fixture = Fixture::new().await;
+    let port = fixture.http;
+    fixture.commit([gateway_listener(port, "*", None), narrowed(port, "a.test", "/app", 201)]).await;
+    assert_eq!(
+        [get(port, "a.test", "/healthz").await.status, get(port, "b.test", "/healthz").await.status],
+        [404, 200]
+    );
+    fixture.commit([responding(port, "*", "/", 202)]).await;
+    assert_eq!(get(port, "b.test", "/healthz").await.status, 202);
+    fixture.commit([host(port, "*", None)]).await;
+    assert_eq!(get(port, "b.test", "/healthz").await.status, 200);
+}
+
+#[tokio::test]
+async fn grpc_clients_get_local_errors_as_a_grpc_status() {
+    let mut fixture = Fixture::new().await;
+    let port = fixture.http;
+    fixture
+        .commit([
+            gateway_listener(port, "g.test", None),
+            responding(port, "g.test", "/invalid", 500),
+            host(port, "i.test", None),
+        ])
+        .await;
+    let mut client = H2::over(connect(port).await).await;
+    for (uri, content_type, expected) in [
+        ("http://g.test/invalid", "application/grpc", (200, Some("14"))),
+        ("http://g.test/unknown", "application/grpc+proto", (200, Some("12"))),
+        ("http://g.test/unknown", "application/grpc-web", (404, None)),
+        ("http://i.test/unknown", "application/grpc", (404, None)),
+    ] {
+        let request = Request::post(uri).header("content-type", content_type).body(Full::default()).unwrap();
+        let (reply, _) = client.send(request).await;
+        assert_eq!((reply.status, reply.header("grpc-status")), expected, "{uri} {content_type}");
+        assert_eq!(reply.body.is_empty(), expected.1.is_some());
+    }
+}
