@@ -107,7 +107,9 @@ impl Handler {
             let response = if is_grpc { grpc::convert_local_error(response) } else { response };
             options.decorate(response, client.https && !is_gateway)
         };
-        if router::is_health_check(head.uri.path(), host.as_ref(), |host| is_gateway && has_route(host, &head)) {
+        if router::is_health_check(&authority.host, head.uri.path(), host.as_ref(), |host| {
+            is_gateway && has_route(host, &head)
+        }) {
             record.skip_access_log();
             let status = if *self.draining.borrow() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
             return finish(local_response(record, status));

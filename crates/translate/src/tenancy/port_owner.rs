@@ -81,6 +81,16 @@ impl PortOwner {
         self.covered_by.is_none() && matches!(self.claim.kind, ClaimKind::Gateway | ClaimKind::ListenerSet)
     }
 
+    fn has_namespace_of(&self, claim: &Claim) -> bool {
+        self.claim.namespace() == claim.namespace()
+    }
+
+    /// Returns whether the host is that of a listener with the same namespace or Gateway as `other`.
+    fn is_sibling_of(&self, other: &ListenerId) -> bool {
+        let has_gateway = |own: &ListenerId| own.parent == self.claim.source && own.gateway == other.gateway;
+        self.is_listener() && (self.claim.namespace() == other.namespace() || self.listeners.keys().any(has_gateway))
+    }
+
     /// Returns whether the owner of this wildcard owns the names below it. A delegated route does not.
     fn covers(&self) -> bool {
         self.covered_by.is_none() && (self.claim.kind != ClaimKind::Route || self.is_exclusive)
@@ -94,7 +104,7 @@ pub(crate) struct Contest<'a> {
     pub(crate) claims: &'a PortClaims,
     /// The owners of the wildcards that cover the host, most specific first, including `*`.
     pub(crate) wildcards: Vec<(&'a Domain, &'a PortOwner)>,
-    /// `crossNamespacePaths`, which lifts the rules between namespaces within one input.
+    /// `crossNamespacePaths`, which lets the listeners and routes of several namespaces share a host.
     pub(crate) shares_hosts: bool,
     /// Whether the fleet's `globalAuth.url` names the host. A route that took its path could admit every request.
     pub(crate) is_auth_host: bool,
@@ -106,15 +116,23 @@ impl Contest<'_> {
         let inherited: Vec<_> = self.claims.routes.keys().filter_map(|key| Some((key, self.inherited(key)?))).collect();
         let competing = inherited.iter().filter(|(_, verdict)| verdict.holds_host());
         let routes = competing.filter_map(|(key, _)| {
-            let mut claims = self.claims.routes.get(key)?.keys().peekable();
-            let oldest = *claims.peek()?;
-            let uncovered = claims.find(|claim| self.cover(claim, claim.namespace(), key.0.namespace()).is_none());
-            Some((uncovered.unwrap_or(oldest), key.0.namespace(), Some(*key)))
+            let claims = self.claims.routes.get(key)?.keys();
+            let mut covered = claims
+                .map(|claim| (self.cover(claim, |owner| owner.has_namespace_of(claim), &key.1), claim, Some(*key)));
+            let oldest = covered.next()?;
+            Some(if oldest.0.is_some() {
+                covered.find(|(cover, ..)| cover.is_none()).unwrap_or(oldest)
+            } else {
+                oldest
+            })
         });
-        let listeners = self.claims.listeners.keys().map(|(claim, id)| (claim, &*id.gateway.namespace, None));
-        let all = self.ingress.iter().map(|claim| (claim, "", None)).chain(listeners).chain(routes);
-        let covered = all.map(|(claim, sponsor, key)| (self.cover(claim, claim.namespace(), sponsor), claim, key));
-        let (cover, claim, route) = covered.min_by_key(|(cover, claim, _)| (cover.is_some(), *claim))?;
+        let ingress = self
+            .ingress
+            .iter()
+            .map(|claim| (self.cover(claim, |owner| owner.has_namespace_of(claim), &Domain::any()), claim));
+        let listeners = self.claims.listeners.keys().map(|(claim, id)| (self.listener_cover(claim, id), claim));
+        let others = ingress.chain(listeners).map(|(cover, claim)| (cover, claim, None));
+        let (cover, claim, route) = others.chain(routes).min_by_key(|(cover, claim, _)| (cover.is_some(), *claim))?;
 
         let mut owner = PortOwner::of_ingress(claim.clone());
         if let Some((wildcard, above)) = cover {
@@ -127,13 +145,13 @@ impl Contest<'_> {
         for ((listener, host), verdict) in &inherited {
             let verdict = match route {
                 _ if !verdict.holds_host() => verdict.clone(),
-                _ if self.isolates(&owner, listener) => Verdict::Isolated(self.domain.clone()),
+                _ if owner.is_sibling_of(listener) => Verdict::Isolated(self.domain.clone()),
                 Some((_, winning)) if owner.claim == *claim && winning == host => verdict.clone(),
                 _ => Verdict::Lost(owner.conflict()),
             };
             owner.listeners.insert(listener.clone(), verdict);
         }
-        self.decide_routes(&mut owner, route.map(|(listener, _)| listener));
+        self.decide_routes(&mut owner, route.map(|(_, host)| host));
         Some(owner)
     }
 
@@ -141,35 +159,31 @@ impl Contest<'_> {
     fn inherited(&self, (listener, host): &(ListenerId, Domain)) -> Option<Verdict> {
         let at = self.wildcards.iter().position(|(wildcard, _)| *wildcard == host)?;
         let verdict = self.wildcards[at].1.listeners.get(listener)?;
-        let between = self.wildcards[..at].iter().find(|(_, owner)| self.isolates(owner, listener));
+        let isolates = |owner: &PortOwner| owner.is_listener() && owner.claim.namespace() == listener.namespace();
+        let between = self.wildcards[..at].iter().find(|(_, owner)| isolates(owner));
         let isolated = between.filter(|_| verdict.holds_host());
         Some(isolated.map_or_else(|| verdict.clone(), |(wildcard, _)| Verdict::Isolated((*wildcard).clone())))
     }
 
-    /// Returns whether `owner` is a listener that takes its names from the routes of a wider `listener`.
-    fn isolates(&self, owner: &PortOwner, listener: &ListenerId) -> bool {
-        let is_sibling = |other: &ListenerId| other.parent == owner.claim.source && other.gateway == listener.gateway;
-        let is_same_owner = owner.claim.namespace() == listener.namespace() || owner.listeners.keys().any(is_sibling);
-        owner.is_listener() && is_same_owner
+    /// Returns the wildcard below `top` that keeps `claim` from the host: an older one that is not its own.
+    fn cover(&self, claim: &Claim, is_own: impl Fn(&PortOwner) -> bool, top: &Domain) -> Option<(&Domain, &PortOwner)> {
+        let below = self.wildcards.iter().take_while(|(wildcard, _)| *wildcard != top);
+        let covering = below.filter(|(_, owner)| owner.covers());
+        let mut foreign = covering.take_while(|(_, owner)| !is_own(owner));
+        foreign.find(|(_, owner)| owner.claim < *claim).copied()
     }
 
-    /// Returns the wildcard that keeps `claim` from the host: an older one of another namespace. The namespace
-    /// `sponsor` has admitted the claim, so its listeners do not.
-    fn cover(&self, claim: &Claim, namespace: &str, sponsor: &str) -> Option<(&Domain, &PortOwner)> {
-        let is_ingress = |claim: &Claim| claim.kind == ClaimKind::Ingress;
-        let is_own = |owner: &PortOwner| {
-            owner.claim.namespace() == namespace
-                || (owner.is_listener() && owner.claim.namespace() == sponsor)
-                || (self.shares_hosts && is_ingress(&owner.claim) == is_ingress(claim))
-        };
-        let wildcards = self.wildcards.iter().filter(|(wildcard, owner)| !wildcard.is_any() && owner.covers());
-        wildcards.take_while(|(_, owner)| !is_own(owner)).find(|(_, owner)| owner.claim < *claim).copied()
+    /// The wildcards of a Gateway do not cover the ListenerSets that it admits.
+    fn listener_cover(&self, claim: &Claim, id: &ListenerId) -> Option<(&Domain, &PortOwner)> {
+        let admits = |owner: &PortOwner| owner.is_listener() && *owner.claim.namespace() == *id.gateway.namespace;
+        self.cover(claim, |owner| owner.has_namespace_of(claim) || admits(owner), &Domain::any())
     }
 
     /// Returns a listener for this hostname that replaces a winning route, because it has the same owner.
     fn successor(&self, route: &Claim, listener: &ListenerId) -> Option<&Claim> {
         let same_owner = |namespace| [route.namespace(), listener.namespace()].contains(&namespace);
-        self.claims.listeners.keys().map(|(claim, _)| claim).find(|claim| same_owner(claim.namespace()))
+        let mut own = self.claims.listeners.keys().filter(|(claim, _)| same_owner(claim.namespace()));
+        own.find(|(claim, id)| self.listener_cover(claim, id).is_none()).map(|(claim, _)| claim)
     }
 
     /// Merges the listeners of the owner, at most one per Gateway. `first` is the winning one.
@@ -194,17 +208,17 @@ impl Contest<'_> {
         }
     }
 
-    /// Decides which routes share the host. `listener` is that of the best route.
-    fn decide_routes(&self, owner: &mut PortOwner, listener: Option<&ListenerId>) {
+    /// Decides which routes share the host. `best` is the hostname of the listener of the best route.
+    fn decide_routes(&self, owner: &mut PortOwner, best: Option<&Domain>) {
         let holds = |listener| owner.listeners.get(listener).is_some_and(Verdict::holds_host);
         let held = self.claims.routes.iter().filter(|((listener, _), _)| holds(listener));
         let Some((oldest, host)) = held.filter_map(|((_, host), claims)| Some((claims.keys().next()?, host))).min()
         else {
             return;
         };
-        let route = listener.filter(|_| owner.claim.kind == ClaimKind::Route);
+        let route = best.filter(|_| owner.claim.kind == ClaimKind::Route);
         // A route that passes a wildcard only because it is in the same namespace must not open the host to others.
-        let is_covered = route.is_some_and(|listener| self.cover(&owner.claim, "", listener.namespace()).is_some());
+        let is_covered = route.is_some_and(|host| self.cover(&owner.claim, |_| false, host).is_some());
         owner.first_route = Some(if route.is_some() { &owner.claim } else { oldest }.source.clone());
         owner.is_exclusive = is_covered || self.is_auth_host || (host.is_any() && !self.shares_hosts);
     }

@@ -114,3 +114,25 @@ stories:
     expect:
       hosts: {"**.x.io:80": {owner: infra, routes: [only h.x.io prefix / -> a/web:80]}}
       findings: ["HTTPRoute/b/r Warning Rejected ... HTTPRoute a/r claims it"]
+
+  a newer ListenerSet takes no name from an older route, with a wider or a narrower wildcard:
+    gatewayApi:
+      Gateway/a/g: {created: 1, gatewayClassName: scalws, allowedListeners: *all, listeners: [{name: l, port: 80, protocol: HTTP}]}
+      HTTPRoute/a/r: {created: 2, parentRefs: [{name: g}], hostnames: ["*.x.io"], rules: *web}
+      ListenerSet/b/s:
+        created: 3
+        parentRef: {name: g, namespace: a}
+        listeners: [{name: wide, port: 80, protocol: HTTP, hostname: "*.io"}, {name: narrow, port: 80, protocol: HTTP, hostname: "*.h.x.io"}]
+    expect:
+      hosts: {"*:80": {owner: a, routes: [only **.x.io prefix / -> a/web:80]}, "**.io:80": {owner: b}}
+      findings: ["ListenerSet/b/s Warning HostConflict: spec.listeners[1].hostname ... HTTPRoute a/r claims *.x.io"]
+
+  crossNamespacePaths does not let a route on a wider listener take names from an older listener:
+    fleet: {tenancy: {crossNamespacePaths: true}}
+    gatewayApi:
+      Gateway/infra/g: *open
+      Gateway/a/g: {created: 1, gatewayClassName: scalws, listeners: [{name: l, port: 80, protocol: HTTP, hostname: "*.io"}]}
+      HTTPRoute/b/r: {created: 2, parentRefs: *g, hostnames: [h.x.io], rules: *web}
+    expect:
+      hosts: {"*:80": {owner: infra}, "**.io:80": {owner: a}}
+      findings: ["HTTPRoute/b/r Warning Rejected ... Gateway a/g claims *.io"]
