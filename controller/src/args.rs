@@ -55,6 +55,9 @@ pub struct Args {
     /// In the default fleet, let other namespaces add paths to a host. For a ProxyFleet, use spec.ingress.tenancy.
     #[arg(long)]
     pub cross_namespace_paths: bool,
+    /// Serve the GatewayClasses with this spec.controllerName. Each installation in a cluster needs its own.
+    #[arg(long, value_name = "DOMAIN/PATH", default_value = gateway_types::GATEWAY_CONTROLLER, value_parser = controller_name)]
+    pub gateway_controller: String,
     /// Report this agent of the default fleet as absent until it connects; repeatable. For agents that do not run in
     /// pods.
     #[arg(long, value_name = "NAME")]
@@ -170,12 +173,31 @@ fn lifetime(text: &str) -> Result<Duration, String> {
     if range.contains(&duration) { Ok(duration) } else { Err("must be between 10s and 876000h".to_owned()) }
 }
 
+/// Validates the Gateway API's `GatewayController` type. The API server would reject any other name in a status.
+fn controller_name(text: &str) -> Result<String, String> {
+    let is_label = |label: &str| {
+        let inner = label.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-');
+        inner && !label.is_empty() && !label.starts_with('-') && !label.ends_with('-')
+    };
+    let is_path = |path: &str| {
+        !path.is_empty() && path.bytes().all(|b| b.is_ascii_alphanumeric() || b"/-._~%!$&'()*+,;=:".contains(&b))
+    };
+    match text.split_once('/') {
+        Some((domain, path)) if text.len() <= 253 && domain.split('.').all(is_label) && is_path(path) => {
+            Ok(text.to_owned())
+        }
+        _ => Err("expected a lowercase domain and a path, such as example.com/gateway-controller".to_owned()),
+    }
+}
+
 impl Args {
     /// Returns the translation settings.
     pub fn settings(&self) -> Settings {
         let mut settings = Settings::local(self.http, self.https);
         settings.allow_loopback_endpoints = self.allow_loopback_endpoints;
         settings.cross_namespace_paths = self.cross_namespace_paths;
+        settings.gateway_controller.clone_from(&self.gateway_controller);
+        settings.opens_ports = self.supervised && self.source == SourceKind::Directory;
         if !self.supervised {
             let fleet = FleetName::new(&self.replica.fleet.namespace, &self.replica.fleet.name);
             let ports = FleetSettings { http_port: self.http, https_port: self.https };
@@ -236,6 +258,27 @@ mod tests {
             let line = format!("controller --source cluster --state s --socket s --ca-dir c --agent-auth {auth}");
             let state = translate::ClusterState::new(Args::parse_from(line.split(' ')).settings());
             assert_eq!(state.fleets().len(), fleets, "{auth}");
+        }
+    }
+
+    #[test]
+    fn only_a_supervised_directory_opens_the_ports_of_gateways() {
+        for (flags, opens) in [
+            ("--supervised --manifests m", true),
+            ("--manifests m", false),
+            ("--source cluster", false),
+            ("--supervised --source cluster", false),
+        ] {
+            let line = format!("controller --state s --socket s {flags}");
+            assert_eq!(Args::parse_from(line.split(' ')).settings().opens_ports, opens, "{flags}");
+        }
+    }
+
+    #[test]
+    fn a_controller_name_has_a_domain_and_a_path() {
+        assert!(controller_name("a-1.example.com/Gateway/x").is_ok());
+        for wrong in ["", "example.com", "example.com/", "/x", "Example.com/x", "a..b/x", "a-.b/x", "a.b/x y"] {
+            assert!(controller_name(wrong).is_err(), "{wrong:?}");
         }
     }
 

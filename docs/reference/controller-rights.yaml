@@ -38,13 +38,13 @@ rules:
   resources: [proxyfleets/status]
   verbs: [patch]
 - apiGroups: [gateway.networking.k8s.io] # not needed with --gateway-api=false
-  resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
+  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
 - apiGroups: [networking.k8s.io] # publishes Ingress addresses; does not allow changing the spec
   resources: [ingresses/status]
   verbs: [patch]
-- apiGroups: [gateway.networking.k8s.io] # Gateway conditions and route parent status
-  resources: [gateways/status, httproutes/status, grpcroutes/status, tlsroutes/status, tcproutes/status, udproutes/status]
+- apiGroups: [gateway.networking.k8s.io] # conditions of Gateway API objects
+  resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tlsroutes/status, tcproutes/status, udproutes/status, backendtlspolicies/status]
   verbs: [patch]
 - apiGroups: [events.k8s.io] # a new leader lists existing Events once to avoid duplicates
   resources: [events]

@@ -67,7 +67,16 @@ impl StatusView {
             let is_there = |domain: &&Domain| fleet.with(|fleet| fleet.body(&convert::key(&host(domain))).is_some());
             let Some(domain) = domains.iter().find(is_there) else { continue };
             for user in self.report.read(|report| report.objects_of(name, [&host(domain)])) {
-                let fragment = FragmentName { source: user.reference(), domain: domain.clone() };
+                // A route has a fragment per hostname, and an Ingress one per host.
+                let draft = self.report.read(|report| report.drafts.get(&user).cloned());
+                let own = draft.iter().filter(|it| it.gateway.is_some()).flat_map(|draft| &draft.resources);
+                let is_covering = |id: &&ResourceId| {
+                    let fragment = (id.kind == Kind::Fragment).then(|| FragmentName::from_name(&id.name).ok());
+                    fragment.flatten().is_some_and(|fragment| domains.contains(&fragment.domain))
+                };
+                roots.extend(own.filter(|(fleet, _)| fleet == name).map(|(_, id)| id).filter(is_covering).cloned());
+                let fragment =
+                    FragmentName { source: user.reference(), domain: domain.clone(), variant: String::new() };
                 roots.insert(ResourceId { kind: Kind::Fragment, name: fragment.to_name() });
             }
             roots.extend([host(domain), translate::default_backend_fragment(name, domain)]);

@@ -33,7 +33,11 @@ fn route(route: &mut RouteAction) {
     let Action::Forward(forward) = &mut route.action else { return };
     forward.request_headers = HeaderChanges::default();
     forward.options.computed_headers.retain(|(name, _)| name == "host");
-    forward.options.mirror.iter_mut().for_each(|mirror| mirror.target = Template::text("/"));
+    for share in &mut forward.options.share_changes {
+        (share.request_headers, share.response_headers) = Default::default();
+    }
+    let targets = forward.options.mirrors.iter_mut().filter_map(|mirror| mirror.target.as_mut());
+    targets.for_each(|target| *target = Template::text("/"));
     forward.options.error_pages.iter_mut().for_each(|pages| pages.headers.clear());
 }
 

@@ -118,6 +118,7 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
                 instance,
                 namespaces: args.cluster.settings().namespaces,
                 rate: args.cluster.status_rate,
+                gateway_controller: args.gateway_controller.as_str().into(),
             };
             Some(AbortOnDropHandle::new(tokio::spawn(writer.run(role.subscribe()))))
         }

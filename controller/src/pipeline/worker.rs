@@ -147,6 +147,7 @@ impl Worker {
         let wake = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
         let (sender, commands) = mpsc::channel();
         let source = source.into();
+        publisher.report.update(|report| report.is_local = settings.opens_ports);
         let worker = Worker {
             guard: DeletionGuard::new(&source.parts(), saved_counts.load(), allow_empty),
             source,
@@ -322,10 +323,6 @@ impl Worker {
         if changed.iter().any(|object| matches!(object.kind(), "ProxyFleet" | "Service")) {
             let addresses = state.addresses();
             self.publisher.report.update(|report| report.set_addresses(addresses));
-        }
-        if changed.iter().any(|object| matches!(object.kind(), "GatewayClass" | "Gateway")) {
-            let gateways = state.our_gateways();
-            self.publisher.report.update(|report| report.set_gateways(gateways));
         }
         changed.retain(|object| Stored::has_status(object.kind()));
         for part in changed.chunks(CHUNK) {

@@ -221,6 +221,7 @@ fn prune_disconnected(agents: &mut BTreeMap<String, Agent>, applied_counts: &App
 impl Report {
     /// Replaces a fleet's expected pods, and drops agents that have neither a pod nor a stream.
     pub fn set_expected_pods(&mut self, name: &FleetName, mut pods: ExpectedPods, now_us: u64) {
+        self.agent_revision += 1;
         let Some(fleet) = self.fleet_mut(name) else { return };
         fleet.has_expected_pods = true;
         fleet.agents.retain(|name, agent| {
@@ -243,7 +244,9 @@ impl Report {
         }
         let Some(agent) = agents.get_mut(agent_name) else { return };
         // An unchanged heartbeat must not wake subscribers.
-        self.revision += u64::from(event != AgentEvent::HeartbeatReply { proxy_down: agent.proxy_down });
+        let is_news = u64::from(event != AgentEvent::HeartbeatReply { proxy_down: agent.proxy_down });
+        self.revision += is_news;
+        self.agent_revision += is_news;
         let previous = agent.count_key();
         agent.last_seen_us = now_us;
         match event {
@@ -321,7 +324,8 @@ impl Report {
                 if old != agent.not_live {
                     agent.recovered_us = now_us;
                     let changed = agent.not_live.iter().filter(|(resource, entry)| old.get(*resource) != Some(entry));
-                    let resources: Vec<_> = changed.map(|(resource, _)| resource.clone()).collect();
+                    let recovered = old.iter().filter(|(resource, _)| !agent.not_live.contains_key(*resource));
+                    let resources: Vec<_> = changed.chain(recovered).map(|(resource, _)| resource.clone()).collect();
                     self.mark_users_dirty(name, &resources);
                     self.log_not_live(name, agent_name, &old);
                 }

@@ -155,7 +155,7 @@ mod tests {
         let object = ObjectId::new("Ingress", NamespacedName::new("a", "web"));
         let (findings, conditions, fleets, uncertified) = Default::default();
         let resources = vec![ending("tls", 0).0];
-        let draft = Draft { findings, conditions, served: Served::Full, fleets, resources, uncertified };
+        let draft = Draft { findings, conditions, served: Served::Full, fleets, resources, uncertified, gateway: None };
         let mut report = Report::default();
         report.translated(&Delta { drafts: [(object.clone(), Some(Arc::new(draft)))].into(), ..Delta::default() });
         let seen = |report: &Report| (report.events(&object).len(), report.overview(0).0.troubled, report.revision());

@@ -1,16 +1,17 @@
 //! Converts the report to the types of the status API.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use manifests::FileFinding;
 use push::server_session::Role;
 use status::{
     AgentStatus, BackendStatus, ConditionStatus, Document, Event, EventType, FileFindingStatus, FileStatus,
-    FleetStatus, ObjectStatus, Overview, Served,
+    FleetStatus, ListenerStatus, ObjectStatus, Overview, Served,
 };
-use translate::{BackendRef, FleetName, NamespacedName, ObjectId, Severity, reasons};
+use translate::{BackendRef, Condition, FleetName, NamespacedName, ObjectId, Severity, reasons};
 
+use super::gateway_status::StatusContext;
 use super::liveness::backend_status;
 use super::{FleetReport, MAX_LISTED, Report};
 use crate::fleets::Fleets;
@@ -39,7 +40,7 @@ impl Report {
             others.extend(failed.into_iter().flat_map(|resource| self.users_of(name, resource)).cloned());
         }
         others.extend(self.users_of_expired().cloned());
-        let warned = || self.warned.union(&others).filter(|object| !self.is_foreign(object));
+        let warned = || self.warned.union(&others);
         let overview = Overview {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             leading: self.leads(),
@@ -127,36 +128,42 @@ impl Report {
 
     /// Returns the status of an object.
     pub fn object_status(&self, object: &ObjectId, desired: &Fleets, now_us: u64) -> ObjectStatus {
-        if self.is_foreign(object) {
-            return ObjectStatus {
-                reference: object.to_string(),
-                served: Some(Served::NotOurs),
-                ..ObjectStatus::default()
-            };
-        }
-        let draft = self.drafts.get(object);
-        let conditions = draft.iter().flat_map(|draft| &draft.conditions).map(|condition| ConditionStatus {
-            kind: condition.kind.to_owned(),
-            status: if condition.status { "True" } else { "False" }.to_owned(),
-            reason: condition.reason.to_owned(),
-            message: condition.message.clone(),
-            parent: condition.parent.clone(),
-        });
-        ObjectStatus {
+        let addresses = self.addresses_of(object).filter(|_| self.served(object) != Served::Refused);
+        let mut status = ObjectStatus {
             reference: object.to_string(),
-            conditions: conditions.collect(),
             events: self.events(object),
-            listeners: BTreeMap::new(),
-            addresses: self
-                .addresses_of(object)
-                .filter(|_| self.served(object) != Served::Refused)
-                .unwrap_or_default()
-                .to_vec(),
+            addresses: addresses.unwrap_or_default().to_vec(),
+            not_ours: self.unclaimed_reason(object),
             served: Some(self.served(object)),
             liveness: self.liveness(object, desired, now_us),
             certificates: self.certificates_of(object).collect(),
             issuance_candidates: self.issuance_candidates_of(object),
+            ..ObjectStatus::default()
+        };
+        let Some(draft) = self.drafts.get(object) else { return status };
+        let target = draft.gateway.as_ref().and_then(|_| self.status_targets.all.get(object));
+        let written = target.and_then(|target| serde_json::from_str(&target.stored.status).ok()).unwrap_or_default();
+        let context = StatusContext { desired, now_us, written: &written, names_laggards: false };
+        let Some(gateway) = self.gateway_status(object, &context) else {
+            status.conditions = conditions(&draft.conditions, None).collect();
+            return status;
+        };
+        status.conditions = conditions(&gateway.conditions, None).collect();
+        for (parent, of_parent) in &gateway.parents {
+            status.conditions.extend(conditions(of_parent, Some(parent.name(&object.key().namespace))));
         }
+        for (listener, of_listener) in &gateway.listeners {
+            let entry = ListenerStatus {
+                attached_routes: listener.attached_routes,
+                supported_kinds: listener.supported_kinds.iter().map(ToString::to_string).collect(),
+                conditions: conditions(of_listener, None).collect(),
+            };
+            status.listeners.insert(listener.name.clone(), entry);
+        }
+        if object.kind() == "Gateway" || status.addresses.is_empty() {
+            status.addresses = gateway.addresses;
+        }
+        status
     }
 
     /// Returns how much of an object is in the configuration, excluding quarantined resources.
@@ -181,6 +188,16 @@ impl Report {
             _ => Served::Partly,
         }
     }
+}
+
+fn conditions(conditions: &[Condition], parent: Option<String>) -> impl Iterator<Item = ConditionStatus> {
+    conditions.iter().map(move |condition| ConditionStatus {
+        kind: condition.kind.to_owned(),
+        status: if condition.status { "True" } else { "False" }.to_owned(),
+        reason: condition.reason.to_owned(),
+        message: condition.message.to_string(),
+        parent: parent.clone(),
+    })
 }
 
 fn file_finding(finding: &FileFinding) -> FileFindingStatus {

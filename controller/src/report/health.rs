@@ -16,6 +16,11 @@ impl Agent {
         self.connected || self.pod.as_ref().is_some_and(|pod| pod.ready)
     }
 
+    /// Returns whether the proxy receives traffic: its pod is ready or, without a known pod, it is connected.
+    pub(super) fn is_ready(&self) -> bool {
+        self.pod.as_ref().map_or(self.connected, |pod| pod.ready)
+    }
+
     /// Returns why the agent's last reported state cannot be relied on, if so.
     pub fn unavailable_reason(&self, now_us: u64) -> Option<&'static str> {
         if self.outdated {

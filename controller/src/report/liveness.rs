@@ -1,14 +1,14 @@
 //! Decides whether an object is live on an agent; an unknown state is reported as not live.
 //!
 //! The agent must be responsive, its proxy must be up, and it must have applied the object's current generation and
-//! endpoints. It must report neither a resource of the object nor a listener as not live.
+//! endpoints. It must report neither a resource of the object nor a listener of one of its hosts as not live.
 
 use std::collections::BTreeSet;
 
-use config::{Kind, PoolName, ResourceId};
+use config::{HostName, Kind, PoolName, ResourceId};
 use proxy_api::admin::NotLive;
 use status::{AgentLiveness, AgentState, BackendStatus, Liveness, Served, Why};
-use translate::{BackendRef, Draft, FleetName, Members, ObjectId};
+use translate::{BackendRef, Draft, FleetName, GatewayStatus, Members, NamespacedName, ObjectId, ParentDraft};
 
 use super::{Agent, FleetReport, Report};
 use crate::fleets::Fleets;
@@ -33,12 +33,55 @@ pub(crate) fn not_live(entry: &NotLive) -> String {
     format!("{} is not live: {} ({})", entry.resource, entry.message, entry.code)
 }
 
-fn pools(draft: &Draft) -> impl Iterator<Item = PoolName> {
-    let pools = draft.resources.iter().filter(|(_, id)| id.kind == Kind::Pool);
-    pools.filter_map(|(_, id)| PoolName::from_name(&id.name).ok())
+fn pools<'a>(resources: impl Iterator<Item = &'a ResourceId>) -> impl Iterator<Item = PoolName> {
+    resources.filter(|id| id.kind == Kind::Pool).filter_map(|id| PoolName::from_name(&id.name).ok())
 }
 
-impl Requirements<'_> {
+/// Why resources are not live on all ready proxies. Each variant has a message that names the cause.
+#[derive(Debug)]
+pub(super) enum NotApplied {
+    /// The fleet has no ready proxy.
+    NoProxy(String),
+    /// A proxy has not acknowledged them yet.
+    Lagging(String),
+    /// A proxy rejected the whole generation or their endpoints.
+    Rejected(String),
+    /// A proxy cannot serve one of them.
+    NotLive(String),
+}
+
+impl<'a> Requirements<'a> {
+    /// `changed` is a generation that is needed even if no resource is that new.
+    fn new(
+        (name, fleet): (&'a FleetName, &'a FleetReport),
+        resources: Vec<&'a ResourceId>,
+        changed: Option<u64>,
+        desired: &Fleets,
+    ) -> Requirements<'a> {
+        let generations = resources.iter().filter_map(|id| desired.generation_of(name, id));
+        let generation = generations.chain(changed).max().unwrap_or(1);
+        let sets = pools(resources.iter().copied()).map(|pool| translate::set_name(&pool).to_string());
+        let sets: Vec<_> = sets.collect();
+        let member_version = sets.iter().filter_map(|set| desired.member_version_of(name, set)).max().unwrap_or(0);
+        Requirements { name, fleet, resources, generation, sets, member_version, disabled: None }
+    }
+
+    /// Returns a resource, or a listener of one of the hosts, that the agent reports as not live.
+    fn failed_resource<'b>(&self, agent: &'b Agent) -> Option<&'b NotLive> {
+        // Avoids formatting resource names in the common case.
+        if agent.not_live.is_empty() {
+            return None;
+        }
+        let own = self.resources.iter().find_map(|id| agent.not_live.get(&id.to_string()));
+        let hosts = self.resources.iter().filter(|id| id.kind == Kind::Host);
+        let mut listeners = hosts.filter_map(|id| HostName::from_name(&id.name).ok()).map(|it| it.listener).peekable();
+        if listeners.peek().is_none() {
+            return own.or_else(|| agent.failed_listeners().next());
+        }
+        let id = |name| ResourceId { kind: Kind::Listener, name };
+        own.or_else(|| listeners.find_map(|listener| agent.not_live.get(&id(listener.to_name()).to_string())))
+    }
+
     /// Returns the agent's rejection that affects the object. Waiting does not resolve it.
     fn rejection(&self, agent: &Agent) -> Option<String> {
         if let Some(rejection) = agent.refused.as_ref().filter(|_| self.fleet.applied_by(agent) < self.generation) {
@@ -50,14 +93,9 @@ impl Requirements<'_> {
         if let Some((set, message)) = self.sets.iter().find_map(|set| agent.refused_sets.get_key_value(set)) {
             return Some(format!("the agent rejected the endpoints of {set}: {message}"));
         }
-        // Avoids formatting resource names in the common case.
-        if agent.not_live.is_empty() {
-            return None;
-        }
-        let own = self.resources.iter().find_map(|id| agent.not_live.get(&id.to_string()));
         let unlisted =
             || agent.not_live_truncated.then(|| "the agent's list of failed resources is truncated".to_owned());
-        own.or_else(|| agent.failed_listeners().next()).map(not_live).or_else(unlisted)
+        self.failed_resource(agent).map(not_live).or_else(unlisted)
     }
 
     /// Builds the status entry for an agent; the object is live unless a reason is given.
@@ -91,21 +129,36 @@ impl Requirements<'_> {
 }
 
 impl Report {
+    /// Returns the fleets of a draft or, for a policy, those of its ancestors.
+    fn fleets_affected_by<'a>(&'a self, draft: &'a Draft) -> BTreeSet<&'a FleetName> {
+        let Some(GatewayStatus::Policy(ancestors)) = draft.gateway.as_ref().map(|gateway| &gateway.status) else {
+            return draft.fleets.iter().collect();
+        };
+        let gateways = ancestors.iter().map(|ParentDraft { reference, .. }| {
+            let key = NamespacedName::new(reference.namespace.as_deref().unwrap_or_default(), &reference.name);
+            ObjectId::new("Gateway", key)
+        });
+        gateways.flat_map(|gateway| self.fleets_of(&gateway)).collect()
+    }
+
     /// Returns the object's requirements in each of its fleets.
     fn requirements<'a>(&'a self, object: &'a ObjectId, desired: &'a Fleets) -> impl Iterator<Item = Requirements<'a>> {
         let drafts = self.drafts.get(object).into_iter();
-        drafts.flat_map(|draft| draft.fleets.iter().map(move |name| (draft, name))).filter_map(move |(draft, name)| {
+        let pairs = drafts.flat_map(|draft| self.fleets_affected_by(draft).into_iter().map(move |name| (draft, name)));
+        pairs.filter_map(move |(draft, name)| {
             let fleet = self.fleets.get(name)?;
-            let resources: Vec<_> = draft.resources.iter().filter(|(of, _)| of == name).map(|(_, id)| id).collect();
-            let generations = resources.iter().filter_map(|id| desired.generation_of(name, id));
-            let generation = generations.chain(fleet.redrafted.get(object).copied()).max().unwrap_or(1);
-            let sets: Vec<_> = pools(draft).map(|pool| translate::set_name(&pool).to_string()).collect();
-            let member_version = sets.iter().filter_map(|set| desired.member_version_of(name, set)).max().unwrap_or(0);
+            let resources = draft.resources.iter().filter(|(of, _)| of == name).map(|(_, id)| id).collect();
+            // These have no resources of their own but change those of others, so they need the newest generation.
+            let is_indirect = matches!(object.kind(), "GatewayClass" | "BackendTLSPolicy");
+            let changed =
+                if is_indirect { Some(fleet.version.generation) } else { fleet.redrafted.get(object).copied() };
+            let requirements = Requirements::new((name, fleet), resources, changed, desired);
+            let resources = &requirements.resources;
             let disabled = if draft.served == translate::Served::Refused {
                 Some("the controller rejected the object")
             } else if self.is_superseded(object) {
                 Some("the newest version is invalid; the previous one is served")
-            } else if resources.is_empty() {
+            } else if resources.is_empty() && !is_indirect {
                 Some("the object produces no configuration")
             } else {
                 resources
@@ -113,8 +166,50 @@ impl Report {
                     .any(|id| fleet.is_quarantined(id))
                     .then_some("the object crashed a proxy and is quarantined; it returns 503")
             };
-            Some(Requirements { name, fleet, resources, generation, sets, member_version, disabled })
+            Some(Requirements { disabled, ..requirements })
         })
+    }
+
+    /// Returns why `resources` are not live on all ready proxies of a fleet, at least one. With `object`, the proxies
+    /// also need the generation in which its draft last changed.
+    pub(super) fn not_applied(
+        &self,
+        name: &FleetName,
+        resources: &[ResourceId],
+        object: Option<&ObjectId>,
+        desired: &Fleets,
+        now_us: u64,
+    ) -> Option<NotApplied> {
+        let no_proxy = || Some(NotApplied::NoProxy(format!("fleet {name} has no ready proxy")));
+        let Some(fleet) = self.fleets.get(name) else { return no_proxy() };
+        if let Some(id) = resources.iter().find(|id| fleet.is_quarantined(id)) {
+            return Some(NotApplied::NotLive(format!("{id} crashed a proxy and is quarantined")));
+        }
+        let changed = object.and_then(|object| fleet.redrafted.get(object).copied());
+        let requirements = Requirements::new((name, fleet), resources.iter().collect(), changed, desired);
+        let ready = || fleet.agents.iter().filter(|(_, agent)| agent.is_ready());
+        let mut rejected = None;
+        for (name, agent) in ready().filter(|(_, agent)| agent.connected) {
+            // A failure that was reported for an older generation may be fixed in this one.
+            let is_current = fleet.applied_by(agent) >= requirements.generation;
+            if let Some(entry) = requirements.failed_resource(agent).filter(|_| is_current) {
+                return Some(NotApplied::NotLive(format!("{name}: {}", not_live(entry))));
+            }
+            if rejected.is_none() && (is_current || agent.refused.as_ref().is_some_and(|it| !it.transient)) {
+                rejected = requirements.rejection(agent).map(|why| NotApplied::Rejected(format!("{name}: {why}")));
+            }
+        }
+        if rejected.is_some() {
+            return rejected;
+        }
+        let mut lagging = ready().filter(|(_, agent)| requirements.not_live_reason(agent, now_us).is_some());
+        let Some((name, agent)) = lagging.next() else { return ready().next().map_or_else(no_proxy, |_| None) };
+        // The message has no generation numbers, because each change of it costs a status write.
+        let mut message = format!("not acknowledged by {name}");
+        message.extend(agent.unavailable_reason(now_us).map(|why| format!(" ({why})")));
+        message.extend(lagging.by_ref().take(MAX_NAMED_AGENTS - 1).map(|(name, _)| format!(", {name}")));
+        message.extend(lagging.next().map(|_| " and more"));
+        Some(NotApplied::Lagging(message))
     }
 
     /// Counts the agents on which an object is live. Returns `None` on a follower.
@@ -201,7 +296,8 @@ impl Report {
             }));
         }
         agents.sort_by_key(|agent| agent.live);
-        let backends = self.drafts.get(object).into_iter().flat_map(|draft| pools(draft)).filter_map(|pool| {
+        let resources = self.drafts.get(object).into_iter().flat_map(|draft| &draft.resources);
+        let backends = pools(resources.map(|(_, id)| id)).filter_map(|pool| {
             let backend = BackendRef { namespace: pool.namespace, service: pool.service, port: pool.port };
             Some(backend_status(&backend, self.backends.get(&backend)?))
         });

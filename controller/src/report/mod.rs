@@ -1,12 +1,14 @@
 //! Combines translation findings with the agents' ACKs and NACKs to report what is live.
 //!
 //! [`Report`] is the state, [`SharedReport`] its lock and [`StatusView`] the handle for readers. `rejections` records why
-//! a push was rejected, `health` rates agents and `liveness` rates objects.
+//! a push was rejected, `health` rates agents and `liveness` rates objects. `gateway_status` turns that into the
+//! conditions of the Gateway API.
 
 mod agents;
 pub(crate) mod certificates;
 mod document;
 pub(crate) mod events;
+pub(crate) mod gateway_status;
 mod health;
 mod liveness;
 pub(crate) mod metrics;
@@ -15,6 +17,7 @@ mod proxy_fleets;
 mod rejections;
 mod shared;
 pub(crate) mod status_targets;
+mod unclaimed;
 mod version_times;
 mod view;
 
@@ -25,7 +28,7 @@ use config::{Kind, Name, ObjectRef, ResourceId};
 use manifests::{FileFinding, display_path};
 use push::server_session::Role;
 use translate::collections::SmallSet;
-use translate::{BackendRef, Change, Delta, Draft, FleetName, Members, ObjectId};
+use translate::{BackendRef, Change, Delta, Draft, FleetName, Members, Object, ObjectId};
 
 pub use agents::{Agent, AgentEvent, ExpectedPods, ProxyPod, Rejection};
 pub use shared::SharedReport;
@@ -39,7 +42,18 @@ pub(crate) type CaBundleStatus = BTreeMap<String, Result<(), String>>;
 pub(crate) const MAX_LISTED: usize = 100;
 
 /// Kinds that the status document lists even if they belong to another controller.
-const LISTED_KINDS: [&str; 7] = ["Ingress", "Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute"];
+const LISTED_KINDS: [&str; 10] = [
+    "Ingress",
+    "GatewayClass",
+    "Gateway",
+    "ListenerSet",
+    "HTTPRoute",
+    "GRPCRoute",
+    "TLSRoute",
+    "TCPRoute",
+    "UDPRoute",
+    "BackendTLSPolicy",
+];
 
 /// The published state of a fleet and the progress of its agents.
 #[derive(Clone, Debug, Default)]
@@ -94,6 +108,10 @@ pub struct Report {
     /// Generations of objects whose translation is not published yet.
     unpublished: Vec<(ObjectId, i64)>,
     objects_by_kind: BTreeMap<String, usize>,
+    /// The active Gateway API objects, to explain why one has no draft.
+    pub(crate) gateway_objects: HashMap<ObjectId, Arc<Object>>,
+    /// Whether the proxies run on this machine, so that Gateways have the loopback address.
+    pub(crate) is_local: bool,
     /// Objects whose last change made the translation panic.
     pub(crate) faults: BTreeSet<ObjectId>,
     backends: BTreeMap<BackendRef, Members>,
@@ -116,6 +134,8 @@ pub struct Report {
     paused: Option<String>,
     /// Whether the last stream to close did so because heartbeats timed out.
     last_disconnect_timed_out: bool,
+    /// Increases with every event that can complete an object's wait for its proxies.
+    pub(crate) agent_revision: u64,
     revision: u64,
 }
 
@@ -144,9 +164,7 @@ impl Report {
 
     /// Returns whether an object belongs to this controller, or might but is unreadable.
     pub fn is_ours(&self, object: &ObjectId) -> bool {
-        self.drafts.contains_key(object) && !self.is_foreign(object)
-            || self.faults.contains(object)
-            || self.files_about.contains_key(object)
+        self.drafts.contains_key(object) || self.faults.contains(object) || self.files_about.contains_key(object)
     }
 
     /// Returns the fleets that serve an object.
@@ -222,6 +240,9 @@ impl Report {
                 if id.kind() == "ProxyFleet" {
                     self.proxy_fleets.insert(id.clone());
                 }
+                if matches!(**object, Object::Gateway(_)) {
+                    self.gateway_objects.insert(id.clone(), Arc::clone(object));
+                }
                 self.unpublished.push((id.clone(), object.metadata().generation));
                 self.active.entry(id).or_insert_with(|| {
                     *count += 1;
@@ -229,6 +250,7 @@ impl Report {
                 });
             } else {
                 self.proxy_fleets.remove(&id);
+                self.gateway_objects.remove(&id);
                 *count -= usize::from(self.active.remove(&id).is_some());
             }
             self.revision += 1;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use translate::{Addresses, ClusterState, FleetName, NamespacedName, Object, ObjectId};
+use translate::{Addresses, ClusterState, FleetName, NamespacedName, ObjectId};
 
 use super::Report;
 use crate::source::cluster::{KINDS, Stored};
@@ -17,6 +17,32 @@ pub(crate) struct StatusTarget {
     pub(crate) is_translated: bool,
 }
 
+/// One of the status writer's queues. Each has its own rate, so that no kind waits behind a more numerous one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum WriteQueue {
+    /// The status of GatewayClasses, Gateways and ListenerSets.
+    Parents,
+    /// The status of routes and BackendTLSPolicies.
+    Routes,
+    /// The status of Ingresses, and the Events of all objects.
+    Others,
+}
+
+impl WriteQueue {
+    /// Returns the queue that writes the status of a kind.
+    pub(crate) fn of_status(kind: &str) -> WriteQueue {
+        match kind {
+            "GatewayClass" | "Gateway" | "ListenerSet" => WriteQueue::Parents,
+            "Ingress" | "ProxyFleet" => WriteQueue::Others,
+            _ => WriteQueue::Routes,
+        }
+    }
+
+    fn covers(self, kind: &str) -> bool {
+        self == WriteQueue::Others || self == WriteQueue::of_status(kind)
+    }
+}
+
 /// Objects whose status may have changed since it was last checked.
 #[derive(Clone, Debug, Default)]
 struct DirtySet {
@@ -25,32 +51,36 @@ struct DirtySet {
     kinds: BTreeMap<&'static str, NamespacedName>,
 }
 
+impl DirtySet {
+    fn mark_kinds(&mut self, queue: WriteQueue, which: impl Fn(&str) -> bool) {
+        let kinds = KINDS.iter().map(|kind| kind.name).filter(|kind| queue.covers(kind) && which(kind));
+        self.kinds.extend(kinds.map(|kind| (kind, NamespacedName::default())));
+    }
+}
+
 /// The inputs of the status writer that are not part of the translation result.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StatusTargets {
     pub(crate) all: BTreeMap<ObjectId, StatusTarget>,
     /// The addresses of each ProxyFleet.
     pub(crate) addresses: BTreeMap<FleetName, Addresses>,
-    /// The Gateways of this controller's classes.
-    pub(crate) gateways: BTreeSet<NamespacedName>,
-    /// `None` while the status writer is not running.
-    dirty: Option<DirtySet>,
+    /// One set per running queue.
+    dirty: BTreeMap<WriteQueue, DirtySet>,
 }
 
 impl StatusTargets {
     /// Marks an object's status as possibly changed.
     pub(super) fn mark_dirty(&mut self, object: &ObjectId) {
-        if let Some(dirty) = &mut self.dirty
-            && self.all.contains_key(object)
-        {
+        if self.dirty.is_empty() || !self.all.contains_key(object) {
+            return;
+        }
+        for (_, dirty) in self.dirty.iter_mut().filter(|(queue, _)| queue.covers(object.kind())) {
             dirty.objects.insert(object.clone());
         }
     }
 
     fn mark_kinds_dirty(&mut self, which: impl Fn(&str) -> bool) {
-        let Some(dirty) = &mut self.dirty else { return };
-        let kinds = KINDS.iter().map(|kind| kind.name).filter(|kind| which(kind));
-        dirty.kinds.extend(kinds.map(|kind| (kind, NamespacedName::default())));
+        self.dirty.iter_mut().for_each(|(queue, dirty)| dirty.mark_kinds(*queue, &which));
     }
 
     /// Records that a new version of an object is about to be published.
@@ -85,31 +115,10 @@ impl Report {
     pub(crate) fn set_addresses(&mut self, addresses: BTreeMap<FleetName, Addresses>) {
         if self.status_targets.addresses != addresses {
             self.status_targets.addresses = addresses;
-            self.status_targets.mark_kinds_dirty(|kind| matches!(kind, "Ingress" | "ProxyFleet"));
+            self.status_targets
+                .mark_kinds_dirty(|kind| matches!(kind, "Ingress" | "ProxyFleet" | "Gateway" | "ListenerSet"));
             self.revision += 1;
         }
-    }
-
-    /// Sets the Gateways of this controller's classes.
-    pub(crate) fn set_gateways(&mut self, gateways: BTreeSet<NamespacedName>) {
-        if self.status_targets.gateways != gateways {
-            self.status_targets.gateways = gateways;
-            self.status_targets.mark_kinds_dirty(|kind| kind == "Gateway" || kind.ends_with("Route"));
-        }
-    }
-
-    /// Returns whether an object is another controller's Gateway, or a route that attaches to none of this
-    /// controller's.
-    pub(super) fn is_foreign(&self, object: &ObjectId) -> bool {
-        let target = (object.kind() != "Ingress").then(|| self.status_targets.all.get(object)).flatten();
-        let Some(Object::Gateway(it)) = target.and_then(|target| target.stored.object.as_deref()) else {
-            return false;
-        };
-        let Some(parents) = it.parents() else { return !self.status_targets.gateways.contains(object.key()) };
-        !parents.iter().any(|parent| {
-            let namespace = parent.namespace.as_deref().unwrap_or(it.metadata.namespace());
-            self.status_targets.gateways.contains(&NamespacedName::new(namespace, &parent.name))
-        })
     }
 
     /// Returns the addresses of an object's fleet, or `None` if no ProxyFleet declares the fleet.
@@ -124,15 +133,19 @@ impl Report {
         users.iter().for_each(|user| self.status_targets.mark_dirty(user));
     }
 
-    /// Starts or stops tracking dirty objects. All objects start out dirty.
-    pub(crate) fn track_dirty(&mut self, is_wanted: bool) {
-        self.status_targets.dirty = is_wanted.then(DirtySet::default);
-        self.status_targets.mark_kinds_dirty(Stored::has_status);
+    /// Starts tracking dirty objects for a queue. All objects start out dirty.
+    pub(crate) fn track_dirty(&mut self, queue: WriteQueue) {
+        self.status_targets.dirty.entry(queue).or_default().mark_kinds(queue, Stored::has_status);
     }
 
-    /// Removes and returns a dirty object, which may have been deleted.
-    pub(crate) fn pop_dirty(&mut self) -> Option<ObjectId> {
-        let dirty = self.status_targets.dirty.as_mut()?;
+    /// Stops tracking dirty objects.
+    pub(crate) fn forget_dirty(&mut self) {
+        self.status_targets.dirty.clear();
+    }
+
+    /// Removes and returns a dirty object of a queue. It may have been deleted.
+    pub(crate) fn pop_dirty(&mut self, queue: WriteQueue) -> Option<ObjectId> {
+        let dirty = self.status_targets.dirty.get_mut(&queue)?;
         while let Some((kind, after)) = dirty.kinds.pop_first() {
             let next =
                 self.status_targets.all.range((Bound::Excluded(ObjectId::new(kind, after)), Bound::Unbounded)).next();

@@ -66,7 +66,8 @@ struct Managed<'a> {
 impl Stored {
     /// Returns whether the controller writes the status of this kind.
     pub fn has_status(kind: &str) -> bool {
-        matches!(kind, "Ingress" | "ProxyFleet" | "Gateway") || kind.ends_with("Route")
+        matches!(kind, "Ingress" | "ProxyFleet" | "GatewayClass" | "Gateway" | "ListenerSet" | "BackendTLSPolicy")
+            || kind.ends_with("Route")
     }
 
     /// Parses everything except [`Stored::object`]. Returns `None` if the metadata is invalid.

@@ -78,8 +78,9 @@ pub(super) async fn send(
     let (namespace, name) = (&object.key().namespace, &object.key().name);
     let (request, form, body) = match write {
         Write::Status(stored, status) => {
-            let plural = KINDS.iter().find(|kind| kind.name == object.kind()).ok_or(WriteError::Gone)?.plural;
-            let path = format!("/apis/{}/namespaces/{namespace}/{plural}/{name}/status", stored.api_version);
+            let kind = KINDS.iter().find(|kind| kind.name == object.kind()).ok_or(WriteError::Gone)?;
+            let scope = if kind.namespaced { format!("/namespaces/{namespace}") } else { String::new() };
+            let path = format!("/apis/{}{scope}/{}/{name}/status", stored.api_version, kind.plural);
             // The precondition keeps a former leader or a delayed request from overwriting newer status.
             let patch = json!({ "metadata": { "resourceVersion": stored.version.to_string() }, "status": status });
             (Request::patch(format!("{path}?fieldManager={FIELD_MANAGER}")), "application/merge-patch+json", patch)

@@ -1,6 +1,7 @@
 //! Runs one write queue during a leadership term: checks dirty objects, sends writes and handles responses.
 
 use std::convert::Infallible;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,11 +10,13 @@ use tokio::task::JoinSet;
 use translate::{NamespacedName, ObjectId};
 
 use super::Writer;
+use super::adaptive_rate::AdaptiveRate;
 use super::api::{self, WriteError};
 use super::event::EventId;
 use super::plan::{Plan, Snapshot, Write};
 use super::queue::{Action, Key, Limits, Part, Queue, SECOND};
 use crate::report::Report;
+use crate::report::status_targets::WriteQueue;
 use crate::source::api_server::Connections;
 use crate::source::cluster::Stored;
 
@@ -23,6 +26,8 @@ const TICK: Duration = Duration::from_millis(100);
 const MAX_IN_FLIGHT: usize = 8;
 /// The number of objects checked before yielding to other tasks.
 const CHUNK: usize = 32;
+/// The pause after acknowledgments woke objects, per object. It bounds the cost of many objects that stay pending.
+const WAKE_PAUSE_US: u64 = 2_000;
 
 type Completion = (Key, Write, Result<String, WriteError>);
 
@@ -33,6 +38,8 @@ pub(super) struct Driver<'a> {
     queue: Queue,
     plan: Plan,
     requests: JoinSet<Completion>,
+    /// Set if the rate adapts to the API server.
+    rate: Option<AdaptiveRate>,
     /// This queue's share of the depth gauge.
     depth: i64,
 }
@@ -42,7 +49,7 @@ impl<'a> Driver<'a> {
         let mut connections = writer.connections.clone();
         connections.reconnect();
         let (queue, plan, requests) = (Queue::new(limits), Plan::default(), JoinSet::new());
-        Driver { writer, connections, queue, plan, requests, depth: 0 }
+        Driver { writer, connections, queue, plan, requests, rate: None, depth: 0 }
     }
 
     /// Writes the status of ProxyFleets.
@@ -66,7 +73,42 @@ impl<'a> Driver<'a> {
                 touched = self.plan.fleets.keys().cloned().collect();
             }
             touched.into_iter().for_each(|fleet| self.check(&(fleet, Part::Status)));
-            self.step(false).await;
+            self.step(false, pending()).await;
+        }
+    }
+
+    /// Writes the status of GatewayClasses, Gateways and ListenerSets. Acknowledgments wake those that wait for them.
+    pub(super) async fn parents(mut self) -> Infallible {
+        let report = &self.writer.report;
+        report.update(|report| report.track_dirty(WriteQueue::Parents));
+        let (mut changes, mut seen, mut wake_at_us) = (report.subscribe(), 0, 0);
+        loop {
+            let has_more = self.check_dirty(WriteQueue::Parents);
+            changes.mark_unchanged();
+            let (revision, now_us) = (report.read(|report| report.agent_revision), report.now_us());
+            if revision != seen && now_us >= wake_at_us {
+                seen = revision;
+                wake_at_us = now_us + self.queue.wake_waiting(now_us) * WAKE_PAUSE_US;
+            }
+            // Otherwise no push wakes this task.
+            let is_waiting = self.queue.has_waiting();
+            let acknowledged = async {
+                if !is_waiting || changes.changed().await.is_err() {
+                    pending::<()>().await;
+                }
+                tokio::time::sleep(Duration::from_micros(wake_at_us.saturating_sub(now_us))).await;
+            };
+            self.step(has_more, acknowledged).await;
+        }
+    }
+
+    /// Writes the status of routes and policies, starting at `rate` writes per second.
+    pub(super) async fn routes(mut self, rate: u64) -> Infallible {
+        self.rate = Some(AdaptiveRate::new(rate));
+        self.writer.report.update(|report| report.track_dirty(WriteQueue::Routes));
+        loop {
+            let has_more = self.check_dirty(WriteQueue::Routes);
+            self.step(has_more, pending()).await;
         }
     }
 
@@ -77,20 +119,30 @@ impl<'a> Driver<'a> {
         if let Err(error) = api::find_events(self.connections.client(), namespaces, &mut self.plan.inherited).await {
             tracing::warn!(%error, "failed to list existing Events");
         }
-        report.update(|report| report.track_dirty(true));
+        report.update(|report| report.track_dirty(WriteQueue::Others));
         loop {
-            let touched: Vec<_> =
-                report.update(|report| std::iter::from_fn(|| report.pop_dirty()).take(CHUNK).collect());
-            for key in touched.iter().flat_map(|it| [Part::Status, Part::Events].map(|part| (it.clone(), part))) {
-                self.queue.touched(&key);
-                self.check(&key);
-            }
-            self.step(touched.len() == CHUNK).await;
+            let has_more = self.check_dirty(WriteQueue::Others);
+            self.step(has_more, pending()).await;
         }
     }
 
-    /// Sends due writes, then waits for a response or the next tick unless more work is ready.
-    async fn step(&mut self, has_more: bool) {
+    /// Checks some dirty objects, and returns whether there may be more.
+    fn check_dirty(&mut self, queue: WriteQueue) -> bool {
+        let pop = |report: &mut Report| std::iter::from_fn(|| report.pop_dirty(queue)).take(CHUNK).collect();
+        let touched: Vec<_> = self.writer.report.update(pop);
+        for object in &touched {
+            let status = (WriteQueue::of_status(object.kind()) == queue).then_some(Part::Status);
+            for part in status.into_iter().chain((queue == WriteQueue::Others).then_some(Part::Events)) {
+                let key = (object.clone(), part);
+                self.queue.touched(&key);
+                self.check(&key);
+            }
+        }
+        touched.len() == CHUNK
+    }
+
+    /// Sends due writes, then waits for a response, a timer, the next tick or `wake`, unless more work is ready.
+    async fn step(&mut self, has_more: bool, wake: impl Future<Output = ()>) {
         let report = &self.writer.report;
         let due: Vec<_> = std::iter::from_fn(|| self.queue.due(report.now_us())).take(CHUNK).collect();
         due.iter().for_each(|key| self.check(key));
@@ -103,20 +155,26 @@ impl<'a> Driver<'a> {
             }
         }
         self.report_depth(self.queue.depth());
+        // Timers of many keys are handled together, at the cost of some precision.
+        let timer = self.queue.next_timer().map(|at| Duration::from_micros(at.saturating_sub(report.now_us())));
+        let pause = timer.map_or(TICK, |timer| timer.clamp(TICK / 4, TICK));
         tokio::select! {
             biased;
             Some(Ok(response)) = self.requests.join_next() => self.handle_response(response),
             () = tokio::task::yield_now(), if has_more || due.len() == CHUNK => {}
-            () = tokio::time::sleep(TICK) => {}
+            () = tokio::time::sleep(pause) => {}
+            () = wake => {}
         }
     }
 
     /// Locks the report for one key at a time.
     fn action(&mut self, key: &Key) -> Action<Write> {
-        let Writer { report, fleets, .. } = self.writer;
+        let Writer { report, fleets, gateway_controller: controller, .. } = self.writer;
         let (now_us, time) = (report.now_us(), Timestamp::now());
         let awaited_us = self.queue.awaited_us(key, now_us);
-        report.read(|report| self.plan.action(key, &Snapshot { report, desired: fleets, now_us, time, awaited_us }))
+        report.read(|report| {
+            self.plan.action(key, &Snapshot { report, desired: fleets, controller, now_us, time, awaited_us })
+        })
     }
 
     fn check(&mut self, key: &Key) {
@@ -138,13 +196,21 @@ impl<'a> Driver<'a> {
         let kind = if key.1 == Part::Events { "Event" } else { key.0.kind() };
         metrics.count(kind, response.as_ref().map_or_else(WriteError::as_str, |_| "written"));
         match (&write, &response) {
-            (Write::Status(old, _), _) => {
-                self.plan.patched(&key.0, response.as_ref().ok().and_then(|json| Stored::read(&old.api_version, json)));
+            (Write::Status(old, patch), _) => {
+                let new = response.as_ref().ok().and_then(|json| Stored::read(&old.api_version, json));
+                self.plan.patched(&key.0, old, patch, new);
             }
             (Write::Event(stored, event), Ok(_) | Err(WriteError::Conflict | WriteError::Gone)) => {
                 self.plan.event_written(&key.0, EventId::of(stored, event));
             }
             (Write::Event(..), Err(_)) => {}
+        }
+        match (&mut self.rate, &response) {
+            (Some(rate), Ok(_)) => self.queue.set_rate(rate.written()),
+            (Some(rate), Err(WriteError::Busy { .. } | WriteError::NoResponse(_))) => {
+                self.queue.set_rate(rate.throttled(now_us));
+            }
+            _ => {}
         }
         match response {
             Ok(_) => metrics.lag(Duration::from_micros(self.queue.written(&key, now_us))),

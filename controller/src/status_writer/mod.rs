@@ -2,9 +2,11 @@
 //!
 //! `plan` computes the missing write, `queue` schedules it and `driver` sends it. See docs/reference/events.md.
 
+mod adaptive_rate;
 mod api;
 mod driver;
 mod event;
+mod gateway_patch;
 mod metrics;
 mod patch;
 mod plan;
@@ -24,7 +26,7 @@ use queue::{Limits, Rate, SECOND};
 
 use crate::fleets::Fleets;
 use crate::leader::election::Term;
-use crate::report::SharedReport;
+use crate::report::{Report, SharedReport};
 use crate::source::api_server::Connections;
 
 /// How long a new leader waits for agents to reconnect. Until then the previous leader's status is more accurate.
@@ -35,6 +37,8 @@ const FLEETS: Limits = Limits {
     each: Rate { burst: 1, every_us: SECOND },
     longest_retry_us: 10 * SECOND,
 };
+/// GatewayClasses, Gateways and ListenerSets have their own queue, so that `attachedRoutes` does not wait behind routes.
+const PARENTS: Limits = Limits { all: Rate::per_second(100), each: Rate::per_second(4), longest_retry_us: 10 * SECOND };
 /// The limit for any other object, applied separately to its status and its Events.
 const EACH: Rate = Rate { burst: 5, every_us: 10 * SECOND };
 
@@ -49,8 +53,10 @@ pub(crate) struct Writer {
     pub(crate) instance: Arc<str>,
     /// The watched namespaces; empty means all.
     pub(crate) namespaces: Vec<String>,
-    /// Writes per second, excluding ProxyFleet status.
+    /// The writes per second of Ingress status and Events, and the lowest rate of route status.
     pub(crate) rate: NonZeroU16,
+    /// The `controllerName` of this controller's entries in Gateway API statuses.
+    pub(crate) gateway_controller: Arc<str>,
 }
 
 impl Writer {
@@ -63,7 +69,7 @@ impl Writer {
                 role = role.wait_for(|role| *role != Role::Leading) => role.is_err(),
                 () = self.lead() => true,
             };
-            self.report.update(|report| report.track_dirty(false));
+            self.report.update(Report::forget_dirty);
             if has_ended {
                 return;
             }
@@ -74,10 +80,11 @@ impl Writer {
     async fn lead(&self) {
         tokio::time::sleep(RECONNECT_GRACE).await;
         let rate = u64::from(self.rate.get());
-        let all = Rate { burst: rate, every_us: SECOND.div_ceil(rate) };
-        let objects = Limits { all, each: EACH, longest_retry_us: 60 * SECOND };
+        let objects = Limits { all: Rate::per_second(rate), each: EACH, longest_retry_us: 60 * SECOND };
         tokio::select! {
             never = Driver::new(self, FLEETS).fleets() => match never {},
+            never = Driver::new(self, PARENTS).parents() => match never {},
+            never = Driver::new(self, objects).routes(rate) => match never {},
             never = Driver::new(self, objects).objects() => match never {},
         }
     }

@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use gateway_types::{GATEWAY_CONTROLLER, GROUP, ParentReference};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use translate::objects::{GatewayObject, ProxyFleetStatus};
-use translate::{Condition, NamespacedName};
+use translate::objects::ProxyFleetStatus;
+
+use crate::report::gateway_status::list;
 
 /// The ProxyFleet condition that must be removed when not reported, because it depends on `--ca-configmap`.
 const OPTIONAL: &str = "CABundlePublished";
@@ -26,10 +26,6 @@ pub(super) enum Ownership<'a> {
     Unknown,
     /// The class belongs to another controller.
     Foreign,
-}
-
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
 }
 
 /// Returns the patch for an Ingress. `are_ours` means that this controller wrote the stored addresses.
@@ -54,7 +50,7 @@ pub(super) fn ingress(current: &Value, are_ours: bool, ownership: Ownership<'_>)
 }
 
 /// Merges `ours` into the stored conditions, keeping `lastTransitionTime` where the status is unchanged.
-fn merged(current: &Value, ours: impl IntoIterator<Item = Value>, now: &str) -> Vec<Value> {
+pub(super) fn merged(current: &Value, ours: impl IntoIterator<Item = Value>, now: &str) -> Vec<Value> {
     let mut all = list(current).to_vec();
     for mut new in ours {
         let old = all.iter_mut().find(|old| old["type"] == new["type"]);
@@ -79,61 +75,6 @@ pub(super) fn proxy_fleet(current: &Value, wanted: &ProxyFleetStatus, now: &str)
     // Compare typed values: the API server returns 0.0 as 0.
     let [new, old] = [&patch, current].map(|status| ProxyFleetStatus::deserialize(status).ok());
     (new != old).then_some(patch)
-}
-
-fn condition(object: &GatewayObject, condition: &Condition) -> Value {
-    json!({
-        "type": condition.kind, "status": if condition.status { "True" } else { "False" }, "reason": condition.reason,
-        "message": condition.message, "observedGeneration": object.metadata.generation,
-    })
-}
-
-/// Returns the patch for a Gateway or a route. `gateways` are those of this controller's classes.
-pub(super) fn gateway_api(
-    current: &Value,
-    object: &GatewayObject,
-    conditions: &[Condition],
-    gateways: &BTreeSet<NamespacedName>,
-    now: &str,
-) -> Option<Value> {
-    let about = |parent: Option<String>| {
-        conditions.iter().filter(move |one| one.parent == parent).map(|one| condition(object, one))
-    };
-    let Some(parents) = object.parents() else {
-        let new = gateways.contains(&object.metadata.key).then(|| merged(&current["conditions"], about(None), now))?;
-        return (new != list(&current["conditions"])).then(|| json!({ "conditions": new }));
-    };
-    let is_ours = |entry: &Value| entry["controllerName"] == GATEWAY_CONTROLLER;
-    let (old, others): (Vec<_>, Vec<_>) = list(&current["parents"]).iter().cloned().partition(is_ours);
-    let entries = parents.iter().filter_map(|parent| {
-        let reference = reference_to_ours(object, parent, gateways)?;
-        let before = old.iter().find(|entry| entry["parentRef"] == reference).unwrap_or(&Value::Null);
-        let conditions = merged(&before["conditions"], about(Some(object.parent_name(parent))), now);
-        Some(json!({ "parentRef": reference, "controllerName": GATEWAY_CONTROLLER, "conditions": conditions }))
-    });
-    let new: Vec<_> = entries.collect();
-    // Ignore order, to avoid a write loop with another controller.
-    let is_same = new.len() == old.len() && new.iter().all(|entry| old.contains(entry));
-    (!is_same).then(|| json!({ "parents": ([others, new].concat()) }))
-}
-
-/// Returns the `parentRef` with API server defaults applied, if it refers to one of `gateways`.
-fn reference_to_ours(
-    route: &GatewayObject,
-    parent: &ParentReference,
-    gateways: &BTreeSet<NamespacedName>,
-) -> Option<Value> {
-    let (group, kind) = (parent.group.as_deref().unwrap_or(GROUP), parent.kind.as_deref().unwrap_or("Gateway"));
-    let name = NamespacedName::new(parent.namespace.as_deref().unwrap_or(route.metadata.namespace()), &parent.name);
-    if (group, kind) != (GROUP, "Gateway") || !gateways.contains(&name) {
-        return None;
-    }
-    let mut reference = json!({
-        "group": group, "kind": kind, "namespace": parent.namespace, "name": parent.name,
-        "sectionName": parent.section_name, "port": parent.port,
-    });
-    reference.as_object_mut()?.retain(|_, value| !value.is_null());
-    Some(reference)
 }
 
 #[cfg(test)]

@@ -10,18 +10,20 @@ use translate::objects::ProxyFleetStatus;
 use translate::{Object, ObjectId, Served};
 
 use super::event::{self, EventId};
+use super::gateway_patch::GatewayPatch;
 use super::patch::{self, Ownership};
 use super::queue::{Action, Key, Part, SECOND};
 use crate::fleets::Fleets;
 use crate::report::Report;
 use crate::report::events::{LIVE, PARTLY_LIVE};
+use crate::report::gateway_status::{APPLIED, StatusContext};
 use crate::report::status_targets::StatusTarget;
-use crate::source::cluster::Stored;
+use crate::source::cluster::{Stored, Version};
 
 /// How long after a spec change a `Live` Event is still written. Half the default `--event-ttl`, so that a new leader
 /// still finds an existing one.
 const LIVE_EVENT_WINDOW_S: i64 = 30 * 60;
-/// How long to wait for lagging proxies before writing `PartlyLive`.
+/// How long to wait for lagging proxies before naming them in `PartlyLive` or `scalws.io/Applied`.
 const PARTLY_LIVE_AFTER_US: u64 = 10 * SECOND;
 /// The number of Event IDs kept per object; more than the number of reasons.
 const MAX_EVENTS_PER_OBJECT: usize = 64;
@@ -39,12 +41,21 @@ pub(super) enum Write {
 pub(super) struct Snapshot<'a> {
     pub(super) report: &'a Report,
     pub(super) desired: &'a Fleets,
+    /// This controller's `controllerName`.
+    pub(super) controller: &'a str,
     /// The report's monotonic clock.
     pub(super) now_us: u64,
     /// The wall clock.
     pub(super) time: Timestamp,
     /// How long the object has been waiting for proxies.
     pub(super) awaited_us: u64,
+}
+
+impl Snapshot<'_> {
+    /// Returns whether the spec changed so recently that its way to the proxies is still reported.
+    fn is_recent(&self, stored: &Stored) -> bool {
+        self.time.as_second() - stored.spec_written_s < LIVE_EVENT_WINDOW_S
+    }
 }
 
 /// The status writer's state for one leadership term.
@@ -58,6 +69,8 @@ pub(super) struct Plan {
     written_events: HashMap<ObjectId, Vec<EventId>>,
     /// Patch responses that the watch has not caught up with.
     ahead: HashMap<ObjectId, Arc<Stored>>,
+    /// Patches that did not change this version, because an older CRD prunes a field. They are not sent again.
+    pruned: HashMap<ObjectId, (Version, Value)>,
 }
 
 impl Plan {
@@ -66,16 +79,21 @@ impl Plan {
         let Some(target) = snapshot.report.status_targets.all.get(object) else {
             self.written_events.remove(object);
             self.ahead.remove(object);
+            self.pruned.remove(object);
             return Action::Nothing;
         };
         match part {
-            Part::Status => self.status(object, target, snapshot).map_or(Action::Nothing, Action::Write),
+            Part::Status => self.status(object, target, snapshot).unwrap_or(Action::Nothing),
             Part::Events => self.event(object, target, snapshot),
         }
     }
 
-    /// Records the result of a status patch: the updated object, if known.
-    pub(super) fn patched(&mut self, object: &ObjectId, response: Option<Stored>) {
+    /// Records the result of a status patch of `old`: the updated object, if known.
+    pub(super) fn patched(&mut self, object: &ObjectId, old: &Stored, patch: &Value, response: Option<Stored>) {
+        match response.as_ref().filter(|new| new.status == old.status) {
+            Some(new) => self.pruned.insert(object.clone(), (new.version.clone(), patch.clone())),
+            None => self.pruned.remove(object),
+        };
         match response {
             Some(response) => self.ahead.insert(object.clone(), Arc::new(response)),
             None => self.ahead.remove(object),
@@ -91,14 +109,14 @@ impl Plan {
         written_events.push(id);
     }
 
-    fn status(&mut self, object: &ObjectId, target: &StatusTarget, snapshot: &Snapshot<'_>) -> Option<Write> {
+    fn status(&mut self, object: &ObjectId, target: &StatusTarget, snapshot: &Snapshot<'_>) -> Option<Action<Write>> {
         if self.ahead.get(object).is_some_and(|ahead| !ahead.version.is_newer_than(&target.stored.version)) {
             self.ahead.remove(object);
         }
         let stored = self.ahead.get(object).unwrap_or(&target.stored);
         let current: Value = serde_json::from_str(&stored.status).ok()?;
         let (report, now) = (snapshot.report, format!("{:.0}", snapshot.time));
-        let draft = report.drafts.get(object);
+        let (draft, mut otherwise) = (report.drafts.get(object), Action::Nothing);
         let patch = match target.stored.object.as_deref().filter(|_| target.is_translated)? {
             Object::Ingress(_) => {
                 let ownership = match (draft.map(|draft| draft.served), report.addresses_of(object)) {
@@ -109,12 +127,23 @@ impl Plan {
                 };
                 patch::ingress(&current, stored.has_our_addresses, ownership)
             }
-            Object::Gateway(it) => {
-                patch::gateway_api(&current, it, &draft?.conditions, &report.status_targets.gateways, &now)
+            Object::Gateway(_) => {
+                // A stuck proxy must not cause a write for each of thousands of unchanged routes.
+                let is_awaited = snapshot.is_recent(stored) || !object.kind().ends_with("Route");
+                let names_laggards = is_awaited && snapshot.awaited_us >= PARTLY_LIVE_AFTER_US;
+                let Snapshot { desired, now_us, controller, .. } = *snapshot;
+                let context = StatusContext { desired, now_us, written: &current, names_laggards };
+                let status = report.gateway_status(object, &context);
+                if status.as_ref().is_some_and(|it| it.is_waiting) && (is_awaited || stored.status.contains(APPLIED)) {
+                    otherwise = Action::Later;
+                }
+                GatewayPatch { current: &current, controller, now: &now }.to(object.kind(), status.as_ref())
             }
             _ => patch::proxy_fleet(&current, self.fleets.get(object)?, &now),
         };
-        Some(Write::Status(Arc::clone(stored), patch?))
+        let pruned = self.pruned.get(object).filter(|(version, _)| *version == stored.version);
+        let patch = patch.filter(|patch| pruned.is_none_or(|(_, pruned)| pruned != patch));
+        Some(patch.map_or(otherwise, |patch| Action::Write(Write::Status(Arc::clone(stored), patch))))
     }
 
     fn event(
@@ -124,11 +153,11 @@ impl Plan {
         snapshot: &Snapshot<'_>,
     ) -> Action<Write> {
         let report = snapshot.report;
-        let is_ingress = object.kind() == "Ingress" && report.drafts.contains_key(object);
+        let is_fleet = object.kind() == "ProxyFleet";
         // An unreadable or untranslatable version is reported too.
         let is_reportable = *is_translated || stored.object.is_none() || report.faults.contains(object);
-        // Gateway API objects use conditions instead of Events.
-        if !(is_reportable && (is_ingress || object.kind() == "ProxyFleet")) {
+        // A GatewayClass has no namespace for Events, and its conditions say everything.
+        if !(is_reportable && (is_fleet || report.drafts.contains_key(object))) || object.kind() == "GatewayClass" {
             return Action::Nothing;
         }
         let is_new = |event: &Event| {
@@ -141,9 +170,8 @@ impl Plan {
             return write(event);
         }
         let note = |reason: &str, message| Event { kind: EventType::Normal, reason: reason.to_owned(), message };
-        let is_recent = snapshot.time.as_second() - stored.spec_written_s < LIVE_EVENT_WINDOW_S
-            && is_new(&note(LIVE, String::new()));
-        if !(is_ingress && is_recent && report.is_fully_served(object)) {
+        let is_recent = snapshot.is_recent(stored) && is_new(&note(LIVE, String::new()));
+        if is_fleet || object.kind() == "BackendTLSPolicy" || !(is_recent && report.is_fully_served(object)) {
             return Action::Nothing;
         }
         let liveness = report.liveness(object, snapshot.desired, snapshot.now_us).filter(|liveness| liveness.live > 0);

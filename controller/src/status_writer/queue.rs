@@ -28,6 +28,13 @@ pub(super) struct Rate {
     pub(super) every_us: u64,
 }
 
+impl Rate {
+    /// Returns a rate whose burst is the writes of one second. `writes` must not be 0.
+    pub(super) const fn per_second(writes: u64) -> Rate {
+        Rate { burst: writes, every_us: SECOND.div_ceil(writes) }
+    }
+}
+
 /// A token bucket, kept as the time at which it is full again.
 #[derive(Clone, Copy, Debug, Default)]
 struct Bucket {
@@ -159,7 +166,10 @@ impl Queue {
                     .clamp(POLL_INTERVAL_US.0, POLL_INTERVAL_US.1)
             }
             // Keep the entry until its token bucket has refilled.
-            Action::Nothing => entry.bucket.full_at,
+            Action::Nothing => {
+                entry.awaited_since = None;
+                entry.bucket.full_at
+            }
         };
         if at > now {
             entry.slot = Slot::Timer(at);
@@ -171,6 +181,35 @@ impl Queue {
         } else {
             self.entries.remove(key);
         }
+    }
+
+    /// Makes the keys that wait for proxies due now, and returns their number.
+    pub(super) fn wake_waiting(&mut self, now: u64) -> u64 {
+        let mut woken = 0;
+        for (key, entry) in self.entries.iter_mut().filter(|(_, it)| it.awaited_since.is_some()) {
+            if let (Slot::Timer(at), None) = (entry.slot, entry.stale_since) {
+                self.timers.remove(&(at, key.clone()));
+                self.timers.insert((now, key.clone()));
+                entry.slot = Slot::Timer(now);
+                woken += 1;
+            }
+        }
+        woken
+    }
+
+    /// Returns whether any key waits for proxies.
+    pub(super) fn has_waiting(&self) -> bool {
+        self.entries.values().any(|entry| entry.awaited_since.is_some())
+    }
+
+    /// Returns when the next timer expires.
+    pub(super) fn next_timer(&self) -> Option<u64> {
+        self.timers.first().map(|(at, _)| *at)
+    }
+
+    /// Replaces the limit across all keys.
+    pub(super) fn set_rate(&mut self, rate: Rate) {
+        self.limits.all = rate;
     }
 
     /// Pops a key whose timer expired. The caller must [`Queue::schedule`] it.

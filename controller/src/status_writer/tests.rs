@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod gateway_api;
+
 use fake_apiserver::http::Running;
 use fake_apiserver::{Effect, Fault, Kind, Server, Verb};
 use proxy_api::admin::NotLive;
@@ -27,7 +29,8 @@ struct Fixture {
     metrics: StatusMetrics,
     term: Arc<Term>,
     role: watch::Sender<Role>,
-    _parts: (AbortOnDropHandle<()>, WorkerHandle, tempfile::TempDir),
+    worker: WorkerHandle,
+    _parts: (AbortOnDropHandle<()>, tempfile::TempDir),
 }
 
 fn fleet() -> FleetName {
@@ -36,16 +39,21 @@ fn fleet() -> FleetName {
 
 impl Fixture {
     async fn start(faults: impl IntoIterator<Item = Fault>) -> Fixture {
-        let mut server = Server::default();
+        Fixture::on(Server::default(), faults).await
+    }
+
+    /// Like [`Fixture::start`], on a server that may have more objects.
+    async fn on(mut server: Server, faults: impl IntoIterator<Item = Fault>) -> Fixture {
         server.define(Kind::custom("scalws.io", &["v1alpha1"], "ProxyFleet", "proxyfleets", true));
         let of_fleet = json!({ "workload": { "kind": "DaemonSet", "name": "edge" }, "addresses": ["192.0.2.1"] });
         let backend = json!({ "service": { "name": fleet().name, "port": { "number": 80 } } });
         for (version, kind, spec) in [
             ("scalws.io/v1alpha1", "ProxyFleet", of_fleet),
+            ("networking.k8s.io/v1", "IngressClass", json!({ "controller": translate::INGRESS_CONTROLLER })),
             ("v1", "Service", json!({ "ports": [{ "port": 80 }] })),
-            ("networking.k8s.io/v1", "Ingress", json!({ "ingressClassName": "nginx", "defaultBackend": backend })),
+            ("networking.k8s.io/v1", "Ingress", json!({ "ingressClassName": fleet().name, "defaultBackend": backend })),
         ] {
-            let metadata = json!({ "namespace": fleet().namespace, "name": fleet().name });
+            let metadata = json!({ "namespace": (kind != "IngressClass").then(|| fleet().namespace.clone()), "name": fleet().name });
             let object = json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec });
             server.apply(0, object).unwrap();
         }
@@ -59,7 +67,8 @@ impl Fixture {
         let (publisher, directory) =
             (Publisher::new([fleet()], 1, &mut Registry::default()), tempfile::tempdir().unwrap());
         let cluster = Cluster::start(&connections, &WatchSettings::default(), &Arc::default());
-        let (settings, saved_counts) = (Settings::local(80, 443), SavedCounts::new(directory.path(), directory.path()));
+        let settings = Settings { opens_ports: false, builtin_classes: false, ..Settings::local(80, 443) };
+        let saved_counts = SavedCounts::new(directory.path(), directory.path());
         let (worker, handle) = Worker::new(cluster.unwrap(), settings, saved_counts, false, publisher.clone()).unwrap();
         std::thread::spawn(move || worker.run());
         handle.catch_up().await.unwrap();
@@ -76,9 +85,10 @@ impl Fixture {
             instance,
             namespaces,
             rate,
+            gateway_controller: gateway_types::GATEWAY_CONTROLLER.into(),
         };
         let writing = AbortOnDropHandle::new(tokio::spawn(writer.run(role.subscribe())));
-        Fixture { api, publisher, metrics, term, role, _parts: (writing, handle, directory) }
+        Fixture { api, publisher, metrics, term, role, worker: handle, _parts: (writing, directory) }
     }
 
     fn object(&self, resource: &str) -> Value {
@@ -190,6 +200,7 @@ async fn live_events_need_all_proxies_and_a_recent_change() {
                 report,
                 desired: &fixture.publisher.fleets,
                 now_us: fixture.publisher.report.now_us(),
+                controller: "",
                 time,
                 awaited_us,
             };

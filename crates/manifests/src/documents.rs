@@ -161,7 +161,7 @@ fn decode(value: Value) -> Outcome {
     match Object::from_value(value) {
         Ok(object) => Outcome::Object(Arc::new(object)),
         Err(DecodeError::UnknownKind { api_version, .. }) if !kind.is_empty() => {
-            let expected = object.filter(|_| api_version.starts_with(GATEWAY_API) && kind != "ReferenceGrant");
+            let expected = object.filter(|_| api_version.starts_with(GATEWAY_API));
             Outcome::Ignored { kind, expected }
         }
         Err(error) => Outcome::Refused { object, message: error.to_string() },

@@ -37,7 +37,7 @@ pub const PORT: u16 = 9446;
 pub struct Document {
     /// The fleets with their agents.
     pub fleets: Vec<FleetStatus>,
-    /// This controller's objects, all other Ingresses, Gateways and routes, and files with findings (`File//path`).
+    /// This controller's objects, all other Ingresses and Gateway API objects, and files with findings (`File//path`).
     pub objects: Vec<ObjectStatus>,
     /// All referenced Service ports.
     pub backends: Vec<BackendStatus>,

@@ -17,13 +17,16 @@ pub struct ObjectStatus {
     pub conditions: Vec<ConditionStatus>,
     /// The Events that currently apply.
     pub events: Vec<Event>,
-    /// A Gateway's listeners by name.
+    /// The listeners of a Gateway or ListenerSet by name.
     pub listeners: BTreeMap<String, ListenerStatus>,
     /// The IP addresses or host names of its fleet.
     pub addresses: Vec<String>,
     /// How much of the object is served; `None` for a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub served: Option<Served>,
+    /// Why a Gateway API object does not belong to this controller, such as a parent that does not exist.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub not_ours: Option<String>,
     /// On how many agents it is live; `None` on a follower and for another controller's object.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub liveness: Option<Liveness>,
@@ -96,7 +99,7 @@ pub struct ConditionStatus {
     pub reason: String,
     /// A human-readable explanation.
     pub message: String,
-    /// The parent that a route's condition applies to.
+    /// The parent of a route or ancestor of a policy, as `[Kind/]namespace/name[#section][:port]`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parent: Option<String>,
 }

@@ -55,7 +55,7 @@ const GATEWAY: &str = "gateway.networking.k8s.io";
 const SCALWS: &str = "scalws.io";
 
 /// Every kind that the controller watches.
-pub static SAMPLES: [Sample; 17] = [
+pub static SAMPLES: [Sample; 18] = [
     sample(NETWORKING, "v1", "Ingress", "ingresses", true, |number| {
         let backend = json!({ "service": { "name": "web", "port": { "number": 80 } } });
         let paths = json!([{ "path": "/", "pathType": "Prefix", "backend": backend }]);
@@ -108,6 +108,10 @@ pub static SAMPLES: [Sample; 17] = [
         true,
         |number| json!({ "spec": { "workload": { "kind": "DaemonSet", "name": format!("edge-{number}") } } }),
     ),
+    sample(GATEWAY, "v1", "ListenerSet", "listenersets", true, |number| {
+        let listener = json!({ "name": "web", "port": port(number), "protocol": "HTTP" });
+        json!({ "spec": { "parentRef": { "name": "gate" }, "listeners": [listener] } })
+    }),
     sample(GATEWAY, "v1", "HTTPRoute", "httproutes", true, route),
     sample(GATEWAY, "v1", "GRPCRoute", "grpcroutes", true, route),
     sample(GATEWAY, "v1alpha2", "TLSRoute", "tlsroutes", true, route),

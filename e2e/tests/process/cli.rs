@@ -63,6 +63,42 @@ fn unserved_objects_are_reported_and_never_live() -> Result<()> {
     operator.dump("dump --state .scalws", &[("missing.txt", "status.json"), ("check.txt", "FAILED")]).map(drop)
 }
 
+const GATEWAY: &str = "
+{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: gate, namespace: shop},
+  spec: {gatewayClassName: scalws, listeners: [{name: web, port: 80, protocol: HTTP, hostname: '*.gate.test'}]}}
+---
+{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: wide, namespace: shop},
+  spec: {parentRefs: [{name: gate}], rules: [{backendRefs: [{name: web, port: 80}]}]}}
+---
+{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: split, namespace: shop},
+  spec: {parentRefs: [{name: gate}], hostnames: [a.gate.test], rules: [{matches: [{path: {value: /split}}], backendRefs: [
+    {name: web, port: 80, weight: 3}, {name: assets, port: 8080, filters: [{type: URLRewrite, urlRewrite: {hostname: b.test}}]}]}]}}
+";
+
+#[test]
+fn gateways_and_routes_are_reported_like_ingresses() -> Result<()> {
+    let (shop, operator, up) = start()?;
+    shop.write("shop/gate.yaml", GATEWAY)?;
+    operator.run("wait gateway httproute --strict", 0, &["live: "])?;
+    operator.run("why gtw/gate -n shop", 0, &["is live on 2 of 2", "Address: 127.0.0.1", "Listener web: 2 routes"])?;
+    operator.run("why httproute/split -n shop", 0, &["is live on 2 of 2", "shop/assets:8080"])?;
+    let split = ["75%: goes to shop/web:80", "with Host b.test", "HTTPRoute/shop/split", "outranked", "live on 2 of 2"];
+    operator.run("explain a.gate.test/split", 0, &split)?;
+    for url in ["a.gate.test/other", "b.gate.test/split"] {
+        let text = operator.run(&format!("explain {url}"), 0, &["goes to shop/web:80", "HTTPRoute/shop/wide"])?;
+        ensure!(!text.contains("shop/split"), "{text}");
+    }
+
+    shop.write("shop/gate.yaml", &GATEWAY.replace("name: assets", "name: typo"))?;
+    operator.run("wait httproute --strict", 1, &["HTTPRoute/shop/split", "typo"])?;
+    operator.run("explain a.gate.test/split", 1, &["25%: gets 500", "typo"])?;
+    shop.write("shop/gate.yaml", &GATEWAY.replace("gatewayClassName: scalws", "gatewayClassName: typo"))?;
+    up.wait()?;
+    operator.run("why gateway/gate -n shop", 1, &["GatewayClass typo does not exist"])?;
+    operator.run("why httproute/wide -n shop", 1, &["NOT LIVE", "Gateway shop/gate: GatewayClass typo"])?;
+    up.stop()
+}
+
 const CLASS: &str = "
 {apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: named}, spec: {controller: scalws.io/ingress-controller,
   parameters: {apiGroup: scalws.io, kind: ProxyFleet, scope: Namespace, namespace: scalws, name: default}}}

@@ -18,7 +18,15 @@ const note = (...text) => el("p", { class: "note" }, ...text);
 const link = (reference) => el("a", { href: `#/${encode(reference)}`, "data-key": reference }, reference);
 const section = (title, ...body) => el("section", { "data-key": title, "aria-label": title }, el("h2", {}, title), ...body);
 const reason = (word, message) => el("p", {}, el("code", {}, word), " ", message);
-const warnings = (object) => object.events.filter((event) => event.type === "Warning");
+const NEGATIVE = ["Conflicted", "PartiallyInvalid"];
+const POSITIVE = ["Accepted", "ResolvedRefs", "Programmed"];
+const isFailing = ({ type, status }) => (status === "True" ? NEGATIVE : POSITIVE).includes(type);
+
+/** Returns the Warning Events or, without any, the failing conditions of the object and its listeners. */
+function warnings({ events, conditions, listeners }) {
+  const found = events.filter((event) => event.type === "Warning");
+  return found.length > 0 ? found : [...conditions, ...Object.values(listeners).flatMap((listener) => listener.conditions)].filter(isFailing);
+}
 
 function duration(ms) {
   if (ms < 1000) return `${ms.toFixed(ms < 10 ? 1 : 0)} ms`;
@@ -119,7 +127,7 @@ function objectBanner({ object, agents, live, stale_reason }) {
   if (stale_reason) return { tone: "warn", title: "This status may be out of date", detail: stale_reason };
   if (live) return { tone: reasons ? "warn" : "good", title: `Live on ${where}`, detail: reasons };
   if (object.served === "full") return { tone: "bad", title: "Not live everywhere", detail: `Accepted, and live on ${where}.` };
-  return { tone: object.served === "refused" ? "bad" : "warn", title: SERVED[object.served] ?? "Not served", detail: reasons };
+  return { tone: object.served === "refused" ? "bad" : "warn", title: SERVED[object.served] ?? "Not served", detail: object.not_ours ?? reasons };
 }
 
 /** Renders `GET /v1/objects/KIND/NAMESPACE/NAME`. */
@@ -141,6 +149,10 @@ export function why(response) {
   const sections = [
     list("Reasons", object.events.map((event) => reason(event.reason, event.message))),
     list("Conditions", object.conditions.map(condition)),
+    list("Listeners", Object.entries(object.listeners).map(([name, { attachedRoutes, conditions }]) => [
+      reason(name, count(attachedRoutes, "route", "routes")),
+      ...conditions.filter(isFailing).map((failing) => reason(failing.reason, failing.message)),
+    ])),
     agents.length > 0 && section("Proxies", proxies("Where it is live", ["Proxy", "State", "Fleet", "For at least"], agents.map(row))),
     list("Backends", backends.map(({ service, endpoints }) => reason(service, count(endpoints.length, "endpoint", "endpoints")))),
     generation > 0 && note(`This status describes metadata.generation ${generation}.`),

@@ -59,7 +59,7 @@ const fn gateway(name: &'static str, plural: &'static str, versions: &'static [&
 }
 
 /// All kinds that translation reads. The versions of the Gateway API are those that its releases have served.
-pub static KINDS: [Kind; 17] = [
+pub static KINDS: [Kind; 18] = [
     ingress("Ingress", "ingresses", true),
     ingress("IngressClass", "ingressclasses", false),
     core("Service", "services", true),
@@ -70,6 +70,7 @@ pub static KINDS: [Kind; 17] = [
     fleet("ProxyFleet", "proxyfleets"),
     Kind { namespaced: false, ..gateway("GatewayClass", "gatewayclasses", &["v1", "v1beta1"]) },
     gateway("Gateway", "gateways", &["v1", "v1beta1"]),
+    gateway("ListenerSet", "listenersets", &["v1"]),
     gateway("HTTPRoute", "httproutes", &["v1", "v1beta1"]),
     gateway("GRPCRoute", "grpcroutes", &["v1", "v1alpha2"]),
     gateway("TLSRoute", "tlsroutes", &["v1", "v1alpha3", "v1alpha2"]),

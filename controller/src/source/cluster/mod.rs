@@ -11,6 +11,7 @@ mod kind_watch;
 mod kinds;
 mod metrics;
 mod parse;
+mod policy_gate;
 mod requests;
 mod selector;
 mod source;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
+use futures_util::future::OptionFuture;
 use manifests::FileFinding;
 use rustix::event::{EventfdFlags, eventfd};
 use tokio::sync::{mpsc, watch};
@@ -14,6 +15,7 @@ use translate::{NamespacedName, ObjectId};
 
 use super::cache::reference;
 use super::kinds::{KINDS, Kind};
+use super::policy_gate::{PolicyGate, PolicyWatch};
 use super::requests::Scope;
 use super::state::{Update, WatchStates};
 use super::types::{Output, Timing};
@@ -109,7 +111,11 @@ impl Cluster {
         states.set_queue(&sender);
         let mut tasks = JoinSet::new();
         let mut watches = Vec::new();
-        for (number, scope) in settings.scopes().into_iter().enumerate() {
+        let (scopes, mut gate) = (settings.scopes(), PolicyGate::default());
+        let policies: Vec<_> =
+            scopes.iter().map(|scope| (scope.kind.name == "BackendTLSPolicy").then(|| gate.add_watch())).collect();
+        for (number, (scope, mut policies)) in scopes.into_iter().zip(policies).enumerate() {
+            let mut gate = PolicyGate::applies_to(scope.kind.name).then(|| gate.clone());
             let (requested_ticket, mut tickets) = watch::channel(0);
             watches.push(WatchHandle { kind: scope.kind.name, requested_ticket, synced_ticket: 0, objects: None });
             let longest = if Declared::depends_on(scope.kind.name) { Timing::SHORT_WATCH_S } else { u32::MAX };
@@ -118,20 +124,37 @@ impl Cluster {
             let mut watcher = Watcher::new(connections.clone(), scope, timing);
             let (sender, wake, states) = (sender.clone(), Arc::clone(&wake), Arc::clone(states));
             states.set(&place, &watcher.kind, watcher.last_activity);
-            tasks.spawn(async move { loop {
+            tasks.spawn(async move {
+                loop {
                     tokio::select! {
                         () = watcher.step() => {}
-                        Ok(()) = tickets.changed() => watcher.kind.verify(watcher.moment(), *tickets.borrow_and_update()),
+                        Ok(()) = tickets.changed() => {
+                            watcher.kind.verify(watcher.moment(), *tickets.borrow_and_update());
+                        }
+                        Some(()) = OptionFuture::from(policies.as_mut().map(PolicyWatch::requested)) => {}
                     }
-let (outputs, at) = (watcher.kind.take(), watcher.events_at.take().unwrap_or_else(Instant::now));
-if !outputs.is_empty() {
-let seen = Seen::written(at, SystemTime::now() - at.elapsed(), watcher.kind.cache.take_written());
-if sender.send(Update { scope: number, outputs, seen }).await.is_err() { return; }
-// Fails only after the pipeline has exited.
-let _ = rustix::io::write(&wake, &1u64.to_ne_bytes());
-}
-states.set(&place, &watcher.kind, watcher.last_activity);
-}});
+                    let (outputs, at) = (watcher.kind.take(), watcher.events_at.take().unwrap_or_else(Instant::now));
+                    if let Some(gate) = &mut gate {
+                        // Only the watch that the gate waits for may be reported as failing.
+                        states.set(&place, &watcher.kind, watcher.last_activity);
+                        gate.pass(&outputs).await;
+                    }
+                    if !outputs.is_empty() {
+                        let written = watcher.kind.cache.take_written();
+                        let seen = Seen::written(at, SystemTime::now() - at.elapsed(), written);
+                        if sender.send(Update { scope: number, outputs, seen }).await.is_err() {
+                            return;
+                        }
+                        // Fails only after the pipeline has exited.
+                        let _ = rustix::io::write(&wake, &1u64.to_ne_bytes());
+                    }
+                    states.set(&place, &watcher.kind, watcher.last_activity);
+                    if let Some(policies) = &mut policies {
+                        let moment = watcher.moment();
+                        policies.update(&mut watcher.kind, moment);
+                    }
+                }
+            });
         }
         Ok(Cluster { watches, updates, wake, last_ticket: 0, tasks })
     }

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use controller::source::cluster::{State, WatchSettings};
+use controller::source::cluster::{State, Timing, WatchSettings};
+use fake_apiserver::changes::SAMPLES;
 use fake_apiserver::{Effect, Fault, Server, Verb};
 
-use super::fixture::{Controller, config_map, gateway, gateway_kinds, ingress, route, settings, shop};
+use super::fixture::{Controller, config_map, gateway, gateway_kinds, ingress, route, settings, shop, timing};
 
 const INGRESSES: &str = "ingresses.networking.k8s.io";
 
@@ -90,6 +91,33 @@ async fn installing_and_deleting_a_crd_is_detected() {
     controller.until("the route is gone with its kind", async |c| !c.has("HTTPRoute/shop/late").await).await;
     controller.until("its absence is reported", async |c| c.watch("HTTPRoute").state == State::Absent).await;
     assert!(controller.has("Gateway/shop/late").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_route_is_never_active_before_the_backend_tls_policies_are_listed() {
+    let timing = Timing { absent_retry_ms: 3_600_000, ..timing() };
+    let controller = Controller::start(shop(), &WatchSettings { timing, ..settings() }).await;
+    controller.ready().await;
+    assert_eq!(controller.watch("BackendTLSPolicy").state, State::Absent);
+    controller.apply(route("without-crd"));
+    controller.until_has("HTTPRoute/shop/without-crd").await;
+
+    let sample = SAMPLES.iter().find(|sample| sample.kind == "BackendTLSPolicy").unwrap();
+    let mut policy = sample.object("tls", 0);
+    policy["metadata"]["namespace"] = "shop".into();
+    controller.api.with(|server| {
+        server.define(sample.custom_kind());
+        server.faults.add(Fault::of(&sample.resource(), Effect::Reject(403, None)));
+    });
+    controller.apply(policy);
+    controller.apply(route("late"));
+    controller.until("the policies are forbidden", async |c| c.restarts("BackendTLSPolicy", "forbidden") > 1).await;
+    controller.apply(gateway("unaffected"));
+    controller.until_has("Gateway/shop/unaffected").await;
+    assert!(!controller.has("HTTPRoute/shop/late").await);
+    controller.api.with(|server| server.faults.clear());
+    controller.until_has("HTTPRoute/shop/late").await;
+    assert!(controller.has("BackendTLSPolicy/shop/tls").await);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,12 +1,13 @@
 //! Parses kinds and object references in kubectl syntax.
 
 /// Kinds that can have a status, as (name, aliases, is namespaced).
-const KINDS: [(&str, &[&str], bool); 15] = [
+const KINDS: [(&str, &[&str], bool); 16] = [
     ("Ingress", &["ingresses", "ing"], true),
     ("IngressClass", &["ingressclasses"], false),
     ("ProxyFleet", &["proxyfleets", "pf"], true),
     ("GatewayClass", &["gatewayclasses", "gc"], false),
     ("Gateway", &["gateways", "gtw"], true),
+    ("ListenerSet", &["listenersets", "lset"], true),
     ("HTTPRoute", &["httproutes"], true),
     ("GRPCRoute", &["grpcroutes"], true),
     ("TLSRoute", &["tlsroutes"], true),

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use config::ObjectRef;
 use manifests::{FileFinding, Index, display_path};
 use serde::Serialize;
-use status::{Event, EventType, FileFindingStatus, FileStatus, ObjectStatus};
-use translate::{Change, ClusterState, Draft, Served, Settings, Severity, translate};
+use status::{ConditionStatus, Event, EventType, FileFindingStatus, FileStatus, ListenerStatus, ObjectStatus};
+use translate::{Change, ClusterState, Condition, Draft, GatewayStatus, Served, Settings, Severity, translate};
 
 use crate::cli::LintArguments;
 use crate::exit_code::{FAILED, SUCCESS};
@@ -23,7 +23,7 @@ const PORTS: (u16, u16) = (80, 443);
 struct Report {
     /// Invalid and unreadable files, in the format of the status document.
     files: Vec<FileStatus>,
-    /// Every object with a status, and every Ingress of another controller.
+    /// Every object with a status, and every Ingress, Gateway and route of another controller.
     objects: Vec<ObjectStatus>,
     /// Ignored kinds and the files that contain them.
     unused: BTreeMap<String, BTreeSet<String>>,
@@ -75,7 +75,9 @@ fn examine(directory: &mut Index, settings: Settings) -> Report {
     let drafts = translate(&cluster_state).drafts;
     let mut objects: Vec<ObjectStatus> = drafts.iter().map(|(id, draft)| status_of(&id.reference(), draft)).collect();
     let foreign = cluster_state.iter().map(|object| object.id());
-    let foreign = foreign.filter(|id| id.kind() == "Ingress" && !drafts.contains_key(id));
+    let foreign = foreign.filter(|id| !drafts.contains_key(id));
+    let foreign =
+        foreign.filter(|id| matches!(id.kind(), "Ingress" | "Gateway" | "ListenerSet") || id.kind().ends_with("Route"));
     objects.extend(foreign.map(|id| ObjectStatus {
         reference: id.to_string(),
         served: Some(status::Served::NotOurs),
@@ -104,11 +106,45 @@ pub(super) fn status_of(reference: &ObjectRef, draft: &Draft) -> ObjectStatus {
         })
         .collect();
     let has_event = events.iter().any(|e| e.kind == EventType::Warning && e.reason == "Rejected");
-    if draft.served == Served::Refused && !has_event {
+    let mut status = ObjectStatus { reference: reference.to_string(), ..ObjectStatus::default() };
+    add_gateway_status(&mut status, &reference.namespace, draft);
+    if draft.served == Served::Refused && !has_event && status.health() != Health::Refused {
         let message = "the object would not be served".to_owned();
         events.push(Event { kind: EventType::Warning, reason: "Rejected".to_owned(), message });
     }
-    ObjectStatus { reference: reference.to_string(), events, ..ObjectStatus::default() }
+    ObjectStatus { events, ..status }
+}
+
+/// Adds the conditions of a Gateway API object. `Programmed` is present only if it is false.
+fn add_gateway_status(status: &mut ObjectStatus, namespace: &str, draft: &Draft) {
+    let Some(gateway) = &draft.gateway else { return };
+    let convert = |conditions: &[Condition], parent: Option<String>| -> Vec<_> {
+        let one = |condition: &Condition| ConditionStatus {
+            kind: condition.kind.to_owned(),
+            status: if condition.status { "True" } else { "False" }.to_owned(),
+            reason: condition.reason.to_owned(),
+            message: condition.message.to_string(),
+            parent: parent.clone(),
+        };
+        conditions.iter().map(one).collect()
+    };
+    status.conditions = convert(&draft.conditions, None);
+    match &gateway.status {
+        GatewayStatus::Class { .. } => {}
+        GatewayStatus::Gateway { listeners, .. } | GatewayStatus::ListenerSet { listeners } => {
+            for listener in listeners {
+                let entry = ListenerStatus {
+                    attached_routes: listener.attached_routes,
+                    supported_kinds: listener.supported_kinds.iter().map(ToString::to_string).collect(),
+                    conditions: convert(&listener.conditions, None),
+                };
+                status.listeners.insert(listener.name.clone(), entry);
+            }
+        }
+        GatewayStatus::Route(parents) | GatewayStatus::Policy(parents) => {
+            status.conditions.extend(parents.iter().flat_map(|it| convert(&it.conditions, Some(it.name(namespace)))));
+        }
+    }
 }
 
 fn render(report: &Report, files: usize, paint: Paint) -> String {
@@ -232,6 +268,23 @@ mod tests {
         assert!(!report.is_good());
         assert_eq!(report.files[0].path, "1.yaml");
         assert!(report.files[0].findings[0].message.contains("0.yaml"), "{report:?}");
+    }
+
+    #[test]
+    fn gateways_and_routes_are_linted_with_their_conditions() {
+        let gateway = "apiVersion: gateway.networking.k8s.io/v1\nkind: Gateway\nmetadata: {name: gate, namespace: a}\n\
+            spec: {gatewayClassName: scalws, listeners: [{name: web, port: 80, protocol: HTTP}]}\n";
+        let route = "apiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {name: r, namespace: a}\n\
+            spec: {parentRefs: [{name: gate, sectionName: web}], rules: [{backendRefs: [{name: web, port: 80}]}]}\n";
+        let report = examine_texts(&[SERVICE, gateway, route]);
+        assert!(report.is_good() && report.objects[0].listeners["web"].attached_routes == 1, "{report:?}");
+        let report = examine_texts(&[SERVICE, gateway, &route.replace("sectionName: web", "sectionName: typo")]);
+        let route_status = report.objects.iter().find(|object| object.reference == "HTTPRoute/a/r").unwrap();
+        let accepted = route_status.conditions.iter().find(|condition| condition.kind == "Accepted").unwrap();
+        assert_eq!((&*accepted.reason, accepted.parent.as_deref()), ("NoMatchingParent", Some("a/gate#typo")));
+        assert!(!report.is_good());
+        let report = examine_texts(&[&gateway.replace("scalws", "another")]);
+        assert!(report.is_good() && report.objects[0].is_not_ours(), "{report:?}");
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::client::{Controller, Target};
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
 use crate::output::columns::{self, cell, styled};
 use crate::output::health::StatusExt as _;
-use crate::output::{Paint, certificates, format_duration, print_error, sanitize, show};
+use crate::output::{Paint, certificates, count, format_duration, print_error, sanitize, show};
 
 pub(super) async fn run(target: &Target, arguments: &WhyArguments) -> Result<u8> {
     let namespace = if let Target::Cluster(cluster) = target { cluster.namespace() } else { "default" };
@@ -69,6 +69,10 @@ fn render(why: &Why, wide: bool, paint: Paint) -> String {
     }
     if !why.object.addresses.is_empty() {
         head += &format!("  Address: {}\n", sanitize(&why.object.addresses.join(", ")));
+    }
+    for (name, listener) in &why.object.listeners {
+        let routes = count(usize::try_from(listener.attached_routes).unwrap_or(usize::MAX), "route");
+        head += &format!("  Listener {}: {routes}\n", sanitize(name));
     }
     let backend = |backend: &BackendStatus| {
         let endpoints = match backend.endpoints.len() {

@@ -9,7 +9,8 @@ use k8s_openapi::jiff::Timestamp;
 use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
 
 impl<'a> Explainer<'a> {
-    /// Selects the listener by scheme. The port only breaks ties, because a Service may map any port to it.
+    /// Selects the listener by scheme. The port only breaks ties, because a Service may map any port to it: the public
+    /// port is tried first, then the proxy's own, and then the scheme's default.
     pub(super) fn listener(&mut self, port: Option<u16>) -> StepResult<(ListenerName, &'a ListenerBody)> {
         let (protocol, scheme, default_port) =
             if self.request.tls { (ListenerProtocol::Tls, "https", 443) } else { (ListenerProtocol::Http, "http", 80) };
@@ -20,7 +21,10 @@ impl<'a> Explainer<'a> {
             _ => None,
         });
         let (name, body, origin) = listeners
-            .min_by_key(|(name, body, _)| body.options.public_port.unwrap_or(name.port) != port.unwrap_or(default_port))
+            .min_by_key(|(name, body, _)| {
+                let (public, wanted) = (body.options.public_port.unwrap_or(name.port), port.unwrap_or(default_port));
+                (public != wanted, name.port != wanted, public != default_port)
+            })
             .ok_or_else(|| Outcome::closed(format!("the fleet has no listener for {scheme}")))?;
         self.record(Stage::Listener, name, origin, scheme);
         Ok((name, body))
@@ -37,7 +41,8 @@ impl<'a> Explainer<'a> {
             let why = format!("the host is not served: {}", body.err().unwrap_or_default());
             return Err(if self.request.tls { Outcome::closed(why) } else { Outcome::response(503, why) });
         };
-        self.record(Stage::Host, &name.domain, origin, format!("owned by namespace {}", host.owner));
+        let what = if host.gateway_listener { "a Gateway listener, " } else { "" };
+        self.record(Stage::Host, &name.domain, origin, format!("{what}owned by namespace {}", host.owner));
         match &host.tls {
             _ if !self.request.tls => Ok(()),
             Some(HostTls::Terminate { certificates, fallback, client_auth }) => {
@@ -87,8 +92,9 @@ impl<'a> Explainer<'a> {
         };
         self.record(Stage::Tls, "client certificate", origin, detail);
         if !any_of.is_empty() {
-            self.conditions
-                .push(Condition { any_of, otherwise: Outcome::response(400, "no valid client certificate") });
+            let why = "no valid client certificate";
+            let otherwise = if auth.fail_handshake { Outcome::closed(why) } else { Outcome::response(400, why) };
+            self.conditions.push(Condition { any_of, otherwise });
         }
         if let Some(subject) = &auth.subject {
             self.record(Stage::Tls, "client subject", origin, format!("must match {subject}"));

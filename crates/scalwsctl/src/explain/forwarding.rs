@@ -2,7 +2,7 @@
 
 use config::{
     BODY_BYTES_DEFAULT, Balancing, Body, Canary, CanaryHeader, ErrorPages, ForwardAction, Kind, MemberSource,
-    ObjectRef, PoolBody, PoolName, Share, UpstreamProtocol,
+    ObjectRef, PoolBody, PoolName, Share, ShareChanges, SubjectAltName, UpstreamProtocol,
 };
 use http::header::CONTENT_LENGTH;
 use router::{CanaryDecision, CanaryRule, RequestInfo};
@@ -18,6 +18,21 @@ pub(super) struct Pool<'a> {
     pub(super) endpoints: Vec<String>,
     origin: &'a [ObjectRef],
     body: Result<&'a PoolBody, &'a str>,
+}
+
+/// A pool that may get the request, or the response that replaces it.
+struct Candidate<'a> {
+    /// From 0 to 1.
+    share: f64,
+    pool: StepResult<Pool<'a>>,
+    /// The filters of this backend.
+    changes: Option<&'a ShareChanges>,
+}
+
+impl Candidate<'_> {
+    fn response(status: u16, why: impl ToString) -> Vec<Self> {
+        vec![Candidate { share: 1.0, pool: Err(Outcome::response(status, why)), changes: None }]
+    }
 }
 
 impl Resources {
@@ -50,8 +65,13 @@ impl Pool<'_> {
             None => String::new(),
             Some(tls) if tls.insecure_skip_verify => ", TLS NOT verified".to_owned(),
             Some(tls) => {
-                let issuer = if tls.ca_bundle.is_some() { "the CA in proxy-ssl-secret" } else { "a public CA" };
-                format!(", TLS: requires a certificate for {} from {issuer}", tls.server_name)
+                let issuer = if tls.ca_bundle.is_some() { "the configured CA" } else { "a public CA" };
+                let names = tls.subject_alt_names.iter().map(|(SubjectAltName::Dns(it) | SubjectAltName::Uri(it))| it);
+                let names = names.cloned().reduce(|all, name| format!("{all} or {name}"));
+                format!(
+                    ", TLS: requires a certificate for {} from {issuer}",
+                    names.as_ref().unwrap_or(&tls.server_name)
+                )
             }
         };
         format!("{members}{}{tls}", if body.protocol == UpstreamProtocol::H2 { ", HTTP/2" } else { "" })
@@ -71,10 +91,11 @@ impl Pool<'_> {
 
 impl<'a> Explainer<'a> {
     /// `covered` is the length of the matched path prefix in bytes.
-    pub(super) fn forward(&mut self, action: &ForwardAction, info: &RequestInfo<'_>, covered: usize) -> Vec<Branch> {
+    pub(super) fn forward(&mut self, action: &'a ForwardAction, info: &RequestInfo<'_>, covered: usize) -> Vec<Branch> {
         let candidates = self.candidates(action, info);
-        if let Some(mirror) = &action.options.mirror {
-            self.pool(Stage::Mirror, &mirror.pool, "receives an asynchronous copy");
+        for mirror in &action.options.mirrors {
+            let part = mirror.fraction.map(|(some, all)| format!(" of {some} in {all} requests")).unwrap_or_default();
+            self.pool(Stage::Mirror, &mirror.pool, &format!("receives an asynchronous copy{part}"));
         }
         let pages = action
             .options
@@ -82,11 +103,16 @@ impl<'a> Explainer<'a> {
             .as_deref()
             .map(|it| (it, self.pool(Stage::Errors, &it.pool, &describe_error_pages(it))));
         let pages = pages.filter(|(_, pool)| !pool.endpoints.is_empty());
-        let (host, target) = match upstream(action, info, covered) {
-            Ok(sent) => sent,
-            Err(own) => return own.always(),
-        };
-        let outcome = |candidate: StepResult<Pool<'_>>| {
+        if let Err(own) = upstream(action, None, info, covered)
+            && action.options.share_changes.is_empty()
+        {
+            return own.always();
+        }
+        let outcome = |candidate: StepResult<Pool<'_>>, changes| {
+            let (host, target) = match upstream(action, changes, info, covered) {
+                Ok(sent) => sent,
+                Err(own) => return own,
+            };
             let body = check_body_size(action, info);
             let is_empty = matches!(candidate, Err(Outcome::Response { status: 503, .. }));
             if let Some((_, pool)) = pages.as_ref().filter(|(pages, _)| pages.when_empty && is_empty) {
@@ -102,11 +128,11 @@ impl<'a> Explainer<'a> {
                 (Err(own), _) => own,
             }
         };
-        candidates.into_iter().map(|(share, candidate)| Branch { share, outcome: outcome(candidate) }).collect()
+        let branch = |Candidate { share, pool, changes }| Branch { share, outcome: outcome(pool, changes) };
+        candidates.into_iter().map(branch).collect()
     }
 
-    /// Returns each candidate pool, or the response that replaces it, with its share from 0 to 1.
-    fn candidates(&mut self, action: &ForwardAction, info: &RequestInfo<'_>) -> Vec<(f64, StepResult<Pool<'a>>)> {
+    fn candidates(&mut self, action: &'a ForwardAction, info: &RequestInfo<'_>) -> Vec<Candidate<'a>> {
         let mut candidates = self.shares(action);
         let Some(canary) = &action.options.canary else { return candidates };
         self.record(Stage::Canary, "rule", &self.canaries.clone(), rule(canary));
@@ -118,26 +144,26 @@ impl<'a> Explainer<'a> {
             Ok(CanaryDecision::Main) => 0.0,
             Ok(CanaryDecision::Canary) => 1.0,
             Ok(CanaryDecision::Weighted { weight, total }) => f64::from(weight) / f64::from(total),
-            Err(why) => return vec![(1.0, Err(Outcome::response(503, why)))],
+            Err(why) => return Candidate::response(503, why),
         };
-        candidates.iter_mut().for_each(|(share, _)| *share *= 1.0 - canary_share);
-        candidates.push((canary_share, Ok(pool)));
+        candidates.iter_mut().for_each(|candidate| candidate.share *= 1.0 - canary_share);
+        candidates.push(Candidate { share: canary_share, pool: Ok(pool), changes: None });
         let in_session = [&action.options.balancing, &canary.balancing].into_iter().any(
             |balancing| matches!(balancing, Balancing::Cookie(cookie) if info.cookies(&cookie.name).next().is_some()),
         );
         if in_session && !canary.rule.ignore_affinity {
             self.record(Stage::Canary, "session", &[], "the affinity cookie overrides the weights");
         } else {
-            candidates.retain(|(share, _)| *share > 0.0);
+            candidates.retain(|candidate| candidate.share > 0.0);
         }
         candidates
     }
 
-    fn shares(&mut self, action: &ForwardAction) -> Vec<(f64, StepResult<Pool<'a>>)> {
+    fn shares(&mut self, action: &'a ForwardAction) -> Vec<Candidate<'a>> {
         let weight = |(Share::Pool { weight, .. } | Share::Status { weight, .. }): &Share| f64::from(*weight);
         let total: f64 = action.shares.iter().map(weight).sum();
         if total <= 0.0 {
-            return vec![(1.0, Err(Outcome::response(500, "all backends have weight 0")))];
+            return Candidate::response(500, "all backends have weight 0");
         }
         let mut candidate = |share: &Share| match share {
             Share::Status { status, .. } => Err(Outcome::response(*status, "the route has no usable backend")),
@@ -146,11 +172,10 @@ impl<'a> Explainer<'a> {
                 pool => Ok(pool),
             },
         };
-        action
-            .shares
-            .iter()
-            .filter(|share| weight(share) > 0.0)
-            .map(|share| (weight(share) / total, candidate(share)))
+        let shares = action.shares.iter().enumerate().filter(|(_, share)| weight(share) > 0.0);
+        let changes = |at| action.options.share_changes.get(at);
+        shares
+            .map(|(at, it)| Candidate { share: weight(it) / total, pool: candidate(it), changes: changes(at) })
             .collect()
     }
 
@@ -173,16 +198,22 @@ fn check_body_size(action: &ForwardAction, info: &RequestInfo<'_>) -> StepResult
 }
 
 /// Returns the upstream Host header and request target.
-fn upstream(action: &ForwardAction, info: &RequestInfo<'_>, covered: usize) -> StepResult<(String, String)> {
+fn upstream(
+    action: &ForwardAction,
+    changes: Option<&ShareChanges>,
+    info: &RequestInfo<'_>,
+    covered: usize,
+) -> StepResult<(String, String)> {
     let options = &action.options;
-    let target = router::upstream_target(action.path.as_ref(), options.query.as_ref(), info, covered)
+    let path = changes.and_then(|it| it.path.as_ref()).or(action.path.as_ref());
+    let target = router::upstream_target(path, options.query.as_ref(), info, covered)
         .map_err(|why| Outcome::response(400, format!("after the rewrite: {why}")))?;
     let computed = options.computed_headers.iter().rfind(|(name, _)| name == "host").map(|(_, host)| info.text(host));
     let computed = computed.filter(|host| !host.is_empty());
     if let Some(Err(why)) = computed.as_deref().map(router::authority) {
         return Err(Outcome::response(400, format!("invalid upstream Host: {why}")));
     }
-    let host = computed.or_else(|| action.host.clone());
+    let host = computed.or_else(|| changes.and_then(|it| it.host.clone())).or_else(|| action.host.clone());
     Ok((host.unwrap_or_else(|| info.authority.to_owned()), target.unwrap_or_else(|| info.target.to_owned())))
 }
 
@@ -191,7 +222,7 @@ fn balancing(balancing: &Balancing) -> String {
         Balancing::LeastLoaded => String::new(),
         Balancing::RoundRobin => "round robin".to_owned(),
         Balancing::Hash(_) => "consistent hashing".to_owned(),
-        Balancing::Cookie(cookie) => format!("affinity by cookie {}", cookie.name),
+        Balancing::Cookie(it) => format!("affinity by {} {}", if it.in_header { "header" } else { "cookie" }, it.name),
     }
 }
 

@@ -76,8 +76,13 @@ impl Explainer<'_> {
         let client = self.client(listener, body);
         let router = self.resources.router(&host);
         let table = router.find_host(listener, &host);
-        self.connect(body, table.map(|table| table.name()))?;
-        if router::is_health_check(target.split('?').next().unwrap_or_default(), || table.map(|table| table.name())) {
+        self.connect(body, table.as_ref().map(|table| table.name()))?;
+        let written = target.split('?').next().unwrap_or_default();
+        if router::is_health_check(&host, written, table.as_ref(), |table| {
+            let (_, host) = self.resources.get(config::Kind::Host, table.name().to_name());
+            matches!(host, Ok(config::Body::Host(host)) if host.gateway_listener)
+                && matches!(self.find(table, written), Ok(Some(_)))
+        }) {
             self.conditions.clear();
             return Err(Outcome::response(200, "the proxy responds to health checks on unclaimed hosts"));
         }
@@ -85,7 +90,7 @@ impl Explainer<'_> {
         let path = self.request.path().inspect_err(|_| self.conditions.clear())?;
         let table =
             table.ok_or_else(|| Outcome::response(404, format!("no object of this fleet has the host {host}")))?;
-        let (found, route) = self.route(table, &path)?;
+        let (found, route) = self.route(&table, &host, &path)?;
         let (https, captures) = (client.https, found.captures.as_ref());
         let info = RequestInfo {
             client: client.address,

@@ -59,6 +59,11 @@ impl<'a> Explainer<'a> {
         body.allow.as_ref().map(|allow| self.is_listed("allow list", origin, allow, client))
     }
 
+    /// Returns whether the address alone decides that the client is denied.
+    fn excludes(&mut self, policy: Policy<'_>, client: IpAddr) -> bool {
+        self.allows(policy, client) == Some(false) && !has_choice(policy.body)
+    }
+
     fn is_listed(&mut self, list: &str, origin: &[ObjectRef], networks: &[Network], client: IpAddr) -> bool {
         let found = networks.iter().find(|network| Networks::new(std::slice::from_ref(network)).contains(client));
         let detail = match (found, networks) {
@@ -85,15 +90,19 @@ impl<'a> Explainer<'a> {
 
     /// Applies the first policy that configures CORS.
     fn cors(&mut self, policies: &[Policy<'_>], info: &RequestInfo<'_>) -> StepResult {
-        let Some((origin, rule)) = policies.iter().find_map(|it| Some((it.origin, it.body.cors.as_ref()?))) else {
+        let mut all = policies.iter().enumerate();
+        let Some((at, origin, rule)) = all.find_map(|(at, it)| Some((at, it.origin, it.body.cors.as_ref()?))) else {
             return Ok(());
         };
-        let detail = match cors::allowed_origin(&rule.origins, info.headers) {
+        let detail = match cors::allowed_origin(rule, info.headers) {
             Some(allowed) => format!("the response allows origin {}", allowed.to_str().unwrap_or_default()),
             None => format!("no CORS headers, because Origin is not one of {}", rule.origins.join(", ")),
         };
         self.record(Stage::Policy, "CORS", origin, detail);
-        if cors::is_preflight(&rule.origins, info.method, info.headers) {
+        if cors::is_preflight(rule, info.method, info.headers) {
+            if rule.gateway_api && policies[..at].iter().any(|it| self.excludes(*it, info.client)) {
+                return Err(Outcome::response(403, format!("{} is not on an allow list", info.client)));
+            }
             return Err(Outcome::response(204, "a CORS preflight, which needs no credentials"));
         }
         Ok(())
@@ -101,7 +110,7 @@ impl<'a> Explainer<'a> {
 
     fn access(&mut self, policy: Policy<'_>, info: &RequestInfo<'_>) -> StepResult {
         let Policy { origin, body } = policy;
-        let has_choice = body.satisfy == Satisfy::Any && (body.basic.is_some() || body.external.is_some());
+        let has_choice = has_choice(body);
         match (self.allows(policy, info.client), has_choice) {
             (Some(false), false) => {
                 return Err(Outcome::response(403, format!("{} is not on an allow list", info.client)));
@@ -143,12 +152,9 @@ impl<'a> Explainer<'a> {
     ) -> StepResult<Condition> {
         let pool = external.pool.as_ref().map(|pool| self.resources.pool(pool));
         let service = pool.as_ref().map_or("a route of this host", |pool| &pool.name);
-        self.record(
-            Stage::Policy,
-            "external auth",
-            origin,
-            format!("calls {service}; a 403 is forwarded and a failure returns 500"),
-        );
+        let denial = if external.ext_authz.is_some() { "its denial" } else { "a 403" };
+        let detail = format!("calls {service}; {denial} is forwarded and a failure returns 500");
+        self.record(Stage::Policy, "external auth", origin, detail);
         if let Some(pool) = pool.filter(|pool| pool.endpoints.is_empty()) {
             return Err(Outcome::response(500, format!("the authentication service {}", pool.unavailable_reason())));
         }
@@ -158,4 +164,9 @@ impl<'a> Explainer<'a> {
         };
         Ok(Condition { any_of: vec![Need::Approval], otherwise })
     }
+}
+
+/// Returns whether credentials can replace an address on the allow list.
+fn has_choice(body: &PolicyBody) -> bool {
+    body.satisfy == Satisfy::Any && (body.basic.is_some() || body.external.is_some())
 }

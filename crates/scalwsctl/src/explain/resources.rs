@@ -48,10 +48,13 @@ impl Resources {
         Ok(resources)
     }
 
-    /// Returns whether a host other than the catch-all matches the lowercase `name`.
+    /// Returns whether a host other than the catch-all, or the hostname of a route, matches the lowercase `name`.
     pub fn has_host(&self, name: &str) -> bool {
         let covers = |domain: &Domain| !domain.is_any() && domain.covers(name);
-        self.all().any(|loaded| matches!(&loaded.name, TypedName::Host(host) if covers(&host.domain)))
+        self.all().any(|loaded| match (&loaded.name, &loaded.claims) {
+            (TypedName::Host(host), _) => covers(&host.domain),
+            (_, claims) => claims.iter().flat_map(|claims| &claims.hostname).any(covers),
+        })
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Loaded> {

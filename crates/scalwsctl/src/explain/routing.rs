@@ -1,7 +1,9 @@
 //! Explains which route matches a request and which routes it outranks.
 
-use config::{Action, Body, Claims, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName};
-use router::{Access, AccessRules, Ambiguous, Change, Found, Fragment, HostTable, Router};
+use std::cmp::Reverse;
+
+use config::{Action, Body, Claims, Domain, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName};
+use router::{Access, AccessRules, Ambiguous, Change, Found, Fragment, MatchedHost, Router};
 
 use super::{Explainer, Outcome, Stage, StepResult};
 
@@ -9,26 +11,33 @@ use super::{Explainer, Outcome, Stage, StepResult};
 const MAX_LISTED: usize = 5;
 
 impl<'a> Explainer<'a> {
-    /// `path` must be normalized.
+    /// `name` is the request's lowercase host name, and `path` must be normalized.
     pub(super) fn route<'t>(
         &mut self,
-        table: &'t HostTable<&'a Claims, ()>,
+        table: &MatchedHost<'t, &'a Claims, ()>,
+        name: &str,
         path: &str,
     ) -> StepResult<(Found<'t, &'a Claims>, &'a RouteAction)> {
         let host = table.name();
-        let matches = self.matches(host);
+        let matches = self.matches(host, name);
         let found = self.find(table, path).map_err(|why| Outcome::response(400, why))?;
         let found = found.ok_or_else(|| Outcome::response(404, no_match_message(host, path, &matches)))?;
         let winner = found.fragment.payload().matches.get(found.claim);
         for (fragment, one) in matches {
             let TypedName::Fragment(name) = &fragment.name else { continue };
+            let hostname = hostname(fragment);
             let source = std::slice::from_ref(&name.source);
             if winner.is_some_and(|winner| std::ptr::eq(winner, one)) {
-                self.record(Stage::Route, describe(one), source, "");
+                let detail = hostname.map(|hostname| format!("for the hostname {hostname}")).unwrap_or_default();
+                self.record(Stage::Route, describe(one), source, detail);
                 self.canaries = fragment.origin.iter().filter(|object| **object != name.source).cloned().collect();
             } else if self.matches_alone(host, fragment, one, path) {
                 let is_equal = winner.is_some_and(|winner| winner.key.rank == one.key.rank);
-                let why = if is_equal { "newer, or later by name" } else { "less specific" };
+                let why = match is_equal {
+                    _ if hostname != found.fragment.payload().hostname.as_ref() => "a less specific hostname",
+                    true => "newer, or later by name",
+                    false => "less specific",
+                };
                 self.record(Stage::Outranked, describe(one), source, why);
             }
         }
@@ -43,7 +52,11 @@ impl<'a> Explainer<'a> {
         }
     }
 
-    fn find<'t, F>(&self, table: &'t HostTable<F, ()>, path: &str) -> Result<Option<Found<'t, F>>, Ambiguous> {
+    pub(super) fn find<'t, F>(
+        &self,
+        table: &MatchedHost<'t, F, ()>,
+        path: &str,
+    ) -> Result<Option<Found<'t, F>>, Ambiguous> {
         let query = self.request.target.split_once('?').map(|(_, query)| query);
         let access = |fragment: &Fragment<F>, claim| self.access_of(fragment, claim);
         table.route_by_access(&self.request.method, path, &self.request.headers, query, access)
@@ -63,24 +76,38 @@ impl<'a> Explainer<'a> {
         Some(Access { to_https: route.to_https.is_some(), tls_only: route.tls_only, rules })
     }
 
-    /// Returns a host's matches and their fragments in precedence order.
-    fn matches(&self, host: &HostName) -> Vec<(&'a Loaded, &'a Match)> {
+    /// Returns a host's matches for a name, and their fragments, in precedence order.
+    fn matches(&self, host: &HostName, name: &str) -> Vec<(&'a Loaded, &'a Match)> {
         let mut matches = Vec::new();
-        for fragment in self.resources.all() {
+        for fragment in self.resources.all().filter(|it| hostname(it).is_none_or(|hostname| hostname.covers(name))) {
             let claims =
                 fragment.claims.iter().filter(|it| it.host == host.domain && it.listeners.contains(&host.listener));
             matches.extend(claims.flat_map(|claims| &claims.matches).map(|one| (fragment, one)));
         }
-        matches.sort_by_key(|(_, one)| &one.key);
+        // An exact hostname is first, then the longest wildcard, then none.
+        let width = |it: Option<&Domain>| Reverse(it.map(|it| (!it.as_str().starts_with('*'), it.as_str().len())));
+        matches.sort_by_key(|(fragment, one)| (width(hostname(fragment)), &one.key));
         matches
     }
 
     /// Returns whether `one` matches the request when considered alone.
     fn matches_alone(&self, host: &HostName, fragment: &Loaded, one: &Match, path: &str) -> bool {
-        let claims = Claims { listeners: vec![host.listener], host: host.domain.clone(), matches: vec![one.clone()] };
+        let claims = Claims {
+            listeners: vec![host.listener],
+            host: host.domain.clone(),
+            hostname: None,
+            exclusive: false,
+            matches: vec![one.clone()],
+        };
         let alone = Router::default().update([Change::Fragment(Fragment::new(fragment.id.name.clone(), claims, ()))]);
-        alone.host(host).is_some_and(|table| matches!(self.find(table, path), Ok(Some(_))))
+        alone
+            .find_host(host.listener, host.domain.as_str())
+            .is_some_and(|table| matches!(self.find(&table, path), Ok(Some(_))))
     }
+}
+
+fn hostname(fragment: &Loaded) -> Option<&Domain> {
+    fragment.claims.as_ref()?.hostname.as_ref()
 }
 
 fn no_match_message(host: &HostName, path: &str, matches: &[(&Loaded, &Match)]) -> String {

@@ -1,6 +1,6 @@
 //! Summarizes an object's conditions and Events as one health value.
 
-use status::{EventType, ObjectStatus, Served};
+use status::{ConditionStatus, EventType, ObjectStatus, Served};
 
 /// The health of an object, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,13 +39,22 @@ pub trait StatusExt {
     fn reasons(&self) -> Vec<(String, String)>;
 }
 
+fn is_failing(condition: &ConditionStatus) -> bool {
+    match condition.kind.as_str() {
+        "Accepted" | "ResolvedRefs" | "Programmed" => condition.status != "True",
+        "PartiallyInvalid" | "Conflicted" => condition.status == "True",
+        _ => false,
+    }
+}
+
 impl StatusExt for ObjectStatus {
     fn health(&self) -> Health {
         let any = |kind: &str, status: &str| self.conditions.iter().any(|c| c.kind == kind && c.status == status);
         let mut accepted = self.conditions.iter().filter(|c| c.kind == "Accepted").peekable();
         let refused = accepted.peek().is_some() && accepted.all(|c| c.status == "False");
         let mut warnings = self.events.iter().filter(|e| e.kind == EventType::Warning).peekable();
-        let warned = warnings.peek().is_some();
+        let mut of_listeners = self.listeners.values().flat_map(|listener| &listener.conditions);
+        let warned = warnings.peek().is_some() || of_listeners.any(|c| c.kind != "Programmed" && is_failing(c));
         // Quarantine disables one resource; `served` shows whether anything else of the object remains.
         let disabled = self.served == Some(Served::Refused) && self.events.iter().any(|e| e.reason == "Quarantined");
         if refused || disabled || warnings.any(|e| matches!(e.reason.as_str(), "Rejected" | "Refused" | "Invalid")) {
@@ -70,16 +79,20 @@ impl StatusExt for ObjectStatus {
 
     fn reasons(&self) -> Vec<(String, String)> {
         let mut out: Vec<(String, String)> = Vec::new();
-        let warnings = self.events.iter().filter(|e| e.kind == EventType::Warning).map(|e| (&e.reason, &e.message));
-        let wrong = self.conditions.iter().filter(|c| match c.kind.as_str() {
-            "Accepted" | "ResolvedRefs" | "Programmed" => c.status != "True",
-            "PartiallyInvalid" | "Conflicted" => c.status == "True",
-            _ => false,
+        let warnings = self.events.iter().filter(|e| e.kind == EventType::Warning);
+        let mut pairs: Vec<_> = warnings.map(|e| (e.reason.clone(), e.message.clone())).collect();
+        let own = self.conditions.iter().map(|c| (c.parent.as_ref().map(|parent| format!("at {parent}: ")), c));
+        let of_listeners = self.listeners.iter().flat_map(|(name, listener)| {
+            listener.conditions.iter().map(move |c| (Some(format!("listener {name}: ")), c))
         });
-        let mut pairs: Vec<_> = warnings.chain(wrong.map(|c| (&c.reason, &c.message))).collect();
+        for (place, c) in own.chain(of_listeners).filter(|(_, c)| is_failing(c)) {
+            // An Event or another condition may already have this message.
+            if c.message.is_empty() || !pairs.iter().any(|(_, message)| message.contains(&c.message)) {
+                pairs.push((c.reason.clone(), place.unwrap_or_default() + &c.message));
+            }
+        }
         pairs.sort_by_key(|(reason, _)| !matches!(reason.as_str(), "Rejected" | "Refused" | "Invalid"));
-        for (reason, message) in pairs {
-            let pair = (reason.clone(), message.clone());
+        for pair in pairs {
             if !out.contains(&pair) {
                 out.push(pair);
             }
@@ -91,8 +104,8 @@ impl StatusExt for ObjectStatus {
             let others = if others > 0 { format!(" and {others} more") } else { String::new() };
             out.push(("Lagging".to_owned(), format!("not live on {}{others}", named.join(", "))));
         }
-        if self.is_not_ours() {
-            let message = "its class does not belong to this controller";
+        if self.is_not_ours() || self.not_ours.is_some() {
+            let message = self.not_ours.as_deref().unwrap_or("its class does not belong to this controller");
             out.push(("NotOurs".to_owned(), message.to_owned()));
         }
         out
@@ -135,6 +148,19 @@ mod tests {
         for (json, health) in cases {
             assert_eq!(object(json).health(), health, "{json}");
         }
+    }
+
+    #[test]
+    fn reasons_name_the_parent_or_listener() {
+        let seen = object(
+            r#"{"conditions":[{"type":"Accepted","status":"True"},
+                  {"type":"ResolvedRefs","status":"False","reason":"A","message":"gone","parent":"a/b"}],
+                "listeners":{"web":{"conditions":[{"type":"Conflicted","status":"True","reason":"B","message":"taken"},
+                  {"type":"Programmed","status":"False","reason":"Invalid","message":"taken"}]}}}"#,
+        );
+        let reasons: Vec<String> = seen.reasons().into_iter().map(|(r, m)| format!("{r} {m}")).collect();
+        assert_eq!(reasons, ["A at a/b: gone", "B listener web: taken"]);
+        assert_eq!(ObjectStatus { conditions: Vec::new(), ..seen }.health(), Health::Degraded);
     }
 
     #[test]

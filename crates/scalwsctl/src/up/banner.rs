@@ -4,7 +4,7 @@ use std::path::Path;
 
 use status::{Document, Excerpts};
 use translate::Object;
-use translate::objects::{Backend, Ingress};
+use translate::objects::{Backend, GatewayObject, GatewayObjectSpec, Ingress};
 
 use super::plan::Plan;
 use crate::client::Controller;
@@ -19,11 +19,15 @@ const MAX_FILES: usize = 1000;
 /// How many requests are suggested.
 const REQUESTS: usize = 3;
 
-/// One path of one Ingress.
+/// One path of one Ingress or HTTPRoute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Row {
-    ingress: String,
+    kind: &'static str,
+    /// `namespace/name`.
+    object: String,
     tls: bool,
+    /// The port of a Gateway's listener, unless it stands for `--http` or `--https`.
+    port: Option<u16>,
     host: String,
     path: String,
     backend: String,
@@ -39,7 +43,7 @@ pub async fn print(plan: &Plan, controller: &mut Controller) {
     let objects = status.map(|document| document.objects).unwrap_or_default();
     let with = |health| objects.iter().filter(move |object| object.health() == health);
     for row in rows.iter_mut().flatten().take(MAX_ROWS) {
-        let reference = format!("Ingress/{}", row.ingress);
+        let reference = format!("{}/{}", row.kind, row.object);
         if with(Health::Refused).any(|object| object.reference == reference) {
             row.backend = "refused".to_owned();
         } else {
@@ -51,8 +55,8 @@ pub async fn print(plan: &Plan, controller: &mut Controller) {
     plan.log.print(banner(plan, rows.as_deref(), problems.as_deref()));
 }
 
-/// Returns whether the row's example request matches a route of `ingress` and is not rejected.
-async fn works(row: &Row, ingress: &str, controller: &mut Controller) -> anyhow::Result<bool> {
+/// Returns whether the row's example request matches a route of `object` and is not rejected.
+async fn works(row: &Row, object: &str, controller: &mut Controller) -> anyhow::Result<bool> {
     let host = example_host(row);
     let excerpts: Excerpts = controller.get(&format!("/v1/hosts/{host}")).await?.read()?;
     let Some(fleet) = excerpts.fleets.iter().find(|fleet| !fleet.agents.is_empty()) else { return Ok(false) };
@@ -60,26 +64,29 @@ async fn works(row: &Row, ingress: &str, controller: &mut Controller) -> anyhow:
         peer: [127, 0, 0, 1].into(),
         tls: row.tls,
         method: "GET".to_owned(),
-        authority: host,
+        authority: row.port.map_or(host.clone(), |port| format!("{host}:{port}")),
         target: row.path.clone(),
         headers: http::HeaderMap::new(),
     };
     let explanation = explain(&Resources::of_excerpt(fleet)?, &request);
-    Ok(explanation.steps.iter().any(|step| step.stage == Stage::Route && step.from == [ingress])
+    Ok(explanation.steps.iter().any(|step| step.stage == Stage::Route && step.from == [object])
         && !explanation.outcomes.iter().any(|branch| branch.outcome.is_error()))
 }
 
-/// Returns the paths of every Ingress, or `None` if there are too many files.
+/// Returns the paths of every Ingress and HTTPRoute, or `None` if there are too many files.
 fn rows(directory: &Path) -> Option<Vec<Row>> {
     if manifests::count_files(directory) > MAX_FILES {
         return None;
     }
     let directory = manifests::read(directory).unwrap_or_default();
+    let gateway_api =
+        || directory.objects().filter_map(|object| if let Object::Gateway(it) = &**object { Some(it) } else { None });
+    let parents: Vec<_> = gateway_api().filter(|object| object.parents().is_none()).collect();
     let ingresses = directory.objects().filter_map(|object| match &**object {
         Object::Ingress(ingress) => Some(ingress),
         _ => None,
     });
-    Some(ingresses.flat_map(rows_of).collect())
+    Some(ingresses.flat_map(rows_of).chain(gateway_api().flat_map(|route| rows_of_route(route, &parents))).collect())
 }
 
 fn banner(plan: &Plan, rows: Option<&[Row]>, problems: Option<&str>) -> String {
@@ -98,7 +105,7 @@ fn banner(plan: &Plan, rows: Option<&[Row]>, problems: Option<&str>) -> String {
     }
     match rows {
         None => out.push_str("\n(Too many files to list.)\n"),
-        Some([]) => out.push_str("\nThe directory contains no Ingress yet.\n"),
+        Some([]) => out.push_str("\nThe directory contains no Ingress or HTTPRoute yet.\n"),
         Some(rows) => {
             out.push('\n');
             out.push_str(&table(plan, rows));
@@ -124,7 +131,8 @@ fn table(plan: &Plan, rows: &[Row]) -> String {
     let width = urls[..shown].iter().map(|u| u.chars().count()).max().unwrap_or(0);
     let mut out = String::new();
     for (row, url) in rows.iter().zip(&urls).take(MAX_ROWS) {
-        out.push_str(&format!("  {url:width$}  ->  {}  ({})\n", row.backend, row.ingress));
+        let kind = if row.kind == "Ingress" { String::new() } else { format!("{} ", row.kind) };
+        out.push_str(&format!("  {url:width$}  ->  {}  ({kind}{})\n", row.backend, row.object));
     }
     if rows.len() > MAX_ROWS {
         out.push_str(&format!("  ... and {} more\n", rows.len() - MAX_ROWS));
@@ -134,19 +142,23 @@ fn table(plan: &Plan, rows: &[Row]) -> String {
 
 fn origin(plan: &Plan, row: &Row, host: &str) -> String {
     let host = if host.is_empty() { "*" } else { host };
-    match (row.tls, plan.https, plan.http) {
-        (true, 443, _) => format!("https://{host}"),
-        (true, port, _) => format!("https://{host}:{port}"),
-        (false, _, 80) => format!("http://{host}"),
-        (false, _, port) => format!("http://{host}:{port}"),
+    match (row.tls, port(plan, row)) {
+        (true, 443) => format!("https://{host}"),
+        (true, port) => format!("https://{host}:{port}"),
+        (false, 80) => format!("http://{host}"),
+        (false, port) => format!("http://{host}:{port}"),
     }
 }
 
-/// Returns curl commands for working paths, preferring different Ingresses.
+fn port(plan: &Plan, row: &Row) -> u16 {
+    row.port.unwrap_or(if row.tls { plan.https } else { plan.http })
+}
+
+/// Returns curl commands for working paths, preferring different objects.
 fn requests(plan: &Plan, rows: &[Row]) -> Vec<String> {
     let mut chosen: Vec<&Row> = Vec::new();
     for row in rows.iter().filter(|row| row.works) {
-        if chosen.len() < REQUESTS && !chosen.iter().any(|c| c.ingress == row.ingress) {
+        if chosen.len() < REQUESTS && !chosen.iter().any(|c| c.object == row.object) {
             chosen.push(row);
         }
     }
@@ -168,7 +180,7 @@ fn example_host(row: &Row) -> String {
 
 fn request(plan: &Plan, row: &Row) -> String {
     let host = example_host(row);
-    let port = if row.tls { plan.https } else { plan.http };
+    let port = port(plan, row);
     let url = shell_quote(&format!("{}{}", origin(plan, row, &host), row.path));
     let insecure = if row.tls { "-k " } else { "" };
     if host == "localhost" {
@@ -191,7 +203,9 @@ fn rows_of(ingress: &Ingress) -> Vec<Row> {
     let name = ingress.metadata.key.to_string();
     let secured: Vec<&str> = ingress.spec.tls.iter().flat_map(|tls| &tls.hosts).map(String::as_str).collect();
     let row = |host: &str, path: &str, backend: &Backend| Row {
-        ingress: sanitize(&name),
+        kind: "Ingress",
+        object: sanitize(&name),
+        port: None,
         tls: secured.iter().any(|s| covers(s, host)),
         host: sanitize(host),
         path: sanitize(path),
@@ -207,6 +221,50 @@ fn rows_of(ingress: &Ingress) -> Vec<Row> {
     }
     out.extend(ingress.spec.default_backend.iter().map(|backend| row("", "/", backend)));
     out
+}
+
+/// Returns a row per hostname and match of an HTTPRoute, on the first listener that it may attach to, preferring HTTPS.
+fn rows_of_route(route: &GatewayObject, parents: &[&GatewayObject]) -> Vec<Row> {
+    let GatewayObjectSpec::HttpRoute(spec) = &route.spec else { return Vec::new() };
+    let own = route.metadata.namespace();
+    let mut listeners = Vec::new();
+    for reference in &spec.parent_refs {
+        let kind = reference.kind.as_deref().unwrap_or("Gateway");
+        let key = translate::NamespacedName::new(reference.namespace.as_deref().unwrap_or(own), &reference.name);
+        let parent = parents.iter().find(|it| it.kind() == kind && it.metadata.key == key);
+        let all = match parent.map(|parent| &parent.spec) {
+            Some(GatewayObjectSpec::Gateway(parent)) => &parent.listeners,
+            Some(GatewayObjectSpec::ListenerSet(parent)) => &parent.listeners,
+            _ => continue,
+        };
+        let named = all.iter().filter(|it| reference.section_name.as_ref().is_none_or(|name| *name == it.name));
+        listeners.extend(named.filter(|it| reference.port.is_none_or(|port| port == it.port)));
+    }
+    listeners.sort_by_key(|listener| listener.protocol != "HTTPS");
+    let of_listener = listeners.first().map(|listener| listener.hostname.clone().unwrap_or_default());
+    let mut rows = Vec::new();
+    for host in spec.hostnames.iter().chain(of_listener.iter().filter(|_| spec.hostnames.is_empty())) {
+        let admits = |name: &String| name == host || name.strip_prefix('*').is_some_and(|rest| host.ends_with(rest));
+        let Some(listener) = listeners.iter().find(|it| it.hostname.as_ref().is_none_or(admits)) else { continue };
+        for rule in spec.rules.iter().flatten() {
+            let backends = rule.backend_refs.iter().map(|it| {
+                format!("{}/{}:{}", it.namespace.as_deref().unwrap_or(own), it.name, it.port.unwrap_or_default())
+            });
+            let backend = backends.reduce(|all, one| format!("{all}, {one}"));
+            let paths = rule.matches.iter().map(|it| it.path.as_ref().and_then(|path| path.value.as_deref()));
+            rows.extend(paths.chain(rule.matches.is_empty().then_some(None)).map(|path| Row {
+                kind: route.kind(),
+                object: sanitize(&route.metadata.key.to_string()),
+                tls: listener.protocol == "HTTPS",
+                port: Some(listener.port).filter(|port| ![80, 443].contains(port)),
+                host: sanitize(host),
+                path: sanitize(path.unwrap_or("/")),
+                backend: sanitize(backend.as_deref().unwrap_or("(no Service)")),
+                works: false,
+            }));
+        }
+    }
+    rows
 }
 
 fn covers(pattern: &str, host: &str) -> bool {
@@ -285,6 +343,28 @@ mod tests {
         ] {
             assert!(text.contains(wanted), "{wanted:?} is not in {text}");
         }
+    }
+
+    #[test]
+    fn a_route_is_listed_on_the_port_of_its_listener() {
+        let listeners = json!([
+            { "name": "a", "port": 443, "protocol": "HTTPS", "hostname": "*.example.com" },
+            { "name": "b", "port": 9000, "protocol": "HTTP" },
+        ]);
+        let rules = json!([{ "backendRefs": [{ "name": "web", "port": 80 }] }]);
+        let route =
+            json!({ "parentRefs": [{ "name": "x" }], "hostnames": ["a.example.com", "b.test"], "rules": rules });
+        let gateway = json!({ "gatewayClassName": "scalws", "listeners": listeners });
+        let [gateway, route] = [("Gateway", gateway), ("HTTPRoute", route)].map(|(kind, spec)| {
+            let version = "gateway.networking.k8s.io/v1";
+            let object = json!({ "apiVersion": version, "kind": kind, "metadata": { "name": "x" }, "spec": spec });
+            let Ok(Object::Gateway(object)) = Object::from_value(object) else { panic!("invalid {kind}") };
+            object
+        });
+        let wanted = "  https://a.example.com:8443/  ->  default/web:80  (HTTPRoute default/x)
+  http://b.test:9000/          ->  default/web:80  (HTTPRoute default/x)
+";
+        assert_eq!(table(&plan(), &rows_of_route(&route, &[&gateway])), wanted);
     }
 
     #[test]

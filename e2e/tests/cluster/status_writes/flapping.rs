@@ -85,7 +85,7 @@ fn gateways_are_shared(fixture: &mut AuditFixture) -> Result<()> {
     let [gateways, routes] = ["gateways", "httproutes"].map(|kind| format!("{GATEWAY_API}/namespaces/team/{kind}"));
     let (gateway, route) = (format!("{gateways}/ours"), format!("{routes}/shared"));
     for name in ["ours", "foreign"] {
-        let listeners = json!([{ "name": "http", "port": 80, "protocol": "HTTP" }]);
+        let listeners = json!([{ "name": "http", "port": 80, "protocol": "HTTP", "hostname": "gate.test" }]);
         let spec = json!({ "gatewayClassName": name, "listeners": listeners });
         fixture.create(&gateways, &object("Gateway", name, spec))?;
     }
@@ -100,22 +100,24 @@ fn gateways_are_shared(fixture: &mut AuditFixture) -> Result<()> {
         let class = object("GatewayClass", name, json!({ "controllerName": controller }));
         fixture.create(&format!("{GATEWAY_API}/gatewayclasses"), &class)?;
     }
-    fixture.until_field(&gateway, "/status/conditions/1/reason", "NotSupportedYet")?;
+    fixture.until_field(&gateway, "/status/listeners/0/attachedRoutes", 1)?;
+    fixture.until_field(&gateway, "/status/conditions/1/reason", "Accepted")?;
+    fixture.until_field(&gateway, "/status/conditions/2/reason", "Programmed")?;
+    fixture.until_field(&gateway, "/status/addresses", json!([{ "type": "IPAddress", "value": ADDRESS }]))?;
     fixture.until_field(&gateway, "/status/conditions/0", foreign_condition())?;
     fixture.until_field(&route, "/status/parents/1/parentRef/name", "ours")?;
-    fixture.until_field(&route, "/status/parents/1/conditions/0/reason", "NotSupportedYet")?;
+    fixture.until_field(&route, "/status/parents/1/conditions/0/reason", "Accepted")?;
     fixture.patch(&route, &json!({ "spec": { "parentRefs": [{ "name": "foreign" }] } }))?;
     fixture.until_field(&route, "/status/parents", [entry])
 }
 
-/// Only the Gateway of our class counts as not served.
+/// Only the Gateway of our class counts.
 fn wait_judges_only_ours(fixture: &mut AuditFixture) -> Result<()> {
     let leader = fixture.leader()?;
     let socket = fixture.replicas[leader].socket().display().to_string();
     let output = scalwsctl(["wait", "gateway", "httproute", "--socket", &socket, "-o", "json"])?;
     let response: status::WaitResponse = serde_json::from_slice(&output.stdout).with_context(|| stderr(&output))?;
-    let named: Vec<_> = response.troubles.iter().map(|object| &object.reference).collect();
-    ensure!(named == ["Gateway/team/ours"], "{response:?}");
+    ensure!((response.objects, response.unserved) == (1, 0), "{response:?}");
     Ok(())
 }
 
@@ -141,11 +143,12 @@ fn flapping_causes_bounded_writes_and_foreign_fields_survive() -> Result<()> {
     fixture.until_field(FLEET, "/status/conditions/1/type", "Accepted")?;
     fixture.until_field(FLEET, "/status/conditions/0", foreign_condition())?;
     ensure!(fixture.asked("foreign")?.count() == 0, "an object of another controller was written to");
+    // The Gateway is written with its route and without it, and once more if the agents have not acknowledged it yet.
     for (name, what, expected) in
-        [("leaves", STATUS, 2), ("ours", "gateways/status", 1), ("shared", "httproutes/status", 2)]
+        [("leaves", STATUS, 2..=2), ("ours", "gateways/status", 2..=3), ("shared", "httproutes/status", 2..=2)]
     {
         let writes = fixture.asked(name)?.filter(|entry| entry.what == what && entry.code < 300).count();
-        ensure!(writes == expected, "{writes} times {what} of {name} instead of {expected}");
+        ensure!(expected.contains(&writes), "{writes} times {what} of {name} instead of {expected:?}");
     }
     let refused: Vec<_> = fixture.asked("")?.filter(|entry| entry.code >= 300 && entry.code != 409).collect();
     ensure!(refused.is_empty(), "{refused:#?}");

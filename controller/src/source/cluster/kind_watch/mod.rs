@@ -187,7 +187,8 @@ impl<T: Watched> KindWatch<T> {
         self.wanted = Some((self.last_id, request));
     }
 
-    fn list(&mut self, moment: Moment) {
+    /// Starts a list, which supersedes any request or delay.
+    pub(super) fn list(&mut self, moment: Moment) {
         let streaming = self.streaming == Streaming::Yes;
         self.phase = Phase::Listing { streaming };
         self.verification = None;

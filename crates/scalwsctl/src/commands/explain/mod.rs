@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 use http::{HeaderMap, Method, StatusCode};
 use manifests::display_path;
 use serde::Serialize;
-use status::{AgentLiveness, EventType, Excerpts, ObjectStatus, Why};
+use status::{AgentLiveness, Excerpts, ObjectStatus, Why};
 use translate::Settings;
 
 use super::{lint, run_with_target};
@@ -16,6 +16,7 @@ use crate::cli::ExplainArguments;
 use crate::client::{Controller, Target};
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
 use crate::explain::{Explanation, Request, Resources, Stage, explain};
+use crate::output::health::StatusExt as _;
 use crate::output::{print_error, sanitize, show};
 
 /// The command's output.
@@ -134,13 +135,11 @@ impl Report {
         last.map(|step| step.from.clone()).unwrap_or_default()
     }
 
-    fn add_warnings(&mut self, ObjectStatus { reference, events, .. }: ObjectStatus) {
-        let warnings = events.into_iter().filter(|event| event.kind == EventType::Warning);
-        self.warnings.extend(warnings.map(|it| Warning {
-            object: reference.clone(),
-            reason: it.reason,
-            message: it.message,
-        }));
+    fn add_warnings(&mut self, status: ObjectStatus) {
+        let object = status.reference.clone();
+        // The report has its own list of lagging proxies.
+        let reasons = ObjectStatus { liveness: None, ..status }.reasons().into_iter();
+        self.warnings.extend(reasons.map(|(reason, message)| Warning { object: object.clone(), reason, message }));
     }
 
     /// Prints the report and returns the exit code.

@@ -1,0 +1,197 @@
+//! Completes the conditions of Gateway API objects with what the proxies acknowledged.
+//!
+//! `Programmed` becomes true once all ready proxies serve the listeners. It stays true for that generation unless a
+//! proxy fails to serve them, so that new pods and failover do not reset it. The status on the API server is that memory.
+
+use serde_json::Value;
+use translate::{Condition, Draft, FleetName, GatewayStatus, ListenerDraft, ObjectId, ParentDraft, Served};
+
+use super::Report;
+use super::liveness::NotApplied;
+use crate::fleets::Fleets;
+
+/// The condition that reports rejections and lagging proxies. It is absent while there are none.
+pub(crate) const APPLIED: &str = "scalws.io/Applied";
+const PROGRAMMED: &str = "Programmed";
+
+/// The inputs of a status that are not in the report.
+pub(crate) struct StatusContext<'a> {
+    pub(crate) desired: &'a Fleets,
+    pub(crate) now_us: u64,
+    /// The object's status on the API server, or null.
+    pub(crate) written: &'a Value,
+    /// Whether proxies have had enough time to acknowledge the object.
+    pub(crate) names_laggards: bool,
+}
+
+/// The complete status of a Gateway API object.
+#[derive(Debug)]
+pub(crate) struct CompleteStatus<'a> {
+    pub(crate) generation: i64,
+    /// The fields that translation determines.
+    pub(crate) draft: &'a GatewayStatus,
+    pub(crate) conditions: Vec<Condition>,
+    pub(crate) listeners: Vec<(&'a ListenerDraft, Vec<Condition>)>,
+    pub(crate) parents: Vec<(&'a ParentDraft, Vec<Condition>)>,
+    pub(crate) addresses: Vec<String>,
+    /// Whether a proxy is behind, so that the status can change without a change of the object.
+    pub(crate) is_waiting: bool,
+}
+
+/// Returns the entries of a JSON array; any other value has none.
+pub(crate) fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Returns whether `holder.conditions` has a condition with this status for this generation.
+fn has(holder: &Value, kind: &str, status: &str, generation: i64) -> bool {
+    let mut conditions = list(&holder["conditions"]).iter();
+    conditions.any(|it| it["type"] == kind && it["status"] == status && it["observedGeneration"] == generation)
+}
+
+fn is_false(conditions: &[Condition], kind: &str) -> bool {
+    conditions.iter().any(|condition| condition.kind == kind && !condition.status)
+}
+
+/// Returns `Programmed` for listeners that have an address.
+fn programmed(not_applied: Option<&NotApplied>, was_programmed: bool) -> Condition {
+    match not_applied {
+        Some(NotApplied::NotLive(why)) => Condition::new(PROGRAMMED, false, "Invalid", why.clone()),
+        Some(NotApplied::NoProxy(why) | NotApplied::Lagging(why) | NotApplied::Rejected(why)) if !was_programmed => {
+            Condition::new(PROGRAMMED, false, "Pending", why.clone())
+        }
+        _ => Condition::new(PROGRAMMED, true, PROGRAMMED, "the proxies acknowledged this generation"),
+    }
+}
+
+fn applied(not_applied: NotApplied, names_laggards: bool) -> Option<Condition> {
+    let (reason, message) = match not_applied {
+        NotApplied::NotLive(why) => ("NotLive", why),
+        NotApplied::Rejected(why) => ("Rejected", why),
+        NotApplied::Lagging(why) if names_laggards => ("Lagging", why),
+        NotApplied::Lagging(_) | NotApplied::NoProxy(_) => return None,
+    };
+    Some(Condition::new(APPLIED, false, reason, message))
+}
+
+impl Report {
+    /// Returns the status of a Gateway API object, or `None` if it has no draft or is of another API.
+    pub(crate) fn gateway_status(&self, object: &ObjectId, context: &StatusContext<'_>) -> Option<CompleteStatus<'_>> {
+        let draft = self.drafts.get(object)?;
+        let gateway = draft.gateway.as_deref()?;
+        let mut status = CompleteStatus {
+            generation: gateway.generation,
+            draft: &gateway.status,
+            conditions: draft.conditions.clone(),
+            listeners: Vec::new(),
+            parents: Vec::new(),
+            addresses: Vec::new(),
+            is_waiting: false,
+        };
+        match &gateway.status {
+            GatewayStatus::Class { .. } => {}
+            GatewayStatus::Gateway { listeners, addresses, .. } => {
+                self.add_listeners(&mut status, draft, listeners, addresses, context);
+            }
+            GatewayStatus::ListenerSet { listeners } => self.add_listeners(&mut status, draft, listeners, &[], context),
+            GatewayStatus::Route(parents) | GatewayStatus::Policy(parents) => {
+                self.add_parents(&mut status, object, draft, parents, context);
+            }
+        }
+        Some(status)
+    }
+
+    fn add_parents<'a>(
+        &self,
+        status: &mut CompleteStatus<'a>,
+        object: &ObjectId,
+        draft: &Draft,
+        parents: &'a [ParentDraft],
+        context: &StatusContext<'_>,
+    ) {
+        let mut written = ["parents", "ancestors"].into_iter().flat_map(|field| list(&context.written[field]));
+        let names_laggards = context.names_laggards || written.any(|it| has(it, APPLIED, "False", status.generation));
+        for parent in parents {
+            let mut conditions = parent.conditions.clone();
+            // A refused object has only claims, and its conditions already give the reason.
+            let fleet =
+                parent.fleet.as_ref().filter(|_| draft.served != Served::Refused && !parent.resources.is_empty());
+            let not_applied = fleet.and_then(|fleet| {
+                self.not_applied(fleet, &parent.resources, Some(object), context.desired, context.now_us)
+            });
+            status.is_waiting |= not_applied.is_some();
+            conditions.extend(not_applied.and_then(|why| applied(why, names_laggards)));
+            status.parents.push((parent, conditions));
+        }
+    }
+
+    /// `wanted` are the addresses that the spec asks for.
+    fn add_listeners<'a>(
+        &self,
+        status: &mut CompleteStatus<'a>,
+        draft: &Draft,
+        listeners: &'a [ListenerDraft],
+        wanted: &[String],
+        &StatusContext { desired, now_us, written, names_laggards }: &StatusContext<'_>,
+    ) {
+        let (generation, fleet) = (status.generation, draft.fleets.first());
+        let addresses = self.gateway_addresses(fleet);
+        if !is_false(&draft.conditions, "Accepted") {
+            let addresses = addresses.iter().flatten().filter(|it| wanted.is_empty() || wanted.contains(it));
+            status.addresses = addresses.cloned().collect();
+        }
+        let no_address = status.addresses.is_empty().then(|| {
+            addresses.err().unwrap_or_else(|| "the fleet has none of the addresses in spec.addresses".to_owned())
+        });
+        let not_applied = |resources: &[_]| match fleet {
+            Some(fleet) => self.not_applied(fleet, resources, None, desired, now_us),
+            None => Some(NotApplied::NoProxy("the GatewayClass has no fleet".to_owned())),
+        };
+        // A Gateway that has other addresses may have moved to another fleet.
+        let has_moved =
+            list(&written["addresses"]).iter().any(|it| status.addresses.iter().all(|our| it["value"] != *our));
+        let was_programmed = |holder: &Value| !has_moved && has(holder, PROGRAMMED, "True", generation);
+        let mut resources = Vec::new();
+        for listener in listeners {
+            let mut conditions = listener.conditions.clone();
+            if !is_false(&conditions, PROGRAMMED) {
+                resources.extend(listener.resources.iter().cloned());
+                let before = list(&written["listeners"]).iter().find(|it| it["name"] == listener.name);
+                conditions.push(match &no_address {
+                    Some(why) => Condition::new(PROGRAMMED, false, "Pending", why.clone()),
+                    None => programmed(not_applied(&listener.resources).as_ref(), before.is_some_and(was_programmed)),
+                });
+            }
+            status.listeners.push((listener, conditions));
+        }
+        if is_false(&draft.conditions, PROGRAMMED) {
+            return;
+        }
+        let not_applied = not_applied(&resources);
+        status.is_waiting = not_applied.is_some();
+        let is_gateway = matches!(status.draft, GatewayStatus::Gateway { .. });
+        status.conditions.push(match no_address {
+            _ if listeners.iter().all(|it| is_false(&it.conditions, PROGRAMMED)) => {
+                Condition::new(PROGRAMMED, false, "Invalid", "no listener is valid; see status.listeners")
+            }
+            Some(why) => {
+                Condition::new(PROGRAMMED, false, if is_gateway { "AddressNotAssigned" } else { "Pending" }, why)
+            }
+            None => programmed(not_applied.as_ref(), was_programmed(written)),
+        });
+        let names_laggards = names_laggards || has(written, APPLIED, "False", generation);
+        status.conditions.extend(not_applied.and_then(|why| applied(why, names_laggards)));
+    }
+
+    /// Returns the addresses that a fleet gives to Gateways, or why it has none.
+    fn gateway_addresses(&self, fleet: Option<&FleetName>) -> Result<Vec<String>, String> {
+        let fleet = fleet.ok_or("the GatewayClass has no fleet")?;
+        match self.status_targets.addresses.get(fleet) {
+            Some(Ok(addresses)) if !addresses.is_empty() => Ok(addresses.clone()),
+            _ if self.is_local => Ok(vec![std::net::Ipv4Addr::LOCALHOST.to_string()]),
+            Some(Err(why)) => Err(format!("ProxyFleet {fleet}: {why}")),
+            Some(Ok(_)) => Err(format!("ProxyFleet {fleet} has no address; set spec.serviceName or spec.addresses")),
+            None => Err(format!("fleet {fleet} has no address; create a ProxyFleet with that name")),
+        }
+    }
+}

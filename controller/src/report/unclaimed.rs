@@ -1,0 +1,52 @@
+//! Explains why a Gateway API object does not belong to this controller, by following its references to a class.
+
+use gateway_types::GROUP;
+use translate::objects::GatewayObjectSpec;
+use translate::{GatewayDraft, GatewayStatus, NamespacedName, Object, ObjectId};
+
+use super::Report;
+
+impl Report {
+    /// Returns why a Gateway API object is not this controller's, or `None` if it is or is of another API.
+    pub(super) fn unclaimed_reason(&self, id: &ObjectId) -> Option<String> {
+        let Object::Gateway(object) = &**self.gateway_objects.get(id)? else { return None };
+        // In a manifest directory, a route has a draft even without a parent.
+        let is_orphan = |it: &GatewayDraft| matches!(&it.status, GatewayStatus::Route(parents) if parents.is_empty());
+        if self.drafts.get(id).is_some_and(|draft| !draft.gateway.as_deref().is_some_and(is_orphan)) {
+            return None;
+        }
+        let follow = |kind: &str, namespace: &str, name: &str| {
+            let key = NamespacedName::new(namespace, name);
+            let (id, name) = (ObjectId::new(kind, key.clone()), key.to_string());
+            let name = name.trim_start_matches('/');
+            match self.unclaimed_reason(&id) {
+                Some(why) => format!("{kind} {name}: {why}"),
+                None if self.drafts.contains_key(&id) => format!("{kind} {name} does not admit it"),
+                None => format!("{kind} {name} does not exist or is not watched"),
+            }
+        };
+        let own = object.metadata.namespace();
+        Some(match (&object.spec, object.parents()) {
+            (GatewayObjectSpec::GatewayClass(class), _) => {
+                format!("it belongs to the controller {}", class.controller_name)
+            }
+            (GatewayObjectSpec::Gateway(gateway), _) => follow("GatewayClass", "", &gateway.gateway_class_name),
+            (GatewayObjectSpec::ListenerSet(set), _) => {
+                follow("Gateway", set.parent_ref.namespace.as_deref().unwrap_or(own), &set.parent_ref.name)
+            }
+            (_, Some([])) => "spec.parentRefs is empty".to_owned(),
+            (_, Some(parents)) => {
+                let reasons = parents.iter().map(|parent| {
+                    match (parent.group.as_deref().unwrap_or(GROUP), parent.kind.as_deref().unwrap_or("Gateway")) {
+                        (GROUP, kind @ ("Gateway" | "ListenerSet")) => {
+                            follow(kind, parent.namespace.as_deref().unwrap_or(own), &parent.name)
+                        }
+                        (_, kind) => format!("{kind} {} is neither a Gateway nor a ListenerSet", parent.name),
+                    }
+                });
+                reasons.collect::<Vec<_>>().join("; ")
+            }
+            (_, None) => "no route of this controller uses it".to_owned(),
+        })
+    }
+}
