@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
@@ -18,6 +19,8 @@ use super::ring::Ring;
 pub struct Targets {
     members: ArcSwap<MemberList>,
     lookup: Option<Box<Lookup>>,
+    /// The number of loaded pools that use these targets as their member set.
+    pools: AtomicUsize,
 }
 
 /// The DNS name of an ExternalName pool.
@@ -57,13 +60,20 @@ impl MemberList {
 impl Targets {
     /// Creates an empty set of targets.
     pub fn empty() -> Arc<Targets> {
-        Arc::new(Targets { members: ArcSwap::default(), lookup: None })
+        Arc::new(Targets { members: ArcSwap::default(), lookup: None, pools: AtomicUsize::new(0) })
     }
 
     /// Creates targets for a `host:port` that is not resolved yet.
     pub(crate) fn for_dns_name(authority: String) -> Arc<Targets> {
         let lookup = Box::new(Lookup { authority, tried: SetOnce::new() });
-        Arc::new(Targets { members: ArcSwap::default(), lookup: Some(lookup) })
+        Arc::new(Targets { members: ArcSwap::default(), lookup: Some(lookup), pools: AtomicUsize::new(0) })
+    }
+
+    /// Records that a pool was unloaded. This is the counterpart of [`Members::targets`].
+    pub(crate) fn release(&self) {
+        if self.lookup.is_none() {
+            self.pools.fetch_sub(1, Ordering::Relaxed);
+        }
     }
 
     /// Returns the `host:port` of a DNS pool.
@@ -145,10 +155,11 @@ pub enum MembersError {
 }
 
 impl Members {
-    /// Returns the targets of a set, which are empty until the set exists.
+    /// Returns the targets of a set for a pool that is being loaded. They are empty until the set exists.
     pub fn targets(&self, name: &str) -> Arc<Targets> {
         let mut inner = self.lock();
         let set = inner.sets.entry(name.into()).or_insert_with(|| Set { stored: None, targets: Targets::empty() });
+        set.targets.pools.fetch_add(1, Ordering::Relaxed);
         Arc::clone(&set.targets)
     }
 
@@ -189,17 +200,19 @@ impl Members {
         inner.store(name.into(), &changed)
     }
 
-    /// Removes a set, emptying its pools. Returns whether it existed.
+    /// Removes a set, emptying its loaded pools. Returns whether it existed.
+    ///
+    /// An unloaded pool keeps its members, because requests that were routed to it may not have selected one yet.
     pub fn remove(&self, name: &str) -> bool {
         let mut inner = self.lock();
         let Some(set) = inner.sets.get_mut(name) else { return false };
         let there = set.stored.take().is_some();
-        set.targets.set(Vec::new());
-        let unused = Arc::strong_count(&set.targets) == 1;
-        inner.tree.remove(&Arc::from(name));
-        if unused {
+        if set.targets.pools.load(Ordering::Relaxed) == 0 {
             inner.sets.remove(name);
+        } else {
+            set.targets.set(Vec::new());
         }
+        inner.tree.remove(&Arc::from(name));
         there
     }
 

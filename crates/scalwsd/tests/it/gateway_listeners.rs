@@ -126,7 +126,8 @@ async fn healthz_is_built_in_only_where_no_gateway_route_applies() {
     for address in ["10.0.0.4", "10.0.0.4:80", "[fd00::4]"] {
         assert_eq!(get(port, address, "/healthz").await.status, 200, "a route answered a probe of {address}");
     }
-    assert!(raw(port, b"GET /healthz HTTP/1.0\r\n\r\n").await.starts_with("HTTP/1.0 200"));
+    let response = crate::client::raw(port, b"GET /healthz HTTP/1.0\r\n\r\n").await;
+    assert!(response.starts_with("HTTP/1.0 200"), "{response}");
     fixture.commit([host(port, "*", None)]).await;
     assert_eq!(get(port, "b.test", "/healthz").await.status, 200);
 }

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use config::{Action, UpstreamProtocol};
 use proxy_api::AdminClient;
 use proxy_api::admin::PatchMembers;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::backend::Backend;
-use crate::client::{connect, get, send, until};
-use crate::fixture::{Fixture, set_name};
+use crate::client::{connect, get, send, until, within};
+use crate::fixture::{Edit, Fixture, act, forward_to, fragment, pool, set_name};
 
 #[tokio::test]
 async fn members_change_without_a_reload_or_a_lost_connection() {
@@ -36,6 +38,26 @@ async fn an_in_flight_request_completes_on_a_removed_member() {
     fixture.members("a.example", &[]);
     one.gate.add_permits(1);
     assert_eq!(waiting.await.unwrap().status, 200);
+}
+
+#[tokio::test]
+async fn a_routed_request_completes_after_its_pool_and_member_set_are_removed() {
+    let mut fixture = Fixture::new().await;
+    let (old, new) = (Backend::start("old").await, Backend::start("new").await);
+    fixture.serve("a.example", &[&old.address], |_| {}).await;
+    // The proxy has routed the request when it asks for the body, and selects a member after buffering it.
+    let mut stream = connect(fixture.http).await;
+    let head = "POST / HTTP/1.1\r\nHost: a.example\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n";
+    stream.write_all(head.as_bytes()).await.unwrap();
+    within(stream.read_exact(&mut [0; b"HTTP/1.1 100 Continue\r\n\r\n".len()])).await.unwrap();
+
+    fixture.members("new", &[&new.address]);
+    let Edit::Put(old_pool) = pool("a.example", UpstreamProtocol::Http1) else { panic!("a pool is put") };
+    let route = fragment(&[fixture.http], "a.example", vec![("/", act(Action::Forward(forward_to("new"))))]);
+    fixture.commit([pool("new", UpstreamProtocol::Http1), route, Edit::Remove(old_pool.id)]).await;
+    assert!(fixture.worker.members.remove(set_name("a.example").to_name().as_str()));
+    assert_eq!(send(&mut stream, "x").await.header("x-backend"), Some("old"));
+    assert_eq!(get(fixture.http, "a.example", "/").await.header("x-backend"), Some("new"));
 }
 
 #[tokio::test]

@@ -68,13 +68,13 @@ impl Builder {
                 Ok(())
             }
             (TypedName::Pool(name), Some(Body::Pool(body))) => {
-                state.pools.remove(&id.name);
+                state.remove_pool(&id.name);
                 self.pool(&name.namespace, &body, state).map(|pool| {
                     state.pools.insert(id.name, Arc::new(pool));
                 })
             }
             (TypedName::Pool(_), _) => {
-                state.pools.remove(&id.name);
+                state.remove_pool(&id.name);
                 Ok(())
             }
             (TypedName::Policy(name), Some(Body::Policy(body))) => {

@@ -288,12 +288,16 @@ impl State {
             TypedName::Certificate(name) => {
                 self.certificates.remove(&name);
             }
-            TypedName::Pool(_) => {
-                self.pools.remove(&id.name);
-            }
+            TypedName::Pool(_) => self.remove_pool(&id.name),
             TypedName::Policy(name) => self.policies.remove(&name),
             TypedName::Host(name) => batch.router.push(router::Change::NoHost(name)),
             TypedName::Fragment(name) => batch.router.push(router::Change::NoFragment(name)),
+        }
+    }
+
+    pub(crate) fn remove_pool(&mut self, name: &config::Name) {
+        if let Some(pool) = self.pools.remove(name) {
+            pool.targets.release();
         }
     }
 
