@@ -195,9 +195,12 @@ impl MemberLane {
 
     fn drop_next(&mut self, fleet: &Fleet, applied: Option<u64>) -> Option<Message> {
         // A recreated set is not dropped. It is sent in full when the cursor reaches it.
-        let back = |name: &str| fleet.members().get(name).is_some_and(|set| set.gone().is_none());
+        // If it was deleted again meanwhile, that deletion must have been applied too.
+        let is_unused = |name: &str, applied| {
+            fleet.members().get(name).is_none_or(|set| set.gone().is_some_and(|gone| applied >= gone.after))
+        };
         let due = |(name, drop): &(&Arc<str>, &PendingDrop)| {
-            applied.is_some_and(|applied| applied >= drop.after) && !back(name)
+            applied.is_some_and(|applied| applied >= drop.after && is_unused(name, applied))
         };
         let name = Arc::clone(self.drops.iter().find(due)?.0);
         self.drops.remove(&name);

@@ -779,6 +779,23 @@ fn a_recreated_set_is_not_dropped_when_an_old_root_recurs() {
 }
 
 #[test]
+fn a_set_that_is_deleted_again_waits_for_its_latest_deletion() {
+    let with_pool = || FleetChange { members: set("s", &["10.0.0.1:80"]).members, ..put("pool", "1") };
+    let without = || FleetChange { removes: vec![Key::new("fragment", "pool")], ..gone("s") };
+    let mut fixture = Fixture::new(with_pool());
+    fixture.receive(Up::Hello(hello()));
+    fixture.poll_all();
+    fixture.ack(1);
+    fixture.applied();
+    fixture.fleet.publish(without());
+    fixture.poll_all();
+    // The agent's root recurs, which gives it a serial after the first deletion.
+    fixture.fleet.publish(with_pool());
+    fixture.fleet.publish(without());
+    assert!(!fixture.names().contains(&"Drop"), "the agent still runs a pool over this set");
+}
+
+#[test]
 fn a_set_is_not_dropped_while_a_configuration_that_names_it_may_be_loading() {
     let mut fixture = Fixture::new(put("other", "1"));
     fixture.receive(Up::Hello(hello()));
