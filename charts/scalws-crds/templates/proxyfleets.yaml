@@ -70,6 +70,38 @@ spec:
                   rule: >-
                     self.all(a, isIP(a) ||
                     a.matches('^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?([.][a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*$'))
+              extraPorts:
+                description: More ports for the listeners of Gateways. Ingresses are not served on them.
+                items:
+                  description: A port that the listeners of Gateways may use.
+                  properties:
+                    containerPort:
+                      description: The port that the proxies listen on. Defaults to `port`.
+                      format: int32
+                      maximum: 65535
+                      minimum: 1
+                      type: integer
+                    port:
+                      description: The port of the Service, which a Gateway's listener names.
+                      format: int32
+                      maximum: 65535
+                      minimum: 1
+                      type: integer
+                    protocol:
+                      description: The protocol.
+                      enum:
+                      - HTTP
+                      - HTTPS
+                      type: string
+                  required:
+                  - port
+                  - protocol
+                  type: object
+                maxItems: 64
+                type: array
+                x-kubernetes-list-map-keys:
+                - port
+                x-kubernetes-list-type: map
               ingress:
                 description: Settings for all Ingresses of the fleet.
                 properties:
