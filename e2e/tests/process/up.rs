@@ -1,5 +1,6 @@
 //! These tests run `scalwsctl up` on the example, as a user would.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
@@ -35,6 +36,24 @@ async fn the_shop_is_served_over_http_and_https() -> Result<()> {
 
     until(TIMEOUT, "the banner is printed", || Ok(up.logs().contains("Stop with Ctrl-C")))?;
     assert!(up.logs().contains("curl -k --resolve shop.example.com") || up.logs().contains("curl -k --resolve"));
+    up.stop()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_gateway_of_the_shop_rewrites_paths_and_splits_traffic() -> Result<()> {
+    const HOST: &str = "preview.example.com";
+    let shop = Shop::copy()?;
+    let up = shop.up(&Options::default())?;
+    let reply = get(up.file().http, HOST, "/api/orders").await?;
+    assert_eq!([reply.echo("service"), reply.echo("path")], ["shop/api", "/orders"]);
+
+    let trusted = shop.certificate("shop/preview-certificate.yaml")?;
+    let mut connection = Connection::open_tls(up.file().https, HOST, &trusted).await?;
+    let mut services = BTreeSet::new();
+    for _ in 0..100 {
+        services.insert(connection.get(HOST, "/").await?.echo("service"));
+    }
+    assert_eq!(Vec::from_iter(services), ["shop/web", "shop/web-next"]);
     up.stop()
 }
 
