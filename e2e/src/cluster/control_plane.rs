@@ -172,6 +172,12 @@ impl ControlPlane {
         self.kubectl(&["wait", "--for=condition=Established", "--all", "crds", "--timeout=30s"]).map(drop)
     }
 
+    /// Installs the CRDs in a directory and waits until they are established.
+    pub fn install_crds(&self, dir: &Path) -> Result<()> {
+        self.kubectl(&["apply", "--server-side", &format!("--filename={}", dir.display())])?;
+        self.kubectl(&["wait", "--for=condition=Established", "--all", "crds", "--timeout=30s"]).map(drop)
+    }
+
     /// Installs the ProxyFleet CRD from `scalwsctl crds` and waits until it is established.
     pub fn define_fleets(&self) -> Result<()> {
         let printed = Command::new(program("scalwsctl")?).arg("crds").output()?;

@@ -9,7 +9,7 @@ mod prerequisites;
 pub use connection::Connector;
 pub use control_plane::{Component, ControlPlane, Settings};
 pub use pod::Pod;
-pub use prerequisites::helm;
+pub use prerequisites::{gateway_api_crds, helm};
 
 /// The controller's documented service account and RBAC rules.
 pub const CONTROLLER_RBAC: &str = include_str!("../../../docs/reference/controller-rights.yaml");

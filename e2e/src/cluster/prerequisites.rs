@@ -43,6 +43,17 @@ fn dir_with(program: &str) -> Option<PathBuf> {
     dirs.find(|dir| dir.join(program).is_file())
 }
 
+/// Returns the directory of a Gateway API bundle, such as `v1.7.0/standard`. If it is missing, reports `what` as not
+/// run and returns `None`.
+pub fn gateway_api_crds(what: &str, bundle: &str) -> Option<PathBuf> {
+    let this = std::env::current_exe().unwrap_or_default();
+    let found = this.ancestors().map(|dir| dir.join("cluster/gateway-api").join(bundle)).find(|dir| dir.is_dir());
+    if found.is_none() {
+        testkit::not_run(what, "missing: the Gateway API CRDs; run `cargo xtask cluster build --control-plane`");
+    }
+    found
+}
+
 /// Checks for overlayfs and writable cgroups.
 fn holds_containers() -> Result<(), String> {
     if !std::fs::read_to_string("/proc/filesystems")

@@ -1,18 +1,23 @@
 //! An environment provides what controller replicas need: an API server, a Lease, a CA and join tokens.
 
 use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use ::controller::source::api_server::ApiServer;
-use anyhow::Result;
+use anyhow::{Context, Result};
 use kube::Client;
 use pki::join_token::{Claims, JoinKey};
 use pki::{AgentIdentity, FleetId, ca_dir};
+use scalwsctl::up::echo::endpoints::Endpoint;
+use scalwsctl::up::echo::server::{self, Owner};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
+use tokio::task::JoinHandle;
 
-use super::controller::ReplicaConfig;
+use super::controller::{ENROLL, PUSH, ReplicaConfig, advertised_ip};
+use super::proxy::Proxy;
 use crate::cluster::{self, ControlPlane};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -73,6 +78,19 @@ impl Environment {
             more: Vec::new(),
         };
         Ok(Some(Environment { runtime, client, config, ca_file, tokens, dir, plane }))
+    }
+
+    /// Starts a proxy that joins with the last token, at the first `controllers` replicas.
+    pub fn start_proxy(&self, controllers: u8) -> Result<Proxy> {
+        let hosts: Vec<_> = (1..=controllers).map(|number| advertised_ip(number).to_string()).collect();
+        let token = fs::read_to_string(self.tokens.last().context("no join tokens")?)?;
+        Proxy::start(self.dir.path(), &hosts, [ENROLL, PUSH], &self.ca_file, &token)
+    }
+
+    /// Starts an echo server for Service `team/NAME` on port 8080 of `address`.
+    pub fn start_echo(&self, name: &str, address: &str) -> Result<JoinHandle<()>> {
+        let owner = Owner::new(Endpoint { service: format!("team/{name}"), pod: name.to_owned() });
+        Ok(self.runtime.block_on(server::open(SocketAddr::new(address.parse()?, 8080), owner))?)
     }
 }
 

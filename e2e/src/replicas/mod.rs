@@ -8,8 +8,6 @@ pub mod proxy;
 pub mod relay;
 pub mod workload;
 
-use std::fs;
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use agents::AgentGroup;
@@ -18,8 +16,6 @@ use controller::Replica;
 use environment::Environment;
 use kube::Client;
 use proxy::Proxy;
-use scalwsctl::up::echo::endpoints::Endpoint;
-use scalwsctl::up::echo::server::{self, Owner};
 use tempfile::TempDir;
 use testkit::until;
 use tokio::runtime::Runtime;
@@ -73,19 +69,20 @@ impl HaFixture {
     /// Starts the deployment in a new [`Environment`] and waits until all agents are current.
     pub fn start(what: &str, size: &Size) -> Result<Option<HaFixture>> {
         let Some(environment) = Environment::start(what, size.agents + 1, size.times)? else { return Ok(None) };
-        let Environment { runtime, client, config, ca_file, tokens, dir, plane } = environment;
-        let workload = runtime.block_on(Workload::create(client.clone(), size.routes, 2, STILL_ENDPOINT))?;
-        let echo = Owner::new(Endpoint { service: "team/still".to_owned(), pod: "still".to_owned() });
-        let at: SocketAddr = format!("{STILL_ENDPOINT}:8080").parse()?;
-        let echo = runtime.block_on(server::open(at, echo))?;
+        let workload = Workload::create(environment.client.clone(), size.routes, 2, STILL_ENDPOINT);
+        let workload = environment.runtime.block_on(workload)?;
+        let echo = environment.start_echo("still", STILL_ENDPOINT)?;
 
-        let replicas = (1..=CONTROLLERS).map(|number| Replica::start(runtime.handle(), number, &config));
-        let replicas = replicas.collect::<Result<Vec<_>>>()?;
-        let (real, played) = tokens.split_last().context("no tokens")?;
-        let hosts: Vec<_> = (1..=CONTROLLERS).map(|number| controller::advertised_ip(number).to_string()).collect();
-        let ports = [controller::ENROLL, controller::PUSH];
-        let proxy = Proxy::start(dir.path(), &hosts, ports, &ca_file, &fs::read_to_string(real)?)?;
-        let agent_group = AgentGroup::start(runtime.handle(), CONTROLLERS, &ca_file, played)?;
+        let start = |number| Replica::start(environment.runtime.handle(), number, &environment.config);
+        let replicas = (1..=CONTROLLERS).map(start).collect::<Result<Vec<_>>>()?;
+        let proxy = environment.start_proxy(CONTROLLERS)?;
+        let agent_group = AgentGroup::start(
+            environment.runtime.handle(),
+            CONTROLLERS,
+            &environment.ca_file,
+            &environment.tokens[..size.agents],
+        )?;
+        let Environment { runtime, client, dir, plane, .. } = environment;
         let mut targets = vec![Target::http(HTTP, STILL, &["team/still"])];
         let up = until(LIMIT, "the proxy responds", || {
             Ok(runtime.block_on(crate::http_client::get(HTTP, STILL, "/")).is_ok_and(|reply| reply.status == 200))

@@ -1,5 +1,6 @@
 //! A workload creates routes in a real API server and keeps changing them.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -68,40 +69,53 @@ fn ingress(name: &str, host: &str, paths: &[String]) -> Value {
     })
 }
 
+/// Calls `write` for each number, 16 at a time.
+pub async fn concurrently(numbers: Range<u64>, write: impl AsyncFn(u64) -> Result<()>) -> Result<()> {
+    stream::iter(numbers).map(|number| write(number)).buffer_unordered(AT_ONCE).try_collect().await
+}
+
 impl Workload {
+    /// Creates the namespace and, for each of `routes` routes, a Service `app-N` with `endpoints` endpoints.
+    pub async fn create_backends(client: Client, routes: u64, endpoints: u64) -> Result<Workload> {
+        let workload = Workload { client, routes, endpoints };
+        let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": NAMESPACE } });
+        workload.post("/api/v1/namespaces", &namespace).await?;
+        concurrently(0..routes, async |number| {
+            workload.add_backend(&format!("app-{number}"), &workload.addresses(number, 0)).await
+        })
+        .await?;
+        Ok(workload)
+    }
+
     /// Creates `routes` routes with `endpoints` endpoints each, and the route [`STILL`] to the address `still`.
     pub async fn create(client: Client, routes: u64, endpoints: u64, still: &str) -> Result<Workload> {
-        let workload = Workload { client, routes, endpoints };
+        let workload = Workload::create_backends(client, routes, endpoints).await?;
         let class = json!({
             "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": { "name": "nginx" },
             "spec": { "controller": "scalws.io/ingress-controller" },
         });
         workload.post("/apis/networking.k8s.io/v1/ingressclasses", &class).await?;
-        let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": NAMESPACE } });
-        workload.post("/api/v1/namespaces", &namespace).await?;
-        workload.route("still", STILL, &["/".to_owned()], &[still.to_owned()]).await?;
-        let all = stream::iter(0..routes).map(|number| {
-            let workload = &workload;
-            async move {
-                let paths = ["/".to_owned(), "/v0".to_owned()];
-                workload.route(&format!("app-{number}"), &host(number), &paths, &workload.addresses(number, 0)).await
-            }
-        });
-        all.buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+        workload.add_backend("still", &[still.to_owned()]).await?;
+        workload.add_ingress("still", STILL, &["/".to_owned()]).await?;
+        let paths = ["/".to_owned(), "/v0".to_owned()];
+        concurrently(0..routes, async |number| {
+            workload.add_ingress(&format!("app-{number}"), &host(number), &paths).await
+        })
+        .await?;
         Ok(workload)
     }
 
     /// Creates unreferenced Secrets like those of Helm releases.
     pub async fn add_secrets(&self, count: u64, bytes: usize) -> Result<()> {
-        let all = stream::iter(0..count).map(|number| async move {
+        concurrently(0..count, async |number| {
             let secret = json!({
                 "apiVersion": "v1", "kind": "Secret", "type": "helm.sh/release.v1",
                 "metadata": { "name": format!("sh.helm.release.v1.app-{number}.v1"), "namespace": NAMESPACE },
                 "stringData": { "release": "A".repeat(bytes) },
             });
             self.post(&format!("/api/v1/namespaces/{NAMESPACE}/secrets"), &secret).await
-        });
-        all.buffer_unordered(AT_ONCE).try_collect().await
+        })
+        .await
     }
 
     /// Returns a route's endpoints, the last of which encodes `serial`.
@@ -110,10 +124,14 @@ impl Workload {
         plain.chain([serial_address(serial)]).collect()
     }
 
-    async fn route(&self, name: &str, host: &str, paths: &[String], addresses: &[String]) -> Result<()> {
+    /// Creates a Service and its EndpointSlice, whose endpoints listen on port 8080.
+    pub async fn add_backend(&self, name: &str, addresses: &[String]) -> Result<()> {
         self.post(&format!("/api/v1/namespaces/{NAMESPACE}/services"), &service(name)).await?;
         self.post(&format!("/apis/discovery.k8s.io/v1/namespaces/{NAMESPACE}/endpointslices"), &slice(name, addresses))
-            .await?;
+            .await
+    }
+
+    async fn add_ingress(&self, name: &str, host: &str, paths: &[String]) -> Result<()> {
         self.post(&format!("/apis/networking.k8s.io/v1/namespaces/{NAMESPACE}/ingresses"), &ingress(name, host, paths))
             .await
     }
@@ -158,11 +176,13 @@ impl Workload {
         Churn { stop, task }
     }
 
-    async fn post(&self, path: &str, object: &Value) -> Result<()> {
+    /// Creates an object.
+    pub async fn post(&self, path: &str, object: &Value) -> Result<()> {
         self.send(Method::POST, path, "application/json", object).await
     }
 
-    async fn patch(&self, path: &str, patch: &Value) -> Result<()> {
+    /// Sends a JSON merge patch.
+    pub async fn patch(&self, path: &str, patch: &Value) -> Result<()> {
         self.send(Method::PATCH, path, "application/merge-patch+json", patch).await
     }
 

@@ -7,6 +7,7 @@ mod control_plane;
 mod enrollment;
 mod failover;
 mod fleets;
+mod gateway_api;
 mod in_cluster;
 mod ingress;
 mod missed_events;

@@ -1,31 +1,49 @@
 //! `bench cluster` measures startup, memory, API load and write-to-ACK latency against a real API server.
 
+mod gateway;
+mod latency;
 mod load;
 mod plain;
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
-use clap::Args;
+use anyhow::{Context, Result, anyhow};
+use clap::{Args, ValueEnum};
 use e2e::replicas::agents::AgentGroup;
 use e2e::replicas::controller::Replica;
 use e2e::replicas::environment::Environment;
 use e2e::replicas::workload::Workload;
-use e2e::swarm::progress::Mark;
 use e2e::swarm::usage::{self, Cpu};
+use latency::{LIMIT, Table};
 use load::Load;
-use plain::{Plain, What};
+use plain::What;
 use testkit::until;
 
-use crate::stats::{Samples, millis};
-
-const LIMIT: Duration = Duration::from_secs(180);
+/// The lease duration, renew deadline and retry period of the chart.
+const TIMES: [&str; 3] = ["15s", "10s", "2s"];
 /// The backend of the route that never changes.
 const STILL: &str = "198.51.100.20";
 
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+enum Input {
+    Ingress,
+    Gateway,
+}
+
 #[derive(Args)]
 pub(crate) struct Options {
+    /// Measure only this input [default: both, each in its own cluster]
+    #[arg(long)]
+    only: Option<Input>,
+    /// HTTPRoutes, each with a Service and an EndpointSlice
+    #[arg(long, default_value_t = 5_000)]
+    http_routes: u64,
+    /// HTTPRoutes that are created in one burst, and edits under traffic
+    #[arg(long, default_value_t = 1_000)]
+    burst: u64,
+    /// Requests per second during the edits
+    #[arg(long, default_value_t = 500)]
+    rate: u32,
     /// Ingresses, each with a Service and an EndpointSlice
     #[arg(long, default_value_t = 10_000)]
     routes: u64,
@@ -58,10 +76,22 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &mut Options) -> Result<()> {
     if options.short {
         (options.routes, options.secrets, options.agents, options.changes, options.seconds) = (20, 5, 3, 5, 2);
+        (options.http_routes, options.burst, options.rate) = (20, 20, 50);
     }
     println!("load {}, {} processors", usage::load(), usage::processors());
-    let times = ["15s", "10s", "2s"];
-    let Some(environment) = Environment::start("bench cluster", options.agents, times)? else { return Ok(()) };
+    for (input, measure) in [(Input::Ingress, ingresses as fn(&Options) -> _), (Input::Gateway, gateway::run)] {
+        if options.only.is_none_or(|only| only == input) {
+            // The thread stays in the network namespace of its cluster.
+            let result = std::thread::scope(|scope| scope.spawn(|| measure(options)).join());
+            result.map_err(|_| anyhow!("the benchmark panicked"))??;
+        }
+    }
+    println!("load {}", usage::load());
+    Ok(())
+}
+
+fn ingresses(options: &Options) -> Result<()> {
+    let Some(environment) = Environment::start("bench cluster", options.agents, TIMES)? else { return Ok(()) };
     let client = environment.client.clone();
     let began = Instant::now();
     let workload = environment.runtime.block_on(Workload::create(client, options.routes, options.endpoints, STILL))?;
@@ -90,7 +120,7 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
         served(&joined)?;
         load.push((agents, quiet(options, &environment)?));
         if agents == 1 {
-            latency(options, &environment, &workload, &joined)?;
+            latencies(options, &environment, &workload, &joined)?;
         }
         agent_group = Some(joined);
     }
@@ -100,7 +130,6 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     }
     drop(agent_group);
     drop(replicas);
-    println!("load {}", usage::load());
     Ok(())
 }
 
@@ -150,36 +179,12 @@ fn quiet(options: &Options, environment: &Environment) -> Result<(String, String
     Ok((after.watches(), after.since(&before).requests(minutes)))
 }
 
-/// Measures the time from an API write to an agent's ACK, and to a plain client's watch event.
-fn latency(options: &Options, environment: &Environment, workload: &Workload, agent_group: &AgentGroup) -> Result<()> {
-    println!(
-        "\n| change | plain watch p50 / p99 ms | acknowledged p50 / p99 ms | above the plain watch p50 / p99 ms |\n| --- | --- | --- | --- |"
-    );
-    let progress = Arc::clone(agent_group.progress());
-    for (what, number) in [What::Endpoints, What::Path].into_iter().zip(options.replicas + 1..) {
-        let mut plain = environment.runtime.block_on(Plain::start(environment, number, what))?;
-        let (mut raw, mut acknowledged, mut above) = (Samples::default(), Samples::default(), Samples::default());
-        for change in 1..=options.changes {
-            let (number, serial) = (change * 7_919 % options.routes, change);
-            progress.expect(match what {
-                What::Endpoints => Mark::Serial(serial),
-                What::Path => Mark::Above(progress.generation()),
-            });
-            let began = Instant::now();
-            environment.runtime.block_on(async {
-                match what {
-                    What::Endpoints => workload.move_endpoint(number, serial).await,
-                    What::Path => workload.change_path(number, serial).await,
-                }
-            })?;
-            let returned = progress.wait_passed(1, LIMIT).context("not acknowledged")?.saturating_duration_since(began);
-            let seen = environment.runtime.block_on(plain.seen(serial))?.saturating_duration_since(began);
-            raw.add(seen);
-            acknowledged.add(returned);
-            above.add(returned.saturating_sub(seen));
-        }
-        let both = |samples: &Samples| format!("{} / {}", millis(samples.median()), millis(samples.percentile(0.99)));
-        println!("| {} | {} | {} | {} |", what.name(), both(&raw), both(&acknowledged), both(&above));
-    }
-    Ok(())
+/// Measures the latency of the two kinds of change.
+fn latencies(options: &Options, environment: &Environment, workload: &Workload, agent: &AgentGroup) -> Result<()> {
+    let mut table = Table::start(environment, agent.progress(), options.replicas);
+    let (serials, route) = (1..options.changes + 1, |serial| serial * 7_919 % options.routes);
+    let endpoint = async |serial| workload.move_endpoint(route(serial), serial).await;
+    table.measure("endpoint of a slice", What::Endpoints, serials.clone(), endpoint)?;
+    let path = async |serial| workload.change_path(route(serial), serial).await;
+    table.measure("path of an Ingress", What::Path, serials, path)
 }
