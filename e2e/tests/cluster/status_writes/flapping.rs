@@ -102,7 +102,7 @@ fn gateways_are_shared(fixture: &mut AuditFixture) -> Result<()> {
     }
     fixture.until_field(&gateway, "/status/listeners/0/attachedRoutes", 1)?;
     fixture.until_field(&gateway, "/status/conditions/1/reason", "Accepted")?;
-    fixture.until_field(&gateway, "/status/conditions/2/reason", "Programmed")?;
+    fixture.until_field(&gateway, "/status/conditions/3/reason", "Programmed")?;
     fixture.until_field(&gateway, "/status/addresses", json!([{ "type": "IPAddress", "value": ADDRESS }]))?;
     fixture.until_field(&gateway, "/status/conditions/0", foreign_condition())?;
     fixture.until_field(&route, "/status/parents/1/parentRef/name", "ours")?;
