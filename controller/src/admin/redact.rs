@@ -22,6 +22,7 @@ pub(super) fn redact(body: &mut Body) {
             if let Some(external) = &mut policy.external {
                 external.target = Template::text("/");
                 external.request_headers.clear();
+                external.ext_authz.iter_mut().for_each(|one| one.request_headers = HeaderChanges::default());
                 external.secret_headers.iter_mut().for_each(blank);
             }
         }

@@ -33,7 +33,10 @@ pub fn upstream_target(
 fn rewritten(rewrite: &PathRewrite, request: &RequestInfo<'_>, covered: usize) -> Result<String, PathError> {
     match rewrite {
         PathRewrite::Full(path) => Ok(path.clone()),
-        PathRewrite::Prefix(replacement) => Ok(replace_prefix(request.path, covered, replacement)),
+        // Stripping `/a` from `/a//b/c` must not produce `//b/c`, which a URL parser takes for `/c` on the host `b`.
+        PathRewrite::Prefix(replacement) => {
+            Ok(format!("/{}", replace_prefix(request.path, covered, replacement).trim_start_matches('/')))
+        }
         // Rewriting `/a(.*)` to `/public/$1` must not turn `/a../admin` into `/admin`.
         PathRewrite::Template(template) => {
             Some(request.target(template)).filter(|path| !has_dot_segment(path)).ok_or(PathError::AmbiguousDots)

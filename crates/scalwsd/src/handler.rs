@@ -17,9 +17,9 @@ use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
 use crate::protocol::headers::Origin;
 use crate::protocol::validate;
 use crate::snapshot::route::{self, Action, Route, Routes};
-use crate::snapshot::{Handshake, Host, Listener, MatchedHost, Snapshot, is_gateway_listener};
+use crate::snapshot::{Handshake, Host, Listener, MatchedHost, Protocol, Snapshot, is_gateway_listener};
 use crate::telemetry::{Metrics, RequestRecord, Telemetry};
-use crate::tls::client_auth;
+use crate::tls::client_auth::{self, ClientAuth, ClientAuthResult};
 
 /// The state that all connections share.
 #[derive(Debug)]
@@ -69,6 +69,7 @@ struct Routed<'a> {
     found: router::Found<'a, Routes>,
     /// The normalized path.
     path: String,
+    client_auth: Option<Arc<ClientAuthResult>>,
 }
 
 impl Handler {
@@ -78,7 +79,10 @@ impl Handler {
         let (mut head, body) = request.into_parts();
         // The request keeps this snapshot even if a reload happens.
         let snapshot = self.proxy.snapshot.load_full();
-        let options = &snapshot.listeners.get(&peer.listener).unwrap_or(&self.accepted_by).options;
+        let Listener { protocol, options } = &**snapshot.listeners.get(&peer.listener).unwrap_or(&self.accepted_by);
+        // Looked up for each request, because the name may have moved between an Ingress and a Gateway.
+        let sni_host = peer.tls.then(|| snapshot.router.find_host(peer.listener, &peer.server_name)).flatten();
+        let is_gateway_sni = sni_host.as_ref().is_some_and(is_gateway_listener);
         let client = peer.first_hop(&options.forwarding, &head.headers);
         let mut record = RequestRecord::new(
             Arc::clone(&self.proxy.telemetry),
@@ -94,19 +98,23 @@ impl Handler {
                 record.set_reason(reject.why);
                 return options.decorate(
                     with_connection_close(local_response(record, reject.status), head.version),
-                    client.https && peer.gateway_listener.is_none(),
+                    client.https && !is_gateway_sni,
                 );
             }
         };
         let mut body = UnreadBody::new(body, &head, options.clients.body_timeout());
         record.authority = Some(authority.clone());
         let host = snapshot.router.find_host(peer.listener, &authority.host);
-        let is_gateway = host.as_ref().map_or(peer.gateway_listener.is_some(), is_gateway_listener);
+        let is_gateway = host.as_ref().map_or(is_gateway_sni, is_gateway_listener);
         let is_grpc = is_gateway && grpc::is_request(&head);
         let finish = |response| {
-            let response = if is_grpc { grpc::convert_local_error(response) } else { response };
+            let response = if is_grpc { grpc::convert_errors(response) } else { response };
             options.decorate(response, client.https && !is_gateway)
         };
+        if peer.tls != matches!(protocol, Protocol::Tls(..)) {
+            record.set_reason("the port has changed between HTTP and HTTPS");
+            return finish(unrouted(record, StatusCode::MISDIRECTED_REQUEST, head.version));
+        }
         if router::is_health_check(&authority.host, head.uri.path(), host.as_ref(), |host| {
             is_gateway && has_route(host, &head)
         }) {
@@ -114,11 +122,12 @@ impl Handler {
             let status = if *self.draining.borrow() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
             return finish(local_response(record, status));
         }
-        let origin = peer.origin(client, &authority, &options.forwarding);
-        let routed = match find_route(host.as_ref(), &head, &mut record) {
+        let routed = match find_route(host.as_ref(), sni_host.as_ref(), &head, &mut record) {
             Ok(routed) => routed,
             Err(status) => return finish(unrouted(record, status, head.version)),
         };
+        let certificate = routed.client_auth.as_ref().map(|result| &result.headers);
+        let origin = peer.origin(client, &authority, &options.forwarding, head.version, certificate);
         if let Some(recording) = &routed.route.recording {
             record.configure(recording, routed.found.fragment.name(), options.collector.as_ref(), &mut head.headers);
         }
@@ -146,12 +155,13 @@ fn has_route(host: &MatchedHost<'_>, head: &Parts) -> bool {
 /// Returns the request's route, or the error status.
 fn find_route<'a>(
     host: Option<&'a MatchedHost<'a>>,
+    sni_host: Option<&MatchedHost<'_>>,
     head: &Parts,
     record: &mut RequestRecord,
 ) -> Result<Routed<'a>, StatusCode> {
     let path = router::normalize(head.uri.path()).map_err(|error| ambiguous(record, &error))?.into_owned();
     let host = host.ok_or_else(|| reject(record, "no such host", StatusCode::NOT_FOUND))?;
-    check_connection(host, record)?;
+    let client_auth = check_connection(host, sni_host, record)?;
     let found = host
         .route_by_access(head.method.as_str(), &path, &head.headers, head.uri.query(), route::access)
         .map_err(|error| ambiguous(record, &error))?
@@ -161,18 +171,24 @@ fn find_route<'a>(
     }
     let route =
         route::of(&found).ok_or_else(|| reject(record, "the route is not live", StatusCode::SERVICE_UNAVAILABLE))?;
-    Ok(Routed { host, route, found, path })
+    Ok(Routed { host, route, found, path, client_auth })
 }
 
-/// Checks that this connection is allowed to use the routes of `host`.
-fn check_connection(host: &MatchedHost<'_>, record: &mut RequestRecord) -> Result<(), StatusCode> {
+/// Checks that this connection is allowed to use the routes of `host`, and returns its client certificate's result.
+fn check_connection(
+    host: &MatchedHost<'_>,
+    sni_host: Option<&MatchedHost<'_>>,
+    record: &mut RequestRecord,
+) -> Result<Option<Arc<ClientAuthResult>>, StatusCode> {
     let (peer, state) = (&record.peer, host.host().map_or(&Host::NotLive, |state| state));
-    if peer.tls && peer.gateway_listener.as_ref() != is_gateway_listener(host).then_some(&host.name().domain) {
-        return Err(reject(record, "the SNI selected another Gateway listener", StatusCode::MISDIRECTED_REQUEST));
+    let involves_gateway = is_gateway_listener(host) || sni_host.is_some_and(is_gateway_listener);
+    if peer.tls && involves_gateway && sni_host.map(MatchedHost::name) != Some(host.name()) {
+        return Err(reject(record, "the SNI selects another Gateway listener", StatusCode::MISDIRECTED_REQUEST));
     }
     match state.handshake() {
         Some(Handshake::Terminate { client_auth: required, .. }) => {
-            let admitted = client_auth::admit(required.as_deref(), peer.client_auth.as_deref());
+            let of_sni = sni_host.and_then(client_auth_of);
+            let admitted = client_auth::admit(required.as_deref(), of_sni, peer.client_auth.as_deref());
             admitted.map_err(|error| reject(record, error.why, error.status))
         }
         // This host rejects or passes through handshakes, so the connection used another SNI.
@@ -180,7 +196,14 @@ fn check_connection(host: &MatchedHost<'_>, record: &mut RequestRecord) -> Resul
         _ if matches!(state, Host::NotLive) => {
             Err(reject(record, "the host is not live", StatusCode::SERVICE_UNAVAILABLE))
         }
-        _ => Ok(()),
+        _ => Ok(None),
+    }
+}
+
+fn client_auth_of<'t>(host: &MatchedHost<'t>) -> Option<&'t ClientAuth> {
+    match host.host()?.handshake()? {
+        Handshake::Terminate { client_auth, .. } => client_auth.as_deref(),
+        _ => None,
     }
 }
 

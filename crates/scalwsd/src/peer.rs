@@ -4,30 +4,32 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use config::{Domain, ListenerName};
-use http::HeaderMap;
+use config::ListenerName;
+use http::{HeaderMap, Version};
 use prometheus_client::metrics::gauge::Gauge;
 use router::Hop;
 use tokio::sync::{Notify, watch};
 
 use crate::protocol::head_guard::{Violation, Violations};
-use crate::protocol::headers::{ForwardingOptions, Origin};
+use crate::protocol::headers::{CertificateHeaders, ForwardingOptions, Origin};
 use crate::protocol::validate::Authority;
-use crate::tls::client_auth::ClientAuthResult;
+use crate::tls::client_auth::PresentedChain;
 
 /// The client side of a connection.
 #[derive(Debug)]
 pub struct Peer {
     /// The client's address.
     pub client: SocketAddr,
+    /// The address that the client connected to.
+    pub(crate) local: Option<SocketAddr>,
     /// The listener that accepted the connection.
     pub listener: ListenerName,
     /// Whether the connection uses TLS.
     pub tls: bool,
-    /// The result of client certificate verification, if a certificate was requested.
-    pub client_auth: Option<Box<ClientAuthResult>>,
-    /// The domain of the Gateway listener that the TLS handshake selected, if it selected one.
-    pub(crate) gateway_listener: Option<Domain>,
+    /// The client's certificate chain, if one was requested.
+    pub client_auth: Option<Box<PresentedChain>>,
+    /// The SNI without a trailing dot. Empty if there is none.
+    pub(crate) server_name: Box<str>,
     pub(crate) proxy_protocol_port: Option<u16>,
     pub(crate) shutdown_requested: Notify,
     pub(crate) requests: AtomicU64,
@@ -45,10 +47,19 @@ impl Peer {
     }
 
     /// Returns the origin of a request from `client` on this connection.
-    pub fn origin<'a>(&'a self, client: Hop, authority: &'a Authority, options: &'a ForwardingOptions) -> Origin<'a> {
-        let certificate = self.client_auth.as_ref().map(|client_auth| &client_auth.headers);
+    pub fn origin<'a>(
+        &self,
+        client: Hop,
+        authority: &'a Authority,
+        options: &'a ForwardingOptions,
+        version: Version,
+        certificate: Option<&'a CertificateHeaders>,
+    ) -> Origin<'a> {
         Origin {
             peer: self.client.ip().to_canonical(),
+            peer_port: self.client.port(),
+            local: self.local,
+            version,
             tls: self.tls,
             certificate,
             ..Origin::direct(client, authority, options)

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
-use crate::{Network, PoolName, SecretDigest, Template, UrlTemplate};
+use crate::{HeaderChanges, Network, PoolName, SecretDigest, Template, UrlTemplate};
 
 /// The checks that a request must pass. Routes that reference the same policy share its counters.
 ///
@@ -109,6 +109,9 @@ pub struct ExtAuthz {
     /// Sends the request body, and returns 413 for one that is larger than this. 0 sends no body.
     #[serde(default, skip_serializing_if = "is_default")]
     pub body_bytes: u32,
+    /// Changes to the request before it is authorized. Later services and the backend see them too.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub request_headers: HeaderChanges,
 }
 
 /// The method of a request to an authentication service.

@@ -85,6 +85,7 @@ fn check_external(external: &ExternalAuth) -> Checked {
     must(external.pool.is_some(), "pool: required with extAuthz")?;
     at_most("extAuthz.allowedHeaders", ext_authz.allowed_headers.len(), HEADER_CHANGES_MAX)?;
     each("extAuthz.allowedHeaders", &ext_authz.allowed_headers, |name| header_name(name))?;
+    each("extAuthz.requestHeaders", [&ext_authz.request_headers], check_headers)?;
     must(ext_authz.body_bytes <= KEPT_BODY_BYTES_MAX, "extAuthz.bodyBytes: must be at most 1 MiB")
 }
 

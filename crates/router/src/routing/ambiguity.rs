@@ -4,6 +4,8 @@
 /// a longer one.
 const INTERPRETATION_BYTES_MAX: usize = 256 << 10;
 const SHORT_PATH_BYTES: usize = 4 << 10;
+/// Limits the calls to an authorization service for one request.
+const AUTHORIZED_PATHS_MAX: usize = 16;
 
 /// What a backend may do to a path, in any order.
 const STEPS: [fn(&str) -> String; 7] = [
@@ -40,6 +42,19 @@ pub(crate) fn interpretations(path: &str) -> Option<Vec<String>> {
         done += 1;
     }
     Some(all)
+}
+
+/// Returns every path that the router or a backend may take a normalized path for, starting with the path itself, or
+/// `None` if there are more than 16.
+pub fn paths_to_authorize(path: &str) -> Option<Vec<String>> {
+    let mut all = if is_plain(path) { vec![path.to_owned()] } else { interpretations(path)? };
+    for at in 0..all.len() {
+        let decoded = config::compared(&all[at]).into_owned();
+        if !all.contains(&decoded) {
+            all.push(decoded);
+        }
+    }
+    Some(all).filter(|all| all.len() <= AUTHORIZED_PATHS_MAX)
 }
 
 /// Returns the interpretation by which nginx selects a location: `%2F` is a slash, and adjacent slashes are one.

@@ -41,10 +41,12 @@ pub(super) struct Session<'a> {
 }
 
 impl Affinity {
-    pub(super) fn new(cookie: &config::Affinity, pool: &PoolName) -> Affinity {
+    /// `repeat` is the number of earlier shares of the route with the same Service and port.
+    pub(super) fn new(cookie: &config::Affinity, pool: &PoolName, repeat: usize) -> Affinity {
         // The variant is excluded, so that sessions survive a protocol or TLS change.
         let derived = |what: &str| ring::key_of(&format!("{what} {}/{}:{}", pool.namespace, pool.service, pool.port));
-        Affinity { cookie: cookie.clone(), prefix: format!("{:016x}", derived("mark")), mask: derived("mask") }
+        let mark = derived("mark").wrapping_add(repeat as u64);
+        Affinity { cookie: cookie.clone(), prefix: format!("{mark:016x}"), mask: derived("mask") }
     }
 
     /// Returns the request's unexpired tokens for this Service.

@@ -113,7 +113,15 @@ impl Balancer {
             Balancing::RoundRobin => Balancer::RoundRobin(AtomicUsize::new(rand::random::<u16>().into())),
             Balancing::Hash(key) => Balancer::Hash(key.clone()),
             Balancing::Cookie(cookie) => {
-                Balancer::Cookie(pools.into_iter().map(|pool| Some(Affinity::new(cookie, pool?))).collect())
+                let mut seen = Vec::new();
+                let affinity = |pool: Option<&'p PoolName>| {
+                    let pool = pool?;
+                    let service = (&pool.namespace, &pool.service, &pool.port);
+                    let repeat = seen.iter().filter(|earlier| **earlier == service).count();
+                    seen.push(service);
+                    Some(Affinity::new(cookie, pool, repeat))
+                };
+                Balancer::Cookie(pools.into_iter().map(affinity).collect())
             }
         }
     }

@@ -93,6 +93,7 @@ impl ErrorPages {
         *request.method_mut() = if original.method == Method::HEAD { Method::HEAD } else { Method::GET };
         *request.headers_mut() = kept.map(|(name, value)| (name.clone(), value.clone())).collect();
         self.set_error_headers(original, request.headers_mut());
+        admission.apply_filters(request.headers_mut());
         admission.set_identity(request.headers_mut());
         Some(request)
     }

@@ -1,23 +1,31 @@
 //! Reports the proxy's own errors to gRPC clients (gRPC over HTTP/2, "Trailers-Only").
 
-use http::header::{CONTENT_TYPE, HeaderValue};
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
-use http::{Response, StatusCode, Version};
+use http::{HeaderMap, Response, StatusCode, Version};
 
+use super::local_response::LocalError;
 use crate::protocol::body::ResponseBody;
 
 const GRPC: &str = "application/grpc";
 
 /// Returns whether this is a gRPC request. gRPC-Web is not.
 pub fn is_request(head: &Parts) -> bool {
-    let suffix = head.headers.get(CONTENT_TYPE).and_then(|value| value.as_bytes().strip_prefix(GRPC.as_bytes()));
-    head.version == Version::HTTP_2 && matches!(suffix, Some([] | [b'+' | b';', ..]))
+    head.version == Version::HTTP_2 && has_grpc_type(&head.headers)
 }
 
-/// Converts an error that the proxy generated into a gRPC status. Other responses are unchanged.
-pub fn convert_local_error(mut response: Response<ResponseBody>) -> Response<ResponseBody> {
+fn has_grpc_type(headers: &HeaderMap) -> bool {
+    let suffix = headers.get(CONTENT_TYPE).and_then(|value| value.as_bytes().strip_prefix(GRPC.as_bytes()));
+    matches!(suffix, Some([] | [b'+' | b';', ..]))
+}
+
+/// Converts an error that the proxy generated into a gRPC status, and makes a timeout end a response stream with one.
+pub fn convert_errors(mut response: Response<ResponseBody>) -> Response<ResponseBody> {
     let status = response.status();
-    if status.as_u16() < 400 || !matches!(response.body(), ResponseBody::Fixed(Some(_))) {
+    if response.extensions().get::<LocalError>().is_none() {
+        if has_grpc_type(response.headers()) && !response.headers().contains_key(CONTENT_LENGTH) {
+            response.body_mut().end_timeout_with(deadline_exceeded);
+        }
         return response;
     }
     let code: u16 = match status.as_u16() {
@@ -37,4 +45,11 @@ pub fn convert_local_error(mut response: Response<ResponseBody>) -> Response<Res
     headers.insert("grpc-status", code.into());
     headers.insert("grpc-message", HeaderValue::from_static(status.canonical_reason().unwrap_or_default()));
     response
+}
+
+fn deadline_exceeded() -> HeaderMap {
+    let mut trailers = HeaderMap::new();
+    trailers.insert("grpc-status", HeaderValue::from_static("4"));
+    trailers.insert("grpc-message", HeaderValue::from_static("Gateway Timeout"));
+    trailers
 }

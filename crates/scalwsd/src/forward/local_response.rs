@@ -7,6 +7,10 @@ use http::{Response, StatusCode};
 use crate::protocol::body::ResponseBody;
 use crate::telemetry::RequestRecord;
 
+/// Marks an error response that the proxy generated.
+#[derive(Clone, Copy)]
+pub(super) struct LocalError;
+
 /// Returns a response whose body is the status code and reason phrase, and finishes `record`.
 pub fn local_response(record: RequestRecord, status: StatusCode) -> Response<ResponseBody> {
     if status == StatusCode::NO_CONTENT || status == StatusCode::NOT_MODIFIED {
@@ -27,5 +31,8 @@ pub fn fixed_response(mut record: RequestRecord, status: StatusCode, body: Bytes
     record.set_sent(if *record.method() == http::Method::HEAD { 0 } else { body.len() as u64 }, true);
     let mut response = Response::new(ResponseBody::fixed(body));
     *response.status_mut() = status;
+    if status >= StatusCode::BAD_REQUEST {
+        response.extensions_mut().insert(LocalError);
+    }
     response
 }

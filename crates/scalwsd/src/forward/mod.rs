@@ -175,6 +175,7 @@ impl<'a> ForwardContext<'a> {
         host: Option<HeaderValue>,
         computed: Vec<(&HeaderName, Option<HeaderValue>)>,
     ) {
+        self.admission.apply_filters(headers);
         self.forward.request_headers.apply(headers);
         if let Some(share) = share {
             share.request_headers.apply(headers);

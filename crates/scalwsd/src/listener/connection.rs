@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use config::{ClientLimits, Domain, ListenerName};
+use config::{ClientLimits, ListenerName};
 use http::header::{CONNECTION, EXPECT, UPGRADE};
 use http::{HeaderValue, Request, StatusCode};
 use hyper::body::{Body, Incoming};
@@ -28,7 +28,7 @@ use crate::protocol::head_guard::Scanner;
 use crate::protocol::headers::has_token;
 use crate::protocol::max_header_fields;
 use crate::snapshot::Listener;
-use crate::tls::client_auth::ClientAuthResult;
+use crate::tls::client_auth::PresentedChain;
 
 /// How long a draining HTTP/1 connection still accepts a request. One may already be in transit; it is served with
 /// `Connection: close` (RFC 9112 section 9.6). HTTP/2 uses GOAWAY instead.
@@ -43,16 +43,18 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 pub(super) struct Accepted {
     /// The client's address.
     pub client: SocketAddr,
+    /// The address that the client connected to.
+    pub local: Option<SocketAddr>,
     /// The listener that accepted the connection.
     pub listener: ListenerName,
     /// The listener's configuration at accept time.
     pub accepted_by: Arc<Listener>,
     /// The destination port from the PROXY protocol header.
     pub proxy_protocol_port: Option<u16>,
-    /// The result of client certificate verification, if a certificate was requested.
-    pub client_auth: Option<Box<ClientAuthResult>>,
-    /// The domain of the Gateway listener that the TLS handshake selected, if it selected one.
-    pub gateway_listener: Option<Domain>,
+    /// The client's certificate chain, if one was requested.
+    pub client_auth: Option<Box<PresentedChain>>,
+    /// The SNI without a trailing dot. Empty if there is none.
+    pub server_name: Box<str>,
     pub open: ConnectionGuard,
     /// Becomes `true` to request a graceful shutdown.
     pub stop: watch::Receiver<bool>,
@@ -108,8 +110,17 @@ async fn detect_version(io: &mut (impl AsyncRead + Unpin)) -> io::Result<(Bytes,
 }
 
 async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: Accepted, version: Version, tls: bool) {
-    let Accepted { client, listener, accepted_by, proxy_protocol_port, client_auth, gateway_listener, open, mut stop } =
-        accepted;
+    let Accepted {
+        client,
+        local,
+        listener,
+        accepted_by,
+        proxy_protocol_port,
+        client_auth,
+        server_name,
+        open,
+        mut stop,
+    } = accepted;
     let scanner = (version == Version::Http1).then(Scanner::default);
     let violations = scanner.as_ref().map(Scanner::violations);
     let limits = accepted_by.options.clients;
@@ -119,7 +130,8 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
         listener,
         tls,
         client_auth,
-        gateway_listener,
+        server_name,
+        local,
         proxy_protocol_port,
         shutdown_requested: Notify::new(),
         requests: AtomicU64::new(0),

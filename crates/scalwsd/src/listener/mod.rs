@@ -164,7 +164,8 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
                     accepted_by,
                     proxy_protocol_port: None,
                     client_auth: None,
-                    gateway_listener: None,
+                    server_name: Box::default(),
+                    local: stream.local_addr().ok(),
                     open,
                     stop,
                 };

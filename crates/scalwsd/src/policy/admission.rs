@@ -115,16 +115,19 @@ impl<'a> Admission<'a> {
         if self.policies.iter().any(|policy| policy.basic.is_some()) {
             headers.remove(AUTHORIZATION);
         }
-        self.reserved().for_each(|name| headers::remove_all_spellings(headers, name));
+        self.identity_names().for_each(|name| headers::remove_all_spellings(headers, name));
         if let Some(id) = self.request_id() {
             headers.insert(X_REQUEST_ID, id);
         }
     }
 
-    /// Returns the headers that only an authentication service may set.
+    fn identity_names(&self) -> impl Iterator<Item = &HeaderName> {
+        self.policies.iter().flat_map(|policy| &policy.external).flat_map(|external| &external.response_headers)
+    }
+
+    /// Returns the headers that authentication services control, and that a client must not send as trailers.
     pub fn reserved(&self) -> impl Iterator<Item = &HeaderName> {
-        let services = self.policies.iter().flat_map(|policy| &policy.external);
-        services.flat_map(|external| &external.response_headers).chain(&self.auth_output.removed)
+        self.identity_names().chain(self.auth_output.edits.iter().map(|(name, _)| name))
     }
 
     /// Returns the request ID sent to authentication services, if any were called.
@@ -132,14 +135,14 @@ impl<'a> Admission<'a> {
         self.auth_output.id.clone()
     }
 
-    /// Sets the identity headers from authentication services. Call this last, so that they are not overwritten.
+    /// Applies the header changes of `ExternalAuth` filters and of the filters before them, in order.
+    pub fn apply_filters(&self, headers: &mut HeaderMap) {
+        self.auth_output.apply_edits(headers);
+    }
+
+    /// Sets the identity headers from `auth-url` services. Call this last, so that they are not overwritten.
     pub fn set_identity(&self, headers: &mut HeaderMap) {
-        for (name, _) in &self.auth_output.identity {
-            headers.remove(name);
-        }
-        for (name, value) in &self.auth_output.identity {
-            headers.append(name, value.clone());
-        }
+        self.auth_output.set_identity(headers);
     }
 
     /// Adds the headers from CORS and authentication services to a response.

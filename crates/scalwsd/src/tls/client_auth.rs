@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use arc_swap::ArcSwap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use config::{ClientVerify, Pattern};
@@ -13,6 +14,8 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, SignatureScheme};
 use rustls_pki_types::{CertificateDer, SubjectPublicKeyInfoDer, UnixTime};
 use webpki::RawPublicKeyEntity;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
 use super::ca_bundle::CaBundle;
@@ -31,24 +34,61 @@ pub struct ClientAuth {
 /// The result of client certificate verification for one connection.
 #[derive(Debug)]
 pub struct ClientAuthResult {
-    /// The settings at handshake time. They include the CA bundle's digest, so any change makes them unequal.
+    /// The settings that were applied. They include the CA bundle's digest, so any change makes them unequal.
     config: config::ClientAuth,
     reject: Option<Rejection>,
     /// The headers for the upstream.
     pub headers: CertificateHeaders,
 }
 
-/// Checks a connection against a host's current requirements.
+/// The chain, possibly empty, that a client presented when it was asked for a certificate.
+#[derive(Debug)]
+pub struct PresentedChain {
+    chain: Box<[CertificateDer<'static>]>,
+    /// The result under the settings of the last request.
+    result: ArcSwap<ClientAuthResult>,
+}
+
+impl PresentedChain {
+    /// Verifies the chain of a completed handshake.
+    pub(crate) fn verify(auth: &ClientAuth, chain: &[CertificateDer<'static>]) -> PresentedChain {
+        PresentedChain { chain: chain.into(), result: ArcSwap::from_pointee(auth.verify_chain(chain, UnixTime::now())) }
+    }
+
+    /// Returns the result under `auth`, verifying the chain again if the settings have changed.
+    fn result(&self, auth: &ClientAuth) -> Arc<ClientAuthResult> {
+        let last = self.result.load_full();
+        if last.config == auth.config {
+            return last;
+        }
+        let result = auth.verify_chain(&self.chain, UnixTime::now());
+        // The client may present another certificate in a new handshake.
+        let reject = result.reject.map(|reject| Rejection { status: StatusCode::MISDIRECTED_REQUEST, ..reject });
+        let result = Arc::new(ClientAuthResult { reject, ..result });
+        self.result.store(Arc::clone(&result));
+        result
+    }
+}
+
+/// Checks a connection against the current requirements of the request's host. `of_sni` are those of the host that
+/// the connection's SNI selects now. Returns `None` if the host asks for no certificate.
 ///
 /// # Errors
-/// Returns 421 if the handshake used other settings (RFC 9110 section 15.5.20), 400 without a valid certificate, and
+/// Returns 421 if the request needs a new handshake (RFC 9110 section 15.5.20), 400 without a valid certificate, and
 /// 403 if the subject does not match.
-pub fn admit(required: Option<&ClientAuth>, result: Option<&ClientAuthResult>) -> Result<(), Rejection> {
-    if required.map(|auth| &auth.config) != result.map(|result| &result.config) {
-        let why = "the connection was established with different client certificate settings";
-        return Err(Rejection { status: StatusCode::MISDIRECTED_REQUEST, why });
+pub fn admit(
+    required: Option<&ClientAuth>,
+    of_sni: Option<&ClientAuth>,
+    presented: Option<&PresentedChain>,
+) -> Result<Option<Arc<ClientAuthResult>>, Rejection> {
+    let misdirected = |why| Rejection { status: StatusCode::MISDIRECTED_REQUEST, why };
+    if required.map(|auth| &auth.config) != of_sni.map(|auth| &auth.config) {
+        return Err(misdirected("the SNI selects different client certificate settings"));
     }
-    result.and_then(|result| result.reject.clone()).map_or(Ok(()), Err)
+    let Some(required) = required else { return Ok(None) };
+    let result =
+        presented.ok_or_else(|| misdirected("the handshake requested no client certificate"))?.result(required);
+    result.reject.clone().map_or(Ok(Some(result)), Err)
 }
 
 impl ClientAuth {
@@ -114,7 +154,16 @@ fn headers(leaf: Option<&CertificateDer<'_>>, checked: Option<Result<(), &str>>)
         subject: parsed.as_ref().and_then(|parsed| value(rfc4514(parsed.subject()))),
         issuer: parsed.as_ref().and_then(|parsed| value(rfc4514(parsed.issuer()))),
         pem: leaf.and_then(|leaf| value(escaped_pem(leaf))),
+        principal: parsed.as_ref().filter(|_| checked == Some(Ok(()))).map(principal),
     }
+}
+
+fn principal(certificate: &X509Certificate<'_>) -> String {
+    let extension = certificate.subject_alternative_name().ok().flatten();
+    let names = || extension.iter().flat_map(|extension| &extension.value.general_names);
+    let uri = names().find_map(|name| if let GeneralName::URI(uri) = name { Some(*uri) } else { None });
+    let dns = names().find_map(|name| if let GeneralName::DNSName(dns) = name { Some(*dns) } else { None });
+    uri.or(dns).map_or_else(|| rfc4514(certificate.subject()), str::to_owned)
 }
 
 /// Encodes a certificate as percent-encoded PEM (RFC 7468 section 2).

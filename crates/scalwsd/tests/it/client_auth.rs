@@ -276,7 +276,7 @@ async fn a_coalesced_request_is_misdirected_and_its_connection_ends() {
 }
 
 #[tokio::test]
-async fn changed_client_auth_settings_invalidate_open_connections() {
+async fn open_connections_are_verified_again_when_the_settings_change() {
     let (mut fixture, root) = (Fixture::new().await, ca("root", None));
     protect(&mut fixture, "a.example", &root.pem(), json!({})).await;
     let client = presenting(&Tls { alpn: &["h2"], ..Tls::default() }, &[&root.issue("user")]);
@@ -286,6 +286,11 @@ async fn changed_client_auth_settings_invalidate_open_connections() {
     protect(&mut fixture, "a.example", &root.pem(), json!({})).await;
     fixture.listen_with(json!({"hsts": "max-age=1"})).await;
     assert_eq!(h2.get("https://a.example/").await.status, 200, "a rebuild leaves the settings equal");
+    protect(&mut fixture, "a.example", &(root.pem() + &ca("next", None).pem()), json!({})).await;
+    assert_eq!(h2.get("https://a.example/").await.status, 200, "the certificate is still valid");
+    protect(&mut fixture, "a.example", &ca("next", None).pem(), json!({"verify": "reportOnly"})).await;
+    let reported = h2.get("https://a.example/").await.upstream_header("ssl-client-verify");
+    assert_eq!(reported, ["FAILED:certificate issuer is unknown"]);
     protect(&mut fixture, "a.example", &root.revoking("user", 3000), json!({})).await;
     assert_eq!(h2.get("https://a.example/").await.status, 421);
     until(|| h2.is_closed()).await;
@@ -351,5 +356,17 @@ async fn fail_handshake_rejects_clients_before_any_request_and_never_resumes() {
                 }
             }
         }
+    }
+}
+
+#[tokio::test]
+async fn a_connection_that_was_not_asked_for_a_certificate_needs_a_new_handshake() {
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
+    for verify in ["required", "optional", "reportOnly"] {
+        fixture.echo_on_both("a.example", terminate(&[]), vec![("/", to_echo())]).await;
+        let mut stream = open(&fixture, &presenting(&Tls::default(), &[&root.issue("user")])).await;
+        assert_eq!(get(&mut stream, "a.example", "/").await.status, 200);
+        protect(&mut fixture, "a.example", &root.pem(), json!({"verify": verify})).await;
+        assert_eq!(get(&mut stream, "a.example", "/").await.status, 421, "{verify}");
     }
 }

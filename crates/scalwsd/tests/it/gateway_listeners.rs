@@ -156,3 +156,42 @@ async fn grpc_clients_get_local_errors_as_a_grpc_status() {
         assert_eq!(reply.body.is_empty(), expected.1.is_some());
     }
 }
+
+#[tokio::test]
+async fn open_connections_survive_a_move_between_an_ingress_and_a_gateway() {
+    let mut fixture = Fixture::new().await;
+    let port = fixture.https;
+    fixture.self_signed("any").await;
+    let mut streams = Vec::new();
+    for owner in [host, gateway_listener, host] {
+        fixture.commit([owner(port, "a.test", terminate(&["any"])), responding(port, "a.test", "/", 200)]).await;
+        streams.push(Tls::default().connect(port, Some("a.test")).await.unwrap());
+        for stream in &mut streams {
+            assert_eq!(send(stream, "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n").await.status, 200);
+        }
+    }
+}
+
+#[tokio::test]
+async fn open_connections_are_misdirected_after_their_port_changes_protocol() {
+    use config::ListenerProtocol::{Http, Tls as Https};
+    let mut fixture = Fixture::new().await;
+    fixture.self_signed("any").await;
+    let (plain, secure) = (fixture.http, fixture.https);
+    let serve = |port, protocol, tls| {
+        let listener = crate::fixture::listener_on(port, protocol);
+        [
+            listener,
+            gateway_listener(port, "a.test", tls),
+            fragment(&[plain, secure], "a.test", vec![("/", act(Action::Respond(200)))]),
+        ]
+    };
+    fixture.commit(serve(plain, Http, None).into_iter().chain(serve(secure, Https, terminate(&["any"])))).await;
+    let (mut one, mut other) = (connect(plain).await, Tls::default().connect(secure, Some("a.test")).await.unwrap());
+    let request = "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n";
+    assert_eq!([send(&mut one, request).await.status, send(&mut other, request).await.status], [200, 200]);
+    fixture.commit(serve(secure, Http, None).into_iter().chain(serve(plain, Https, terminate(&["any"])))).await;
+    for reply in [send(&mut one, request).await, send(&mut other, request).await] {
+        assert_eq!((reply.status, reply.header("connection")), (421, Some("close")));
+    }
+}

@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::backend::{Backend, read_head, scripted};
-use crate::client::{Reply, connect, get, read_reply, send, until};
+use crate::client::{H2, Reply, connect, get, read_reply, send, until};
 use crate::fixture::{Fixture, act, fragment, gateway_listener, pool, pool_name};
 
 const HOST: &str = "a.example";
@@ -188,5 +188,42 @@ async fn a_session_keeps_its_share_until_it_expires_or_its_member_is_gone() {
         }
         fixture.members("one", &[&two.address]);
         assert_eq!(outcome(&fixture, &session).await, ("two".to_owned(), true));
+    }
+}
+
+#[tokio::test]
+async fn a_session_keeps_its_share_among_shares_of_one_service() {
+    let backend = Backend::start("one").await;
+    let mut fixture = fixture_with(&[("one", &backend.address)]).await;
+    let changes = ["0", "1", "2"].map(|share| json!({"responseHeaders": {"set": [["x-share", share]]}}));
+    let affinity = json!({"name": "s", "path": "/", "persistent": true});
+    let forward = json!({"options": {"balancing": {"cookie": affinity}, "shareChanges": changes}});
+    for share in 0..3 {
+        route(&mut fixture, &[0, 1, 2].map(|at| ("one", u32::from(at == share))), forward.clone()).await;
+        let first = get(fixture.http, HOST, "/app").await;
+        let session = format!("Cookie: {}", first.header("set-cookie").unwrap().split(';').next().unwrap());
+        route(&mut fixture, &[0, 1, 2].map(|at| ("one", u32::from(at != share))), forward.clone()).await;
+        assert_eq!(get_with(&fixture, &session).await.header("x-share"), Some(&*share.to_string()));
+    }
+}
+
+#[tokio::test]
+async fn a_timeout_ends_a_grpc_stream_with_deadline_exceeded() {
+    let stalled = "HTTP/1.1 200 OK\r\nContent-Type: application/grpc\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n";
+    let mut fixture = fixture_with(&[("one", &failing(1, 0, stalled).await.0)]).await;
+    route(&mut fixture, &[("one", 1)], json!({"timeouts": {"requestMs": 500}})).await;
+    let request = http::Request::post(format!("http://{HOST}/app")).header("content-type", "application/grpc");
+    let mut client = H2::over(connect(fixture.http).await).await;
+    let (reply, trailers) = client.send(request.body(Default::default()).unwrap()).await;
+    assert_eq!((&*reply.body, trailers.unwrap()["grpc-status"].to_str().unwrap()), ("a", "4"));
+}
+
+#[tokio::test]
+async fn stripping_a_prefix_never_produces_a_network_path_reference() {
+    let backend = Backend::start("one").await;
+    let mut fixture = fixture_with(&[("one", &backend.address)]).await;
+    route(&mut fixture, &[("one", 1)], json!({"path": {"prefix": "/"}})).await;
+    for (path, forwarded) in [("/app//x/admin", "/x/admin"), ("/app///x", "/x"), ("/app/x//y", "/x//y")] {
+        assert_eq!(get(fixture.http, HOST, path).await.echo()["target"], forwarded);
     }
 }

@@ -44,6 +44,26 @@ stories:
         - HTTPRoute/a/r Warning ReferenceInvalid ... requests are not mirrored
         - HTTPRoute/a/r Warning ReferenceInvalid ... the rule returns 500
 
+  a header modifier applies before the authorization that follows it:
+    gatewayApi:
+      Gateway/a/g: *gateway
+      HTTPRoute/a/r:
+        parentRefs: *g
+        rules:
+          - backendRefs: *web
+            filters:
+              - &authorize {type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: web, port: 80}}}
+              - {type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: X-Tenant, value: a}]}}
+              - *authorize
+    expect:
+      actions:
+        "h.x.io:80 prefix /":
+          policies: ["a/r/HTTPRoute:0.0:", "a/r/HTTPRoute:0.2:"]
+          action: {forward: {requestHeaders: null}}
+      resources:
+        "policy/a/r/HTTPRoute:0.0:": {external: {extAuthz: {requestHeaders: null}}}
+        "policy/a/r/HTTPRoute:0.2:": {external: {extAuthz: {requestHeaders: {set: [[x-tenant, a]]}}}}
+
   timeouts, retries, sessions and filters reach the proxy:
     gatewayApi:
       Gateway/a/g: *gateway

@@ -8,7 +8,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use router::RequestInfo;
 
-use super::envoy::{self, CheckResponse};
+use super::envoy::{self, CheckRequest, CheckResponse, Header, HeaderAction};
 use super::{AuthOutput, External, Service, TIMEOUT, failed, sanitized_headers};
 use crate::policy::{AdmissionRequest, Denial, Reason};
 use crate::protocol::body::UnreadBody;
@@ -17,6 +17,13 @@ use crate::upstream::{Pool, SendError};
 
 /// The size limit for the body of a denial and for a gRPC response.
 const RESPONSE_BYTES_MAX: usize = 256 << 10;
+
+/// The header changes of a service that admits a request.
+#[derive(Default)]
+struct Allowed {
+    edits: Vec<(HeaderName, Option<HeaderValue>)>,
+    for_client: Vec<Header>,
+}
 
 impl External {
     pub(super) async fn authorize(
@@ -27,6 +34,11 @@ impl External {
         auth_output: &mut AuthOutput,
     ) -> Result<(), Denial> {
         let Service::Pool(Some(pool)) = &self.service else { return Err(failed("the service's pool is not live")) };
+        // The service may compare paths literally, so it must admit each one that a backend could serve.
+        let paths = router::paths_to_authorize(incoming.info.path).ok_or_else(|| {
+            Denial::new(Reason::External, StatusCode::BAD_REQUEST, "the path has too many interpretations to authorize")
+        })?;
+        let length = body.length();
         let body = match settings.body_bytes {
             0 => Bytes::new(),
             max_bytes => body.peek(&pool.account, max_bytes as usize).await.map_err(|error| {
@@ -34,35 +46,40 @@ impl External {
                 Denial::new(Reason::External, error.status(), format!("external authorization: {error}"))
             })?,
         };
-        let sanitized = sanitized_headers(incoming, &mut auth_output.id);
+        let size = if settings.body_bytes == 0 { length } else { Some(body.len() as u64) };
+        let mut sanitized = sanitized_headers(incoming, &auth_output.reserved, &mut auth_output.id);
+        auth_output.apply_edits(&mut sanitized);
+        auth_output.set_identity(&mut sanitized);
         let headers = select(&sanitized, |name| match settings.grpc {
             true if settings.allowed_headers.is_empty() => true,
             false if name == AUTHORIZATION => true,
             _ => settings.allowed_headers.iter().any(|allowed| name == allowed.as_str()),
         });
-        // The service sees the path that was routed, so `/%61dmin` and `/a/../admin` are `/admin`.
         let written = incoming.info.target;
-        let target = [incoming.info.path, written.find('?').map_or("", |at| &written[at..])].concat();
-        let info = RequestInfo { target: &target, headers: &headers, ..incoming.info };
+        let query = written.find('?').map_or("", |at| &written[at..]);
         // Normalized, so that `A.example.` cannot bypass the service's rule for `a.example`.
-        let host = info.text(&Template(vec![Piece::Host, Piece::Port]));
-        if settings.grpc {
-            let id = auth_output.id.as_ref().map_or(&[][..], HeaderValue::as_bytes);
-            let response = call(pool, envoy::check_request(&info, &host, id, &body)).await?;
-            apply(response, &sanitized, auth_output)
-        } else {
-            self.over_http(pool, &info, &host, body, auth_output).await
+        let host = incoming.info.text(&Template(vec![Piece::Host, Piece::Port]));
+        let mut first = None;
+        for path in &paths {
+            let target = [path, query].concat();
+            let info = RequestInfo { target: &target, path, headers: &headers, ..incoming.info };
+            let changes = if settings.grpc {
+                let id = auth_output.id.as_ref().map_or(&[][..], HeaderValue::as_bytes);
+                let request = CheckRequest { info: &info, origin: incoming.origin, host: &host, id, body: &body, size };
+                evaluate(call(pool, request.encode()).await?, &sanitized)?
+            } else {
+                self.over_http(pool, &info, &host, body.clone()).await?
+            };
+            first.get_or_insert(changes);
         }
+        let Allowed { edits, for_client } = first.unwrap_or_default();
+        auth_output.reserved.extend_from_slice(&self.response_headers);
+        auth_output.edits.extend(edits);
+        auth_output.for_client.extend(for_client.into_iter().map(|header| (header.name, header.value, true)));
+        Ok(())
     }
 
-    async fn over_http(
-        &self,
-        pool: &Pool,
-        info: &RequestInfo<'_>,
-        host: &str,
-        body: Bytes,
-        auth_output: &mut AuthOutput,
-    ) -> Result<(), Denial> {
+    async fn over_http(&self, pool: &Pool, info: &RequestInfo<'_>, host: &str, body: Bytes) -> Result<Allowed, Denial> {
         let target = info.target(&self.target);
         let path = router::normalize(target.split('?').next().unwrap_or_default()).map_err(failed)?;
         if router::upstream_target(None, None, &RequestInfo { target: &target, path: &path, ..*info }, 0) != Ok(None) {
@@ -74,8 +91,9 @@ impl External {
         let (response, body) = for_client(pool.send(request, TIMEOUT).await.map_err(failed)?).into_parts();
         if response.status == StatusCode::OK {
             body.discard();
-            self.copy_identity(&response.headers, auth_output);
-            return Ok(());
+            let replaced = self.identity(&response.headers).map(|(name, _)| (name, None));
+            let copied = self.identity(&response.headers).map(|(name, value)| (name, Some(value)));
+            return Ok(Allowed { edits: replaced.chain(copied).collect(), for_client: Vec::new() });
         }
         let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(failed)?.to_bytes();
         Err(denial(response.status, &response.headers, body))
@@ -126,9 +144,9 @@ async fn call(pool: &Pool, message: Vec<u8>) -> Result<CheckResponse, Denial> {
     message.and_then(CheckResponse::decode).ok_or_else(|| failed("the response is not a valid CheckResponse"))
 }
 
-/// Applies the response of a gRPC service to a request with these headers.
-fn apply(response: CheckResponse, request: &HeaderMap, auth_output: &mut AuthOutput) -> Result<(), Denial> {
-    let (changes, removed, for_client) = match response {
+/// Evaluates the response of a gRPC service to a request with these headers.
+fn evaluate(response: CheckResponse, request: &HeaderMap) -> Result<Allowed, Denial> {
+    let (changes, removed, mut for_client) = match response {
         CheckResponse::Ok { headers, headers_to_remove, response_headers } => {
             (headers, headers_to_remove, response_headers)
         }
@@ -137,18 +155,19 @@ fn apply(response: CheckResponse, request: &HeaderMap, auth_output: &mut AuthOut
             return Err(denial(status, &headers, body));
         }
     };
-    let identity = &mut auth_output.identity;
-    for header in changes.into_iter().filter(|header| is_changeable(&header.name)) {
-        if !header.append {
-            identity.retain(|(name, _)| *name != header.name);
-        } else if identity.iter().all(|(name, _)| *name != header.name) {
-            identity.extend(request.get_all(&header.name).iter().map(|value| (header.name.clone(), value.clone())));
+    let mut edits = Vec::new();
+    for Header { name, value, action } in changes.into_iter().filter(|header| is_changeable(&header.name)) {
+        let exists =
+            request.contains_key(&name) && !removed.contains(&name) || edits.iter().any(|(edited, _)| *edited == name);
+        match (action, exists) {
+            (HeaderAction::AddIfAbsent, true) | (HeaderAction::OverwriteIfExists, false) => continue,
+            (HeaderAction::Append, _) => {}
+            _ => edits.push((name.clone(), None)),
         }
-        auth_output.removed.push(header.name.clone());
-        identity.push((header.name, header.value));
+        edits.push((name, Some(value)));
     }
-    auth_output.removed.extend(removed.into_iter().filter(is_changeable));
-    let for_client = for_client.into_iter().filter(|header| is_changeable(&header.name));
-    auth_output.for_client.extend(for_client.map(|header| (header.name, header.value, true)));
-    Ok(())
+    // A service may replace a header by both removing and setting it.
+    let removed = removed.into_iter().filter(is_changeable).map(|name| (name, None));
+    for_client.retain(|header| is_changeable(&header.name));
+    Ok(Allowed { edits: removed.chain(edits).collect(), for_client })
 }

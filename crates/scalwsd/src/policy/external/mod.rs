@@ -21,7 +21,7 @@ use router::RequestInfo;
 
 use super::{AdmissionRequest, Denial, Reason};
 use crate::protocol::body::UnreadBody;
-use crate::protocol::headers::{self, X_REQUEST_ID};
+use crate::protocol::headers::{self, Changes, X_REQUEST_ID};
 use crate::resource::{Fault, Keys};
 use crate::upstream::{Pool, Pools};
 
@@ -40,7 +40,7 @@ pub(super) struct External {
     pub(super) response_headers: Box<[HeaderName]>,
     signin: Option<UrlTemplate>,
     always_set_cookie: bool,
-    ext_authz: Option<Box<ExtAuthz>>,
+    ext_authz: Option<Box<(ExtAuthz, Changes)>>,
 }
 
 /// Omits the request headers, whose values may be credentials.
@@ -63,12 +63,31 @@ enum Service {
 pub(super) struct AuthOutput {
     /// The request ID, shared with the backend and the access log.
     pub(super) id: Option<HeaderValue>,
-    /// Headers for the backend.
-    pub(super) identity: Vec<(HeaderName, HeaderValue)>,
-    /// Client headers that a gRPC service replaced or removed.
-    pub(super) removed: Vec<HeaderName>,
+    /// Headers for the backend from `auth-url` services. They override `edits`.
+    identity: Vec<(HeaderName, HeaderValue)>,
+    /// The headers that the services called so far may set. Later services do not get the client's values.
+    reserved: Vec<HeaderName>,
+    /// The changes made by a route's filters, in order. See [`headers::edit`].
+    pub(super) edits: Vec<(HeaderName, Option<HeaderValue>)>,
     /// Headers for the client, and whether each is also sent with error responses.
     pub(super) for_client: Vec<(HeaderName, HeaderValue, bool)>,
+}
+
+impl AuthOutput {
+    pub(super) fn apply_edits(&self, headers: &mut HeaderMap) {
+        for (name, value) in &self.edits {
+            headers::edit(headers, name, value.as_ref());
+        }
+    }
+
+    pub(super) fn set_identity(&self, headers: &mut HeaderMap) {
+        for (name, _) in &self.identity {
+            headers.remove(name);
+        }
+        for (name, value) in &self.identity {
+            headers.append(name, value.clone());
+        }
+    }
 }
 
 impl External {
@@ -85,6 +104,9 @@ impl External {
             .map(|(name, value)| (name.as_str(), value.clone()));
         let request_headers =
             default_headers(auth).into_iter().chain(given).map(|(text, value)| Ok((name(text)?, value)));
+        let ext_authz = auth.ext_authz.as_ref().map(|settings| {
+            Changes::compile(&settings.request_headers).map(|changes| Box::new((settings.clone(), changes)))
+        });
         Ok(External {
             service: auth
                 .pool
@@ -105,7 +127,7 @@ impl External {
                 .collect::<Result<_, _>>()?,
             signin: auth.signin.clone(),
             always_set_cookie: auth.always_set_cookie,
-            ext_authz: auth.ext_authz.clone().map(Box::new),
+            ext_authz: ext_authz.transpose().map_err(Fault::invalid)?,
         })
     }
 
@@ -116,7 +138,8 @@ impl External {
         body: &mut UnreadBody,
         auth_output: &mut AuthOutput,
     ) -> Result<(), Denial> {
-        if let Some(settings) = &self.ext_authz {
+        if let Some((settings, changes)) = self.ext_authz.as_deref() {
+            auth_output.edits.extend(changes.edits());
             return Box::pin(self.authorize(settings, incoming, body, auth_output)).await;
         }
         let (pool, request) = self.subrequest(incoming, &mut auth_output.id)?;
@@ -127,15 +150,17 @@ impl External {
         if !response.status.is_success() {
             return Err(self.denial(response.status, &response.headers, &incoming.info));
         }
-        self.copy_identity(&response.headers, auth_output);
+        auth_output.reserved.extend_from_slice(&self.response_headers);
+        auth_output.identity.extend(self.identity(&response.headers));
         Ok(())
     }
 
-    fn copy_identity(&self, response: &HeaderMap, auth_output: &mut AuthOutput) {
-        for name in &self.response_headers {
+    /// Returns the headers of a response that are copied to the backend request.
+    fn identity(&self, response: &HeaderMap) -> impl Iterator<Item = (HeaderName, HeaderValue)> {
+        self.response_headers.iter().flat_map(|name| {
             let values = response.get_all(name).iter().filter(|value| !value.is_empty());
-            auth_output.identity.extend(values.map(|value| (name.clone(), value.clone())));
-        }
+            values.map(|value| (name.clone(), value.clone()))
+        })
     }
 
     fn denial(&self, status: StatusCode, headers: &HeaderMap, info: &RequestInfo<'_>) -> Denial {
@@ -154,7 +179,7 @@ impl External {
         incoming: &AdmissionRequest<'a>,
         id: &mut Option<HeaderValue>,
     ) -> Result<(&'a Pool, Request<Bytes>), Denial> {
-        let sanitized = sanitized_headers(incoming, id);
+        let sanitized = sanitized_headers(incoming, &[], id);
         // The service must see the same path as the backend: `/public/../admin` is `/admin` for both.
         let resolved = router::upstream_target(None, None, &incoming.info, 0).map_err(failed)?;
         let info = RequestInfo {
@@ -220,12 +245,17 @@ fn default_headers(auth: &ExternalAuth) -> [(&str, Template); 7] {
 }
 
 /// Returns the headers that a backend would receive, without those that could spoof the original URL or method.
-fn sanitized_headers(incoming: &AdmissionRequest<'_>, id: &mut Option<HeaderValue>) -> HeaderMap {
+fn sanitized_headers(
+    incoming: &AdmissionRequest<'_>,
+    reserved: &[HeaderName],
+    id: &mut Option<HeaderValue>,
+) -> HeaderMap {
     let mut headers = incoming.info.headers.clone();
     headers::remove_where(&mut headers, |name| {
         let original = name.get(..10).is_some_and(|front| ["x-original", "x_original"].contains(&front));
         original || FORWARD_AUTH_HEADERS.contains(&name)
     });
+    reserved.iter().for_each(|name| headers::remove_all_spellings(&mut headers, name));
     if let Some(id) = id.take() {
         headers.insert(X_REQUEST_ID, id);
     }

@@ -270,6 +270,11 @@ impl UnreadBody {
         UnreadBody { incoming, awaits_continue, read_timeout }
     }
 
+    /// Returns the length of the body in bytes, if it is known.
+    pub fn length(&self) -> Option<u64> {
+        self.incoming.as_ref().map_or(Some(0), |incoming| incoming.size_hint().exact())
+    }
+
     /// Returns the whole body, which remains available with its trailers.
     ///
     /// # Errors

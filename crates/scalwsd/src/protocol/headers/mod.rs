@@ -216,6 +216,12 @@ impl Changes {
         })
     }
 
+    /// Returns the changes as a sequence of arguments for [`edit`].
+    pub fn edits(&self) -> impl Iterator<Item = (HeaderName, Option<HeaderValue>)> {
+        let removed = self.remove.iter().chain(self.set.iter().map(|(name, _)| name)).map(|name| (name.clone(), None));
+        removed.chain(self.set.iter().chain(&self.add).map(|(name, value)| (name.clone(), Some(value.clone()))))
+    }
+
     /// Applies the changes in the order remove, set, add.
     pub fn apply(&self, headers: &mut HeaderMap) {
         for name in &self.remove {
@@ -230,6 +236,15 @@ impl Changes {
                 join_cookies(headers);
             }
         }
+    }
+}
+
+/// Appends a value to a header, or removes the header if the value is `None`. Its CGI aliases are always removed.
+pub fn edit(headers: &mut HeaderMap, name: &HeaderName, value: Option<&HeaderValue>) {
+    remove_where(headers, |other| same_cgi_name(other, name) && (value.is_none() || name != other));
+    headers.extend(value.map(|value| (name.clone(), value.clone())));
+    if name == COOKIE {
+        join_cookies(headers);
     }
 }
 

@@ -1,7 +1,8 @@
 //! Describes the origin of a request and reports it to the upstream in headers.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
+use http::Version;
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http::request::Parts;
 use router::{Captures, Hop, RequestInfo, TrustedProxies};
@@ -45,6 +46,12 @@ pub struct Origin<'a> {
     pub port: u16,
     /// The remote address of the connection: the client or a proxy.
     pub peer: IpAddr,
+    /// The remote port of the connection, or 0 if it is unknown.
+    pub peer_port: u16,
+    /// The local address of the connection.
+    pub local: Option<SocketAddr>,
+    /// The HTTP version of the request.
+    pub version: Version,
     /// Whether the connection has TLS.
     pub tls: bool,
     /// The HTTP authority of the request.
@@ -66,6 +73,8 @@ pub struct CertificateHeaders {
     pub issuer: Option<HeaderValue>,
     /// The certificate as percent-encoded PEM.
     pub pem: Option<HeaderValue>,
+    /// For a verified certificate, its first URI name, or else its first DNS name, or else its subject.
+    pub principal: Option<String>,
 }
 
 /// Forwarding headers received from a trusted proxy.
@@ -80,7 +89,19 @@ impl<'a> Origin<'a> {
     /// Returns the origin of a directly connected client without a certificate.
     pub fn direct(client: Hop, authority: &'a Authority, options: &'a ForwardingOptions) -> Origin<'a> {
         let Hop { address, https, port } = client;
-        Origin { client: address, https, port, peer: address, tls: https, authority, options, certificate: None }
+        Origin {
+            client: address,
+            https,
+            port,
+            peer: address,
+            peer_port: 0,
+            local: None,
+            version: Version::HTTP_11,
+            tls: https,
+            authority,
+            options,
+            certificate: None,
+        }
     }
 
     /// Returns the request data for templates and policies. `path` must be normalized.

@@ -1,15 +1,15 @@
 //! Tests the Gateway API's external authorization over HTTP and gRPC.
 
 use bytes::Bytes;
-use config::UpstreamProtocol;
+use config::{Action, RouteAction, UpstreamProtocol};
 use http::{HeaderMap, Response};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
-use super::{Guarded, lines, request, values};
+use super::{Guarded, guarded_route, lines, request, values};
 use crate::backend::{Backend, refusing, responding, scripted};
 use crate::client::{send, within};
-use crate::fixture::{pool, pool_name};
+use crate::fixture::{policy, policy_name, pool, pool_name};
 
 fn ext_authz(settings: Value, response_headers: &[&str]) -> Value {
     json!({"external": {
@@ -166,9 +166,9 @@ async fn a_grpc_service_gets_the_attributes_and_changes_the_headers() {
         assert_eq!((reply.header("x-reply"), reply.echo()["body"].as_str()), (Some("1"), Some("hi")));
         let message = within(requests.recv()).await.unwrap();
         let has = |part: Vec<u8>| message.windows(part.len()).any(|window| window == part);
-        let source = field(1, field(1, field(1, field(2, "127.0.0.1"))));
         for part in [
-            source,
+            [field(2, "127.0.0.1"), vec![3 << 3]].concat(),
+            [&[9 << 3, 2], &field(10, "HTTP/1.1")[..]].concat(),
             field(2, "PUT"),
             field(3, pair("x-list", "1")),
             field(4, "/a?q"),
@@ -192,6 +192,8 @@ async fn every_grpc_response_but_an_explicit_ok_denies() {
         ([&ok[..], &found].concat(), "0", 302),
         ([&permission_denied[..], &field(3, [])].concat(), "0", 403),
         (Vec::new(), "0", 403),
+        // `status {} error_response {}`
+        (b"\x0a\x00\x2a\x00".to_vec(), "0", 500),
         (ok.clone(), "14", 500),
         (vec![0x0a, 9], "0", 500),
     ] {
@@ -202,4 +204,94 @@ async fn every_grpc_response_but_an_explicit_ok_denies() {
     }
     guarded.fixture.members("auth", &[&Backend::start("not gRPC").await.address]);
     assert_eq!((guarded.get(&[]).await.status, guarded.backend.requests()), (500, 0));
+}
+
+#[tokio::test]
+async fn the_service_must_admit_every_interpretation_of_the_path() {
+    let mut guarded = Guarded::new().await;
+    let script = |_, mut stream: tokio::net::TcpStream| async move {
+        let head = crate::backend::read_head(&mut stream).await;
+        let is_denied = ["/admin ", "/app/admin ", "/a:b "].iter().any(|path| head.contains(&format!(" /check{path}")));
+        let status = if is_denied { 403 } else { 200 };
+        let response = format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+        tokio::io::AsyncWriteExt::write_all(&mut stream, response.as_bytes()).await.unwrap();
+    };
+    guarded.fixture.members("auth", &[&scripted(script).await.0]);
+    guarded.set_policy(ext_authz(json!({}), &[])).await;
+    let denied = "//admin /%2Fadmin /app%2fadmin /app%5Cadmin /app;v/admin /admin%3Bv /admin%0A //x/admin /a%3Ab";
+    for path in denied.split(' ') {
+        assert_eq!(guarded.fetch(1, &format!("GET {path}"), &[]).await.status, 403, "{path}");
+    }
+    assert_eq!(guarded.fetch(1, "GET /a//b%2Fc%5Cd;e/f%0Ag%3Ah", &[]).await.status, 400);
+    assert_eq!(guarded.backend.requests(), 0);
+    for path in ["/projects/group%2Fname", "/@scope%2Fpackage", "/a;v=1"] {
+        assert_eq!(guarded.fetch(1, &format!("GET {path}"), &[]).await.status, 200, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn filters_change_headers_in_order_and_the_fleet_identity_wins() {
+    let mut guarded = Guarded::new().await;
+    let allowed = ["x-tenant", "x-user", "x-absent"];
+    let modifier = json!({"set": [["x-tenant", "real"]], "add": [["x-once", "1"]]});
+    let first = ext_authz(json!({"allowedHeaders": allowed, "requestHeaders": modifier}), &["x-user", "x-absent"]);
+    let second = ext_authz(json!({"allowedHeaders": allowed}), &[]);
+    let spoofing = ext_authz(json!({"allowedHeaders": allowed, "requestHeaders": {"set": [["x-user", "route"]]}}), &[]);
+    let fleet =
+        json!({"external": {"pool": pool_name("auth"), "target": [{"text": "/"}], "responseHeaders": ["x-user"]}});
+    let policies = [("first", first), ("second", second), ("spoofing", spoofing), ("fleet", fleet)];
+    assert_eq!(guarded.fixture.commit(policies.map(|(name, body)| policy(name, &body))).await.not_live, []);
+    for (names, last_service, backend) in [
+        (["second", "first"], ["real", "root", "1"], ["real", "later", "1"]),
+        (["first", "second"], ["real", "ali", ""], ["real", "later", "1"]),
+        (["fleet", "spoofing"], ["fake", "ali", "1"], ["fake", "ali", ""]),
+    ] {
+        let mut route = RouteAction { policies: names.map(policy_name).into(), ..guarded_route() };
+        let Action::Forward(forward) = &mut route.action else { unreachable!() };
+        forward.request_headers.set.push(("x-user".to_owned(), "later".to_owned()));
+        guarded.routes(vec![("/", route)]).await;
+        let reply = guarded.get(&["X-Tenant: fake", "X-User: root", "X-Absent: 1"]).await;
+        let [_, head] = names.map(|_| guarded.requested.try_recv().unwrap());
+        assert_eq!(allowed.map(|name| values(&head, name).join(",")), last_service, "{names:?}");
+        assert_eq!(["x-tenant", "x-user", "x-once"].map(|name| reply.upstream_header(name).join(",")), backend);
+    }
+}
+
+#[tokio::test]
+async fn a_grpc_service_gets_the_size_of_a_body_that_is_not_forwarded() {
+    let guarded = over_grpc(json!({"grpc": true})).await;
+    let unknown = b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01";
+    for (framing, body, size) in
+        [("Content-Length: 2", "hi", &[2][..]), ("Transfer-Encoding: chunked", "2\r\nhi\r\n0\r\n\r\n", unknown)]
+    {
+        let mut requests = grpc_service(&guarded, &field(1, []), "0").await;
+        send(&mut guarded.connect(1).await, &(request("POST /", &[framing]) + body)).await;
+        let message = within(requests.recv()).await.unwrap();
+        assert!(message.ends_with(&[&[9 << 3], size, &field(10, "HTTP/1.1")].concat()), "{message:?}");
+    }
+}
+
+#[tokio::test]
+async fn header_actions_of_a_response_from_the_reference_encoder_are_applied() {
+    // Serialized by the Python classes that are generated from Envoy's definitions.
+    let message = b"\x0a\x00\x1a\x5a\x12\x0a\x0a\x06\x0a\x01\x61\x12\x01\x73\x18\x01\x12\x0a\x0a\x06\x0a\x01\x62\x12\
+        \x01\x73\x18\x01\x12\x0a\x0a\x06\x0a\x01\x63\x12\x01\x73\x18\x03\x12\x0a\x0a\x06\x0a\x01\x64\x12\
+        \x01\x73\x18\x03\x12\x0a\x0a\x06\x0a\x01\x65\x12\x01\x73\x18\x02\x12\x11\x0a\x0b\x0a\x06\x63\x6f\
+        \x6f\x6b\x69\x65\x12\x01\x73\x12\x02\x08\x01\x2a\x09\x78\x2d\x72\x65\x61\x6c\x2d\x69\x70";
+    let guarded = over_grpc(json!({"grpc": true})).await;
+    grpc_service(&guarded, message, "0").await;
+    let reply = guarded.get(&["A: client", "C: client", "E: client", "Cookie: c=1"]).await;
+    let received = ["a", "b", "c", "d", "e", "cookie", "x-real-ip"].map(|name| reply.upstream_header(name).join("|"));
+    assert_eq!(received, ["client", "s", "s", "", "s", "c=1; s", ""]);
+}
+
+#[tokio::test]
+async fn a_denial_without_a_body_reaches_a_grpc_client_as_a_status() {
+    let mut guarded = over_grpc(json!({"grpc": true})).await;
+    guarded.fixture.commit([crate::fixture::gateway_listener(guarded.fixture.http, "a.example", None)]).await;
+    grpc_service(&guarded, &field(1, [8, 7]), "0").await;
+    let request = http::Request::post("http://a.example/").header("content-type", "application/grpc");
+    let mut client = crate::client::H2::over(guarded.connect(1).await).await;
+    let (reply, _) = client.send(request.body(Default::default()).unwrap()).await;
+    assert_eq!((reply.status, reply.header("grpc-status")), (200, Some("7")));
 }

@@ -149,7 +149,9 @@ impl Filters {
             self.policies.splice(..0, policy("", body, SharedResources::default())?);
         }
         if let Some(spec) = &spec.external_auth {
-            let (mut auth, mut own) = (external_auth(spec).map_err(invalid)?, SharedResources::default());
+            // An earlier header modifier moves into the policy, so that the service authorizes its result.
+            let earlier = std::mem::take(&mut self.changes.request_headers);
+            let (mut auth, mut own) = (external_auth(spec, earlier).map_err(invalid)?, SharedResources::default());
             let (field, is_grpc) = (format!("{field}.externalAuth.backendRef"), spec.protocol == "GRPC");
             auth.pool = backends.pool(&mut own, &spec.backend_ref, &field, is_grpc, "the rule returns 500");
             self.has_auth = true;
@@ -243,7 +245,7 @@ fn cors(spec: &Cors) -> config::Cors {
 }
 
 /// Returns the settings without the pool.
-fn external_auth(spec: &gateway_types::ExternalAuth) -> Result<ExternalAuth, String> {
+fn external_auth(spec: &gateway_types::ExternalAuth, request_headers: HeaderChanges) -> Result<ExternalAuth, String> {
     let http = spec.http.clone().unwrap_or_default();
     let allowed = match (spec.protocol.as_str(), &spec.grpc) {
         ("HTTP", None) => &http.allowed_headers[..],
@@ -259,7 +261,7 @@ fn external_auth(spec: &gateway_types::ExternalAuth) -> Result<ExternalAuth, Str
         target.push(Piece::Text(prefix));
     }
     target.push(Piece::Target);
-    let body_bytes = spec.forward_body.as_ref().map_or(0, |body| body.max_size);
+    let body_bytes = spec.forward_body.as_ref().map_or(0, |body| u32::try_from(body.max_size).unwrap_or(u32::MAX));
     Ok(ExternalAuth {
         target,
         response_headers: http
@@ -267,7 +269,7 @@ fn external_auth(spec: &gateway_types::ExternalAuth) -> Result<ExternalAuth, Str
             .iter()
             .map(|name| changeable(name))
             .collect::<Result<_, _>>()?,
-        ext_authz: Some(ExtAuthz { grpc: spec.protocol == "GRPC", allowed_headers, body_bytes }),
+        ext_authz: Some(ExtAuthz { grpc: spec.protocol == "GRPC", allowed_headers, body_bytes, request_headers }),
         ..ExternalAuth::default()
     })
 }

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use http::Response;
+use http::{HeaderMap, Response};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::{Body, Frame, SizeHint};
 use tokio::time::{Instant, Sleep};
@@ -49,6 +49,7 @@ pub struct UpstreamBody {
     /// The deadline for the whole body.
     deadline: Option<Instant>,
     timer: Option<Pin<Box<Sleep>>>,
+    timeout_trailers: Option<fn() -> HeaderMap>,
     /// When the wait for the next frame began. Time spent waiting for the client does not count.
     waiting_since_ms: Option<u64>,
     observer: Option<Box<dyn BodyObserver>>,
@@ -59,6 +60,13 @@ impl ResponseBody {
     pub fn fixed(text: impl Into<Bytes>) -> ResponseBody {
         let text = text.into();
         ResponseBody::Fixed(Some(text).filter(|t| !t.is_empty()))
+    }
+
+    /// Makes a timeout end a streamed body with these trailers instead of an error.
+    pub fn end_timeout_with(&mut self, trailers: fn() -> HeaderMap) {
+        if let ResponseBody::Upstream(body) = self {
+            body.timeout_trailers = Some(trailers);
+        }
     }
 
     /// Reads and discards a short body, so that its connection can be reused.
@@ -92,6 +100,7 @@ impl ResponseBody {
                 idle_ms,
                 deadline,
                 timer: None,
+                timeout_trailers: None,
                 waiting_since_ms: None,
                 observer: Some(observer),
             }))
@@ -123,7 +132,8 @@ impl UpstreamBody {
             Poll::Pending => {
                 if self.is_timed_out(cx) {
                     self.end(false);
-                    return Poll::Ready(Some(Err(BodyError::TimedOut)));
+                    let trailers = self.timeout_trailers.take().map(|trailers| Frame::trailers(trailers()));
+                    return Poll::Ready(Some(trailers.ok_or(BodyError::TimedOut)));
                 }
                 Poll::Pending
             }
