@@ -210,5 +210,5 @@ pub struct HttpAuth {
 pub struct ForwardBody {
     /// The limit in bytes. 0 sends no body.
     #[serde(default, deserialize_with = "or_default")]
-    pub max_size: u32,
+    pub max_size: i64,
 }

@@ -184,7 +184,7 @@ pub struct Retry {
     pub codes: Vec<u16>,
     /// The maximum number of retries. Defaults to 1.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub attempts: Option<u32>,
+    pub attempts: Option<i64>,
     /// The base interval between attempts, as a duration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backoff: Option<String>,

@@ -6,7 +6,6 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use config::ObjectRef;
-use gateway_types::ReferenceGrantSpec;
 
 use crate::collections::{SmallSet, Table};
 use crate::objects::{
@@ -329,13 +328,9 @@ impl ClusterState {
     }
 
     /// Returns the ReferenceGrants in namespace `to` that mention namespace `from`.
-    pub(crate) fn grants(&self, from: &str, to: &str) -> Vec<&ReferenceGrantSpec> {
+    pub(crate) fn grants(&self, from: &str, to: &str) -> Vec<&GatewayObject> {
         let ids = self.grants.get(&NamespacedName::new(from, to)).into_iter().flat_map(SmallSet::keys);
-        let specs = ids.filter_map(|id| match &self.gateway_object(id)?.spec {
-            GatewayObjectSpec::ReferenceGrant(spec) => Some(spec),
-            _ => None,
-        });
-        specs.collect()
+        ids.filter_map(|id| self.gateway_object(id)).collect()
     }
 
     pub(crate) fn ingress(&self, key: &NamespacedName) -> Option<&Ingress> {
@@ -421,11 +416,10 @@ impl ClusterState {
 
 const GATEWAY_CLASS: &str = "GatewayClass";
 
-/// Returns the source and target namespaces of a ReferenceGrant, each pair as one name. A grant with an unknown field
-/// has none, because the field may restrict it.
+/// Returns the source and target namespaces of a ReferenceGrant, each pair as one name.
 pub(crate) fn grant_pairs(grant: &GatewayObject) -> Vec<NamespacedName> {
     match &grant.spec {
-        GatewayObjectSpec::ReferenceGrant(spec) if grant.unknown.is_empty() => {
+        GatewayObjectSpec::ReferenceGrant(spec) => {
             spec.from.iter().map(|from| NamespacedName::new(&from.namespace, grant.metadata.namespace())).collect()
         }
         _ => Vec::new(),

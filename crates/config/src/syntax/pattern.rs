@@ -57,9 +57,9 @@ impl Pattern {
         Ok(Pattern { regex, excluded: (!excluded.is_empty()).then(|| build(&excluded)).transpose()? })
     }
 
-    /// Compiles a regex that must match a whole value.
+    /// Compiles a regex that must match a whole value. Classes are ASCII-only, as for paths.
     pub fn of_value(text: &str) -> Result<Pattern, String> {
-        let regex = compile(text, &[text], true, |hir| vec![Hir::look(Look::Start), hir, Hir::look(Look::End)])?;
+        let regex = compile(text, &[text], false, |hir| vec![Hir::look(Look::Start), hir, Hir::look(Look::End)])?;
         Ok(Pattern { regex, excluded: None })
     }
 

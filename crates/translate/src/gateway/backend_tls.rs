@@ -175,6 +175,9 @@ pub(crate) fn draft<'a>(
 fn check_target(view: &dyn TlsPolicyView, policy: &TlsPolicy, target: &Target) -> Option<Problem> {
     let (Target { index, service, port }, info) = (target, view.backend(&target.service));
     let field = format!("spec.targetRefs[{index}]");
+    if info.is_none() {
+        return Some(Problem::new("TargetNotFound", field, format!("Service {service} does not exist")));
+    }
     if let Some((port, info)) = port.as_ref().zip(info)
         && info.ports.iter().all(|declared| declared.name != *port)
     {

@@ -1,15 +1,15 @@
 //! A reference to another namespace needs a ReferenceGrant there (GEP-709).
 
-use gateway_types::{GROUP, GrantFrom, GrantTo, ObjectReference, ReferenceGrantSpec};
+use gateway_types::{GROUP, GrantFrom, GrantTo, ObjectReference};
 
 use super::problem::Problem;
-use crate::objects::{NamespacedName, ObjectId};
+use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId};
 use crate::references::ReferenceView;
 
 /// Read access to referenced objects and the grants for them.
 pub(crate) trait GrantView: ReferenceView {
-    /// Returns the grants in namespace `to` that mention namespace `from`. A grant with an unknown field is omitted.
-    fn grants(&self, from: &str, to: &str) -> Vec<&ReferenceGrantSpec>;
+    /// Returns the grants in namespace `to` that mention namespace `from`.
+    fn grants(&self, from: &str, to: &str) -> Vec<&GatewayObject>;
 }
 
 /// Returns the name that a reference in `from` resolves to.
@@ -41,15 +41,21 @@ pub(crate) fn check(
     let is_target = |one: &GrantTo| {
         one.group.is_empty() && one.kind == kind && one.name.as_deref().is_none_or(|name| *name == *to.name)
     };
-    let allows = |grant: &ReferenceGrantSpec| grant.from.iter().any(is_source) && grant.to.iter().any(is_target);
-    if *own == *to.namespace || view.grants(own, &to.namespace).into_iter().any(allows) {
+    if *own == *to.namespace {
         return Ok(());
     }
-    let message = format!(
-        "no valid ReferenceGrant allows the reference to {kind} {to}; create one in namespace {} from kind {} in \
-         namespace {own}",
-        to.namespace,
-        from.kind()
-    );
+    let mut grants = view.grants(own, &to.namespace);
+    grants.retain(|grant| {
+        matches!(&grant.spec, GatewayObjectSpec::ReferenceGrant(spec) if spec.from.iter().any(is_source) && spec.to.iter().any(is_target))
+    });
+    // An unknown field may restrict a grant.
+    let fix = match grants.iter().min_by_key(|grant| grant.unknown.len()).map(|grant| (grant, grant.unknown.first())) {
+        Some((_, None)) => return Ok(()),
+        Some((grant, Some(field))) => {
+            format!("remove the unknown field {field} from ReferenceGrant {}", grant.metadata.key)
+        }
+        None => format!("create one in namespace {} from kind {} in namespace {own}", to.namespace, from.kind()),
+    };
+    let message = format!("no valid ReferenceGrant allows the reference to {kind} {to}; {fix}");
     Err(Problem::new("RefNotPermitted", field, message))
 }

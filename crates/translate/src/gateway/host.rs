@@ -6,7 +6,7 @@ use config::{Body, Envelope, HostBody, HostTls, Resource, UnknownName};
 use crate::collections::SmallMap;
 use crate::model::{HostKey, SharedResources};
 use crate::tenancy::port_claims::PortClaims;
-use crate::tenancy::port_owner::{PortOwner, Verdict};
+use crate::tenancy::port_owner::{Decision, PortOwner};
 
 /// The host resources of one hostname, one per port that listeners own.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -26,7 +26,7 @@ pub(crate) fn build(
         let Some(claims) = claims.get(port) else { continue };
         let (mut origin, mut certificates, mut client_auth) = (vec![owner.claim.source.reference()], Vec::new(), None);
         for ((claim, id), listener) in claims.listeners.iter() {
-            if owner.listeners.get(id) != Some(&Verdict::Serves) {
+            if owner.listeners.get(id) != Some(&Decision::Serves) {
                 continue;
             }
             // As for Ingresses, only the owning namespace decides how the host handles TLS.

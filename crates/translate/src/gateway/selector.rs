@@ -18,32 +18,36 @@ pub(crate) enum Namespaces {
 }
 
 impl Namespaces {
-    /// Reads the `namespaces` at `field`.
+    /// Reads the `namespaces` at `field`. With a problem, the set lacks the invalid conditions: its objects must not be
+    /// served, but keep their claims.
     pub(crate) fn read(
         spec: Option<&AllowedNamespaces>,
         default: Namespaces,
         field: &str,
-    ) -> Result<Namespaces, Problem> {
-        let Some(AllowedNamespaces { from: Some(from), selector }) = spec else { return Ok(default) };
-        let is_invalid = |requirement: &&LabelRequirement| match requirement.operator.as_str() {
-            "In" | "NotIn" => requirement.values.is_empty(),
-            "Exists" | "DoesNotExist" => !requirement.values.is_empty(),
-            _ => true,
+    ) -> (Namespaces, Option<Problem>) {
+        let Some(AllowedNamespaces { from: Some(from), selector }) = spec else { return (default, None) };
+        let is_valid = |requirement: &LabelRequirement| match requirement.operator.as_str() {
+            "In" | "NotIn" => !requirement.values.is_empty(),
+            "Exists" | "DoesNotExist" => requirement.values.is_empty(),
+            _ => false,
         };
-        let message = match (from.as_str(), selector) {
-            ("None", _) => return Ok(Namespaces::None),
-            ("Same", _) => return Ok(Namespaces::Same),
-            ("All", _) => return Ok(Namespaces::All),
-            ("Selector", None) => "from is Selector, but there is no selector; add one".to_owned(),
-            ("Selector", Some(selector)) => match selector.match_expressions.iter().find(is_invalid) {
-                None => return Ok(Namespaces::Selector(selector.clone())),
-                Some(LabelRequirement { key, .. }) => format!(
-                    "the requirement on {key:?} is invalid; use In or NotIn with values, or Exists or DoesNotExist without"
-                ),
-            },
-            (other, _) => format!("from is {other:?}; use Same, All or Selector"),
+        let (namespaces, message) = match (from.as_str(), selector) {
+            ("None", _) => (Namespaces::None, None),
+            ("Same", _) => (Namespaces::Same, None),
+            ("All", _) => (Namespaces::All, None),
+            ("Selector", None) => {
+                (Namespaces::All, Some("from is Selector, but there is no selector; add one".to_owned()))
+            }
+            ("Selector", Some(selector)) => {
+                let (valid, invalid): (Vec<_>, Vec<_>) = selector.match_expressions.iter().cloned().partition(is_valid);
+                let message = invalid.first().map(|LabelRequirement { key, .. }| {
+                    format!("the requirement on {key:?} is invalid; use In or NotIn with values, or Exists or DoesNotExist without")
+                });
+                (Namespaces::Selector(LabelSelector { match_expressions: valid, ..selector.clone() }), message)
+            }
+            (other, _) => (Namespaces::All, Some(format!("from is {other:?}; use Same, All or Selector"))),
         };
-        Err(Problem::unsupported(field, message))
+        (namespaces, message.map(|message| Problem::unsupported(field, message)))
     }
 
     pub(crate) fn reads_labels(&self) -> bool {

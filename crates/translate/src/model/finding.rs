@@ -147,6 +147,8 @@ reasons! {
     NOT_ATTACHED = "NotAttached";
     /// A rule of a route is invalid or has an unknown field, so its requests fail.
     RULE_INVALID = "RuleInvalid";
+    /// A rule of a route has no backend that may get requests.
+    NO_BACKEND = "NoBackend";
     /// A Gateway API object refers to something that is missing, unusable or not granted.
     REFERENCE_INVALID = "ReferenceInvalid";
     /// A field of a Gateway API object has no effect.

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use gateway_types::ReferenceGrantSpec;
-
 use super::{Key, View};
 use crate::cluster::{FleetName, Settings};
 use crate::collections::SmallMap;
@@ -98,7 +96,7 @@ impl ParentView for View<'_> {
 }
 
 impl GrantView for View<'_> {
-    fn grants(&self, from: &str, to: &str) -> Vec<&ReferenceGrantSpec> {
+    fn grants(&self, from: &str, to: &str) -> Vec<&GatewayObject> {
         self.reads(|| Key::grants(from, to));
         self.cluster.grants(from, to)
     }

@@ -1,9 +1,9 @@
 //! These units decide across both inputs: which objects fit within the caps, and who serves a host.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Key, View};
-use crate::cluster::FleetSettings;
 use crate::collections::SmallMap;
 use crate::gateway::host::{self, ListenerHosts};
 use crate::gateway::parent::status::OwnerView;
@@ -16,7 +16,7 @@ use crate::model::HostKey;
 use crate::objects::ObjectId;
 use crate::tenancy::caps::{self, Quota, Tenant};
 use crate::tenancy::port_claims::{Claim, PortClaims};
-use crate::tenancy::port_owner::{Contest, PortOwner};
+use crate::tenancy::port_owner::{Conflict, Contest, PortOwner};
 
 /// The objects of a tenant after admission.
 #[derive(Default)]
@@ -67,37 +67,59 @@ impl View<'_> {
 
     /// Decides among the Ingresses of a host, and then between their winner and the Gateway API on each port.
     pub(crate) fn decide_host(&self, key: &HostKey) -> DecidedHost {
-        let mut ingress = hosts::decide(self, key);
+        let mut ingress = hosts::decide(self, key, None);
         let fleet = self.fleet(&key.fleet).zip(self.rules(&key.fleet));
-        let Some((FleetSettings { http_port, https_port }, rules)) =
-            fleet.filter(|_| !self.stages.gateway.claims.is_empty())
-        else {
+        let Some((fleet, rules)) = fleet.filter(|_| !self.stages.gateway.claims.is_empty()) else {
             return DecidedHost { ingress, ..DecidedHost::default() };
         };
         self.reads(|| Key::Claims(key.clone()));
-        let claims = self.stages.gateway.claims.get(key);
-        let of_ingress = self.ingress_claim(key, ingress.as_ref());
-        let ingress_ports = of_ingress.iter().flat_map(|_| [*http_port, *https_port]);
-        let ports: SmallMap<u16, ()> =
-            claims.into_iter().flat_map(SmallMap::keys).copied().chain(ingress_ports).map(|port| (port, ())).collect();
-
+        let (claims, ingress_ports) = (self.stages.gateway.claims.get(key), [fleet.https_port, fleet.http_port]);
         let (wildcards, none) = (key.wildcards(), PortClaims::default());
-        let one_label = key.parent().and_then(|parent| Some((self.host(&parent)?, parent)));
-        let mut owners = SmallMap::default();
-        for &port in ports.keys() {
-            let one_label = one_label.as_ref().filter(|(state, _)| state.first.is_some() && state.ports.has(port));
+        let parent = key.parent();
+        let one_label = parent
+            .as_ref()
+            .and_then(|parent| Some((&parent.domain, self.host(parent).filter(|state| state.first.is_some())?)));
+        let one_label = one_label
+            .map(|(domain, state)| (domain, state.ports, PortOwner::of_ingress(Claim::of_ingress(&state.owner))));
+        let contest = |port: u16, ingress: Option<Claim>| {
             let one_label =
-                one_label.map(|(state, key)| (&key.domain, PortOwner::of_ingress(Claim::of_ingress(&state.owner))));
+                one_label.iter().filter(|(_, ports, _)| ports.has(port)).map(|(domain, _, owner)| (*domain, owner));
             let wider =
                 wildcards.iter().filter_map(|wildcard| Some((&wildcard.domain, self.port_owner(wildcard, port)?)));
-            let contest = Contest {
+            Contest {
                 domain: &key.domain,
-                ingress: of_ingress.clone().filter(|_| [*http_port, *https_port].contains(&port)),
+                ingress,
                 claims: claims.and_then(|claims| claims.get(&port)).unwrap_or(&none),
-                wildcards: one_label.iter().map(|(domain, owner)| (*domain, owner)).chain(wider).collect(),
+                wildcards: one_label.chain(wider).collect(),
                 shares_hosts: rules.settings.tenancy.cross_namespace_paths,
                 is_auth_host: rules.global_auth.as_ref().is_some_and(|auth| auth.host.as_ref() == Some(&key.domain)),
-            };
+            }
+        };
+
+        // A covered Ingress gets neither port. With one of them, it would keep out the Ingresses of the wildcard's owner.
+        let mut of_ingress = self.ingress_claim(key, ingress.as_ref());
+        let cover = |claim: &Claim, port| {
+            contest(port, None)
+                .ingress_cover(claim)
+                .map(|(wildcard, owner)| (wildcard.clone(), owner.claim.source.clone()))
+        };
+        if let Some((wildcard, winner)) =
+            of_ingress.as_ref().and_then(|claim| ingress_ports.into_iter().find_map(|port| cover(claim, port)))
+        {
+            let of_owner = hosts::decide(self, key, Some((&wildcard, &winner.key().namespace)));
+            of_ingress = self.ingress_claim(key, of_owner.as_ref());
+            ingress = of_owner.or_else(|| {
+                let conflict = Conflict { winner, wildcard: Some(wildcard) };
+                let mut state = ingress.take()?;
+                ingress_ports.into_iter().for_each(|port| state.lose(port, conflict.clone()));
+                Some(state)
+            });
+        }
+
+        let ports = claims.into_iter().flat_map(SmallMap::keys).copied().chain(ingress_ports);
+        let mut owners = SmallMap::default();
+        for port in ports.collect::<BTreeSet<_>>() {
+            let contest = contest(port, of_ingress.clone().filter(|_| ingress_ports.contains(&port)));
             let Some(owner) = contest.decide() else { continue };
             if let Some(state) = ingress.as_mut().filter(|_| contest.ingress.is_some() && !owner.is_ingress()) {
                 state.lose(port, owner.conflict());

@@ -45,16 +45,20 @@ impl Ownership {
 
 /// Gives a host to the namespace with the oldest claim for it or for its `parent` wildcard. The catch-all is not a
 /// parent. Rejected objects count too, so that a rejection never hands a host to another namespace.
+///
+/// `reserved` is an older wildcard of the Gateway API and its namespace, whose claims are then the only ones that count.
 pub(crate) fn decide(
     key: &HostKey,
     listeners: FleetSettings,
     claims: &HostClaims,
     parent: Option<&Ownership>,
+    reserved: Option<(&Domain, &str)>,
 ) -> Option<Ownership> {
     let own = claims.first()?;
     let parent_key = parent.and_then(|_| key.parent());
-    let (owner, covered_by) = match parent {
-        Some(parent) if parent.owner < *own && parent.namespace() != &*own.source.namespace => {
+    let (owner, covered_by) = match (reserved, parent) {
+        (Some((wildcard, namespace)), _) => (claims.of(namespace)?.oldest()?.clone(), Some(wildcard.clone())),
+        (_, Some(parent)) if parent.owner < *own && parent.namespace() != &*own.source.namespace => {
             (parent.owner.clone(), parent_key.as_ref().map(|key| key.domain.clone()))
         }
         _ => (own.clone(), None),

@@ -18,7 +18,7 @@ pub(crate) struct PortOwner {
     /// Set if the winning claim is for this wildcard, which covers the host.
     pub(crate) covered_by: Option<Domain>,
     /// The result for every listener that claims the host, itself or through a route.
-    pub(crate) listeners: SmallMap<ListenerId, Verdict>,
+    pub(crate) listeners: SmallMap<ListenerId, Decision>,
     /// The oldest route on a winning listener. Only routes of its kind are served.
     pub(crate) first_route: Option<ObjectId>,
     /// Whether only the namespace of `first_route` is served. Otherwise the listener delegates the host.
@@ -27,7 +27,7 @@ pub(crate) struct PortOwner {
 
 /// Whether a listener serves a host.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum Decision {
     Serves,
     /// The listener is invalid. Its routes keep their claims and return 503.
     Invalid,
@@ -38,10 +38,10 @@ pub(crate) enum Verdict {
     Lost(Conflict),
 }
 
-impl Verdict {
+impl Decision {
     /// Returns whether the routes of the listener are sent to the proxies.
     pub(crate) fn holds_host(&self) -> bool {
-        matches!(self, Verdict::Serves | Verdict::Invalid | Verdict::Incompatible(_))
+        matches!(self, Decision::Serves | Decision::Invalid | Decision::Incompatible(_))
     }
 }
 
@@ -114,7 +114,7 @@ impl Contest<'_> {
     /// Returns `None` if nothing that could be served claims the host.
     pub(crate) fn decide(&self) -> Option<PortOwner> {
         let inherited: Vec<_> = self.claims.routes.keys().filter_map(|key| Some((key, self.inherited(key)?))).collect();
-        let competing = inherited.iter().filter(|(_, verdict)| verdict.holds_host());
+        let competing = inherited.iter().filter(|(_, decision)| decision.holds_host());
         let routes = competing.filter_map(|(key, _)| {
             let claims = self.claims.routes.get(key)?.keys();
             let mut covered = claims
@@ -126,10 +126,7 @@ impl Contest<'_> {
                 oldest
             })
         });
-        let ingress = self
-            .ingress
-            .iter()
-            .map(|claim| (self.cover(claim, |owner| owner.has_namespace_of(claim), &Domain::any()), claim));
+        let ingress = self.ingress.iter().map(|claim| (self.ingress_cover(claim), claim));
         let listeners = self.claims.listeners.keys().map(|(claim, id)| (self.listener_cover(claim, id), claim));
         let others = ingress.chain(listeners).map(|(cover, claim)| (cover, claim, None));
         let (cover, claim, route) = others.chain(routes).min_by_key(|(cover, claim, _)| (cover.is_some(), *claim))?;
@@ -142,27 +139,27 @@ impl Contest<'_> {
         }
         let first_listener = self.claims.listeners.iter().find(|((claim, _), _)| *claim == owner.claim);
         self.decide_listeners(&mut owner, first_listener.map(|(_, listener)| listener));
-        for ((listener, host), verdict) in &inherited {
-            let verdict = match route {
-                _ if !verdict.holds_host() => verdict.clone(),
-                _ if owner.is_sibling_of(listener) => Verdict::Isolated(self.domain.clone()),
-                Some((_, winning)) if owner.claim == *claim && winning == host => verdict.clone(),
-                _ => Verdict::Lost(owner.conflict()),
+        for ((listener, host), decision) in &inherited {
+            let decision = match route {
+                _ if !decision.holds_host() => decision.clone(),
+                _ if owner.is_sibling_of(listener) => Decision::Isolated(self.domain.clone()),
+                Some((_, winning)) if owner.claim == *claim && winning == host => decision.clone(),
+                _ => Decision::Lost(owner.conflict()),
             };
-            owner.listeners.insert(listener.clone(), verdict);
+            owner.listeners.insert(listener.clone(), decision);
         }
         self.decide_routes(&mut owner, route.map(|(_, host)| host));
         Some(owner)
     }
 
-    /// Returns the verdict of a wider listener for this host, before other claims for it are considered.
-    fn inherited(&self, (listener, host): &(ListenerId, Domain)) -> Option<Verdict> {
+    /// Returns the decision of a wider listener for this host, before other claims for it are considered.
+    fn inherited(&self, (listener, host): &(ListenerId, Domain)) -> Option<Decision> {
         let at = self.wildcards.iter().position(|(wildcard, _)| *wildcard == host)?;
-        let verdict = self.wildcards[at].1.listeners.get(listener)?;
+        let decision = self.wildcards[at].1.listeners.get(listener)?;
         let isolates = |owner: &PortOwner| owner.is_listener() && owner.claim.namespace() == listener.namespace();
         let between = self.wildcards[..at].iter().find(|(_, owner)| isolates(owner));
-        let isolated = between.filter(|_| verdict.holds_host());
-        Some(isolated.map_or_else(|| verdict.clone(), |(wildcard, _)| Verdict::Isolated((*wildcard).clone())))
+        let isolated = between.filter(|_| decision.holds_host());
+        Some(isolated.map_or_else(|| decision.clone(), |(wildcard, _)| Decision::Isolated((*wildcard).clone())))
     }
 
     /// Returns the wildcard below `top` that keeps `claim` from the host: an older one that is not its own.
@@ -173,9 +170,18 @@ impl Contest<'_> {
         foreign.find(|(_, owner)| owner.claim < *claim).copied()
     }
 
+    /// Returns the wildcard that keeps an Ingress from the host.
+    pub(crate) fn ingress_cover(&self, claim: &Claim) -> Option<(&Domain, &PortOwner)> {
+        self.cover(claim, |owner| owner.has_namespace_of(claim), &Domain::any())
+    }
+
     /// The wildcards of a Gateway do not cover the ListenerSets that it admits.
     fn listener_cover(&self, claim: &Claim, id: &ListenerId) -> Option<(&Domain, &PortOwner)> {
-        let admits = |owner: &PortOwner| owner.is_listener() && *owner.claim.namespace() == *id.gateway.namespace;
+        let is_gateway = |other: &ListenerId| other.parent.kind() == "Gateway" && other.gateway == id.gateway;
+        let admits = |owner: &PortOwner| {
+            owner.is_listener()
+                && owner.listeners.iter().any(|(other, decision)| is_gateway(other) && decision.holds_host())
+        };
         self.cover(claim, |owner| owner.has_namespace_of(claim) || admits(owner), &Domain::any())
     }
 
@@ -192,25 +198,25 @@ impl Contest<'_> {
         for ((claim, id), listener) in self.claims.listeners.iter() {
             let same_owner = self.shares_hosts || claim.namespace() == owner.claim.namespace();
             let sibling = merged.iter().find(|other| other.gateway == id.gateway);
-            let verdict = match (first.filter(|_| same_owner && owner.is_listener()), sibling) {
-                (None, _) => Verdict::Lost(owner.conflict()),
-                (_, Some(sibling)) => Verdict::Lost(Conflict { winner: sibling.parent.clone(), wildcard: None }),
+            let decision = match (first.filter(|_| same_owner && owner.is_listener()), sibling) {
+                (None, _) => Decision::Lost(owner.conflict()),
+                (_, Some(sibling)) => Decision::Lost(Conflict { winner: sibling.parent.clone(), wildcard: None }),
                 (Some(first), _) if first.validation != listener.validation => {
-                    Verdict::Incompatible(owner.claim.source.clone())
+                    Decision::Incompatible(owner.claim.source.clone())
                 }
-                _ if listener.is_valid => Verdict::Serves,
-                _ => Verdict::Invalid,
+                _ if listener.is_valid => Decision::Serves,
+                _ => Decision::Invalid,
             };
-            if verdict.holds_host() {
+            if decision.holds_host() {
                 merged.push(id);
             }
-            owner.listeners.insert(id.clone(), verdict);
+            owner.listeners.insert(id.clone(), decision);
         }
     }
 
     /// Decides which routes share the host. `best` is the hostname of the listener of the best route.
     fn decide_routes(&self, owner: &mut PortOwner, best: Option<&Domain>) {
-        let holds = |listener| owner.listeners.get(listener).is_some_and(Verdict::holds_host);
+        let holds = |listener| owner.listeners.get(listener).is_some_and(Decision::holds_host);
         let held = self.claims.routes.iter().filter(|((listener, _), _)| holds(listener));
         let Some((oldest, host)) = held.filter_map(|((_, host), claims)| Some((claims.keys().next()?, host))).min()
         else {

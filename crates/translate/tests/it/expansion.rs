@@ -1,4 +1,4 @@
-//! The work that one Ingress causes is bounded, and whatever exceeds the bound returns 503.
+//! The work that one Ingress or route causes is bounded, and whatever exceeds the bound returns 503.
 
 use config::{LiteralPrefix, PathMatch, Pattern, Rest};
 use serde_json::{Value, json};
@@ -185,4 +185,45 @@ fn an_oversized_ingress_claims_each_of_its_hosts_once() {
     for host in &hosts {
         assert_eq!(get(&proxy, host, "/big/0"), Outcome::Status(503), "{host}");
     }
+}
+
+/// Returns the number of matches and of regexes that a route sends, whether it has a body, and its first path.
+fn route_fragments(listeners: usize, rules: &[Value]) -> (usize, usize, bool, PathMatch) {
+    let listener =
+        |i| json!({"name": format!("l{i}"), "port": 80, "protocol": "HTTP", "hostname": format!("h{i}.x.io")});
+    let gateway = json!({"gatewayClassName": "scalws", "listeners": (0..listeners).map(listener).collect::<Vec<_>>()});
+    let objects = [("Gateway", gateway), ("HTTPRoute", json!({"parentRefs": [{"name": "n"}], "rules": rules}))];
+    let mut engine = Engine::new(Settings::local(80, 443));
+    let put = |(kind, spec)| Change::Put(object(support::gateway_api::manifest(kind, "a", "n", 0, spec)));
+    engine.apply(objects.map(put).into());
+    let translation = engine.translation();
+    support::assert_consistent(&translation);
+    let resources = translation.fleets.values().flat_map(|fleet| fleet.resources.values());
+    let loaded =
+        resources.map(|one| config::load(one.id.clone(), &one.bytes).unwrap()).filter(|one| one.claims.is_some());
+    let (claims, live): (Vec<_>, Vec<_>) =
+        loaded.map(|one| (one.claims.unwrap(), matches!(one.state, config::State::Live(_)))).unzip();
+    assert_eq!(claims.len(), listeners, "every hostname stays claimed");
+    let matches: Vec<_> = claims.iter().flat_map(|claims| &claims.matches).collect();
+    (matches.len(), matches.iter().map(|one| one.headers.len()).sum(), live.contains(&true), matches[0].path.clone())
+}
+
+#[test]
+fn an_oversized_route_keeps_its_paths_but_neither_its_regexes_nor_its_body() {
+    let path = |i: usize| json!({"path": {"value": format!("/app/{i}")}});
+    let prefix = |text: &str| PathMatch::Prefix(text.to_owned());
+    let many = [json!({"matches": (0..200).map(path).collect::<Vec<_>>()})];
+    assert_eq!(route_fragments(2, &many), (400, 0, true, prefix("/app/0")));
+    assert_eq!(route_fragments(64, &many), (64, 0, false, prefix("/app")));
+
+    let set = [json!({"name": "x", "value": "x".repeat(8_000)})];
+    let filters = json!([{"type": "ResponseHeaderModifier", "responseHeaderModifier": {"set": set}}]);
+    let large = [json!({"matches": many[0]["matches"], "filters": filters})];
+    assert_eq!(route_fragments(1, &large), (200, 0, false, prefix("/app/0")));
+
+    let header = |i| json!({"name": format!("h{i}"), "type": "RegularExpression", "value": "(?u)\\w{9}"});
+    let regexes = |count| [json!({"matches": [{"headers": (0..count).map(header).collect::<Vec<_>>()}]})];
+    assert_eq!(route_fragments(1, &regexes(2)), (1, 2, true, prefix("/")));
+    assert_eq!(route_fragments(64, &regexes(2)), (64, 0, false, prefix("/")));
+    assert!(route_fragments(1, &regexes(64)).1 < 20, "compiling stops at the limit");
 }

@@ -76,7 +76,7 @@ stories:
         c.x.io:443: {owner: infra, certificates: []}
       resources: {host/tcp/443/a.x.io: {tls: {terminate: {fallback: refuse}}}, certificate/certs/shared: null}
       findings:
-        - "Gateway/infra/g Warning ListenerInvalid: spec.listeners[0].tls.certificateRefs[0] ... no valid ReferenceGrant"
+        - "Gateway/infra/g Warning ListenerInvalid: spec.listeners[0].tls.certificateRefs[0] ... remove the unknown field spec.to[0].selector from ReferenceGrant certs/unknown-field"
         - "Gateway/infra/g Warning ReferenceInvalid: spec.listeners[1].tls.certificateRefs[0] ... does not exist"
         - "Gateway/infra/g Warning ListenerInvalid: spec.listeners[2].tls.options ... x.io/mtls"
 
@@ -121,7 +121,7 @@ stories:
       conditions:
         - HTTPRoute/red/r on g Accepted=false NotAllowedByListeners
         - HTTPRoute/unknown/r on g Accepted=false NotAllowedByListeners
-      findings: [HTTPRoute/red/r Warning Rejected, HTTPRoute/unknown/r Warning Rejected]
+      findings: [HTTPRoute/blue/r Warning NoBackend, HTTPRoute/red/r Warning NoBackend, HTTPRoute/unknown/r Warning NoBackend, HTTPRoute/red/r Warning Rejected, HTTPRoute/unknown/r Warning Rejected]
 
   a Gateway that asks for another address than the fleet's is not served on the fleet's:
     inCluster: true

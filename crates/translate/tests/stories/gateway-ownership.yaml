@@ -35,17 +35,17 @@ stories:
     expect:
       hosts: {"**.x.io:80": {owner: infra, routes: [h.x.io prefix / -> a/web:80, h.x.io prefix / -> b/web:80]}}
 
-  an older Ingress keeps its host below a wildcard listener, and a newer one gets only the other port:
+  an older Ingress keeps its host below a wildcard listener, and a newer one in another namespace gets no port:
     ingresses:
       - {name: a/old, created: 1, rules: [h.x.io / Prefix web:80]}
       - {name: b/new, created: 3, rules: [deep.new.x.io / Prefix web:80]}
     gatewayApi: {Gateway/infra/g: *wildcard, HTTPRoute/a/r: *first}
     expect:
       conditions: [HTTPRoute/a/r on g Accepted=false HostnameConflict]
-      resources: {host/tcp/80/h.x.io: {owner: a}, host/tcp/80/deep.new.x.io: null, host/tcp/443/deep.new.x.io: {owner: b}}
+      resources: {host/tcp/80/h.x.io: {owner: a}, host/tcp/80/deep.new.x.io: null, host/tcp/443/deep.new.x.io: null}
       findings:
-        - "HTTPRoute/a/r Warning Rejected ... Ingress a/old claims it"
-        - "Ingress/b/new Warning HostConflict ... is not served over HTTP, because Gateway infra/g claims *.x.io"
+        - "HTTPRoute/a/r Warning Rejected ... Ingress a/old claims it and is older or sorts first; remove the host from the Ingress"
+        - "Ingress/b/new Warning HostConflict ... is not served, because Gateway infra/g claims *.x.io"
 
   an Ingress with only a default backend keeps the catch-all from a newer listener:
     ingresses: [{name: a/default, created: 1, default: "web:80"}]
@@ -136,3 +136,53 @@ stories:
     expect:
       hosts: {"*:80": {owner: infra}, "**.io:80": {owner: a}}
       findings: ["HTTPRoute/b/r Warning Rejected ... Gateway a/g claims *.io"]
+
+  an Ingress keeps the port that an older listener for its host does not have:
+    ingresses: [{name: b/i, created: 2, rules: [h.x.io / Prefix web:80]}]
+    gatewayApi:
+      Gateway/a/g: {created: 1, gatewayClassName: scalws, listeners: [{name: l, port: 80, protocol: HTTP, hostname: h.x.io}]}
+    expect:
+      resources: {host/tcp/80/h.x.io: {owner: a}, host/tcp/443/h.x.io: {owner: b}}
+      findings: ["Ingress/b/i Warning HostConflict ... is not served over HTTP, because Gateway a/g claims it"]
+
+  Ingresses that a wildcard listener covers do not keep out those of its namespace:
+    ingresses:
+      - {name: b/squatter, created: 3, rules: [h.x.io / Prefix web:80, "*.x.io / Prefix web:80"]}
+      - {name: infra/own, created: 4, rules: [h.x.io / Prefix web:80, g.x.io / Prefix web:80]}
+    gatewayApi: {Gateway/infra/g: *wildcard}
+    expect:
+      hosts:
+        "**.x.io:80": {owner: infra}
+        h.x.io: &own {owner: infra, certificates: [], routes: [prefix / -> infra/web:80]}
+        g.x.io: *own
+      findings:
+        - "Ingress/b/squatter Warning HostConflict ... a listener or route there claims *.x.io"
+        - "Ingress/b/squatter Warning HostConflict ... Gateway infra/g claims *.x.io"
+
+  a ListenerSet passes only the wildcards of its own Gateway:
+    gatewayApi:
+      Gateway/infra/private: *wildcard
+      Gateway/infra/g: {created: 2, gatewayClassName: scalws, allowedListeners: *all, listeners: [{name: l, port: 80, protocol: HTTP, hostname: "*.y.io", allowedRoutes: *all}]}
+      ListenerSet/b/s:
+        created: 3
+        parentRef: {name: g, namespace: infra}
+        listeners: [{name: x, port: 80, protocol: HTTP, hostname: h.x.io}, {name: "y", port: 80, protocol: HTTP, hostname: h.y.io}]
+      HTTPRoute/a/r: {created: 4, parentRefs: *g, hostnames: [h.y.io], rules: *web}
+    expect:
+      hosts: {"**.x.io:80": {owner: infra}, "**.y.io:80": {owner: infra}, "h.y.io:80": {owner: b}}
+      findings:
+        - "HTTPRoute/a/r Warning Rejected ... ListenerSet b/s claims it"
+        - "ListenerSet/b/s Warning HostConflict: spec.listeners[0].hostname ... Gateway infra/private claims *.x.io"
+
+  global authentication comes before the authorization service of a route:
+    fleet: {globalAuth: {url: "http://sso.x.io/auth"}}
+    gatewayApi:
+      Gateway/infra/g: *open
+      HTTPRoute/a/r:
+        parentRefs: *g
+        rules:
+          - backendRefs: *backend
+            retry: {attempts: 4294967296}
+            filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: web, port: 80}}}, {type: CORS, cors: {}}]
+    expect:
+      actions: {"*:80 prefix /": {policies: ["a/r/HTTPRoute:0.1", scalws/default/fleet-auth, "a/r/HTTPRoute:0.0..."]}}

@@ -24,7 +24,7 @@ pub(crate) struct Listener {
     /// Whether the port is opened only because listeners ask for it.
     pub(super) opens_port: bool,
     /// `None` if the protocol is not supported.
-    pub(super) protocol: Option<FleetProtocol>,
+    pub(crate) protocol: Option<FleetProtocol>,
     /// `None` if the hostname is invalid.
     pub(crate) domain: Option<Domain>,
     pub(crate) namespaces: Namespaces,
@@ -85,12 +85,13 @@ fn parse(
     let domain = domain.map_err(|why| Problem::unsupported(format!("{field}.hostname"), why));
     let allowed = spec.allowed_routes.clone().unwrap_or_default();
     let namespaces_field = format!("{field}.allowedRoutes.namespaces");
-    let namespaces = Namespaces::read(allowed.namespaces.as_ref(), Namespaces::Same, &namespaces_field);
+    let (namespaces, invalid_namespaces) =
+        Namespaces::read(allowed.namespaces.as_ref(), Namespaces::Same, &namespaces_field);
     let supported = if protocol.is_some() { &ROUTE_KINDS[..] } else { &[] };
     let (kinds, invalid_kind) = kinds(field, &allowed.kinds, supported);
     let is_https = protocol == Some(FleetProtocol::Https);
     let validation = frontend.filter(|_| is_https).and_then(|(namespace, tls)| validation(namespace, tls, spec.port));
-    let problems = [port.as_ref().err(), domain.as_ref().err(), namespaces.as_ref().err()];
+    let problems = [port.as_ref().err(), domain.as_ref().err(), invalid_namespaces.as_ref()];
     let problem = problems.into_iter().flatten().next().cloned();
     Listener {
         name: spec.name.clone(),
@@ -99,7 +100,7 @@ fn parse(
         opens_port: ports.is_some_and(|ports| ports.opens(spec.port)),
         protocol,
         domain: domain.ok(),
-        namespaces: namespaces.unwrap_or(Namespaces::None),
+        namespaces,
         kinds,
         invalid_kind,
         problem: problem.or_else(|| unsupported_setting(field, spec, is_https, validation.as_ref())),

@@ -40,6 +40,8 @@ pub(crate) struct Parent {
     /// Empty for a ListenerSet that its Gateway does not allow.
     pub(crate) listeners: Vec<Listener>,
     pub(crate) listener_sets: Namespaces,
+    /// Whether `spec.allowedListeners` is invalid.
+    closes_listener_sets: bool,
     /// The Gateway's settings, which also apply to its ListenerSets.
     frontend: Option<FrontendTls>,
     pub(crate) client_certificate: Option<ObjectReference>,
@@ -122,11 +124,10 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
         Problem::new("InvalidParameters", "spec.infrastructure.parametersRef", message)
     });
     let allowed = spec.allowed_listeners.as_ref().and_then(|allowed| allowed.namespaces.as_ref());
-    let listener_sets = Namespaces::read(allowed, Namespaces::None, "spec.allowedListeners.namespaces");
-    let listener_sets = listener_sets.unwrap_or_else(|problem| {
-        findings.push(problem.so("no ListenerSet is allowed").finding(reasons::LISTENER_INVALID));
-        Namespaces::None
-    });
+    let (listener_sets, invalid) = Namespaces::read(allowed, Namespaces::None, "spec.allowedListeners.namespaces");
+    findings.extend(
+        invalid.clone().map(|problem| problem.so("no ListenerSet is served").finding(reasons::LISTENER_INVALID)),
+    );
     let tls = spec.tls.clone().unwrap_or_default();
     Some(Parent {
         claim: Claim::of_gateway(id.clone(), object.metadata.creation_timestamp),
@@ -136,6 +137,7 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
         refusal: parameters.or(addresses.clone().err()),
         listeners: Vec::new(),
         listener_sets,
+        closes_listener_sets: invalid.is_some(),
         frontend: tls.frontend,
         client_certificate: tls.backend.and_then(|backend| backend.client_certificate_ref),
         addresses: addresses.unwrap_or_default(),
@@ -179,8 +181,9 @@ fn listener_set(
     let name = &gateway.gateway;
     let is_allowed = gateway.listener_sets.admit(&name.namespace, namespace, || view.namespace_labels(namespace));
     let refusal = if is_allowed {
-        let message = format!("Gateway {name} is not served; see its status");
-        gateway.refusal.as_ref().map(|_| Problem::new("ParentNotAccepted", "spec.parentRef", message))
+        let message = format!("Gateway {name} is invalid; see its status");
+        (gateway.refusal.is_some() || gateway.closes_listener_sets)
+            .then(|| Problem::new("ParentNotAccepted", "spec.parentRef", message))
     } else {
         let message = format!(
             "Gateway {name} allows no ListenerSet from namespace {namespace}; its owner must change spec.allowedListeners"
@@ -195,6 +198,7 @@ fn listener_set(
         refusal,
         listeners: Vec::new(),
         listener_sets: Namespaces::None,
+        closes_listener_sets: false,
         frontend: gateway.frontend.clone().filter(|_| is_allowed),
         client_certificate: gateway.client_certificate.clone().filter(|_| is_allowed),
         addresses: Vec::new(),

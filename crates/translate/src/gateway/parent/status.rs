@@ -11,7 +11,7 @@ use crate::gateway::problem::{DraftParts, Problem, condition};
 use crate::model::{Condition, Draft, Finding, GatewayStatus, HostKey, ListenerDraft, reasons};
 use crate::objects::{FleetProtocol, ObjectId};
 use crate::tenancy::port_claims::{ClaimedBy, PortEntry};
-use crate::tenancy::port_owner::{PortOwner, Verdict};
+use crate::tenancy::port_owner::{Decision, PortOwner};
 
 /// Read access to the owners of hosts.
 pub(crate) trait OwnerView {
@@ -66,9 +66,9 @@ pub(crate) fn draft(view: &dyn AttachedView, parent: &Parent, resolved: &Resolve
 /// Returns why another object has the host of a listener.
 fn conflict(view: &dyn OwnerView, listener: &Listener, entry: &PortEntry) -> Option<Problem> {
     let why = match view.port_owner(&entry.host, entry.port)?.listeners.get(&entry.listener)? {
-        Verdict::Serves | Verdict::Invalid | Verdict::Isolated(_) => return None,
-        Verdict::Lost(conflict) => conflict.to_string(),
-        Verdict::Incompatible(older) => {
+        Decision::Serves | Decision::Invalid | Decision::Isolated(_) => return None,
+        Decision::Lost(conflict) => conflict.to_string(),
+        Decision::Incompatible(older) => {
             format!("{} {} is older and has other settings for client certificates", older.kind(), older.key())
         }
     };

@@ -114,8 +114,8 @@ fn find_port<'i>(
     let tcp = || info.ports.iter().filter(|port| port.is_tcp());
     tcp().find(|port| Some(port.port) == number).ok_or_else(|| {
         let available: Vec<_> = tcp().map(|port| port.port.to_string()).collect();
-        let wanted = number.map_or("is required".to_owned(), |number| format!("{number} is not a TCP port"));
-        let message = format!("port {wanted} of Service {name} (available: {})", available.join(", "));
+        let wanted = number.map_or("needs a port".to_owned(), |number| format!("has no TCP port {number}"));
+        let message = format!("Service {name} {wanted} (available: {})", available.join(", "));
         Problem::new("BackendNotFound", field, message)
     })
 }

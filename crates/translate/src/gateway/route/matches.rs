@@ -16,11 +16,22 @@ const PREFIX: u32 = 1;
 const REGEX: u32 = 2;
 const EXACT: u32 = 3;
 
-/// Builds the claim of a match. `key` lacks the rank. A missing match stands for every request.
-pub(super) fn build(spec: Option<MatchSpec<'_>>, field: &str, key: OrderKey) -> (Match, Option<Problem>) {
+/// The memory for the compiled regexes of a route, which also bounds the time to compile them.
+const REGEX_BYTES_MAX: usize = 4 << 20;
+/// What a regex counts for if it fails to compile, possibly after reaching the size limit.
+const FAILED_REGEX_BYTES: usize = 256 << 10;
+
+/// Builds the claim of a match. `key` lacks the rank. A missing match stands for every request. `regex_bytes` is the
+/// running total of the route.
+pub(super) fn build(
+    spec: Option<MatchSpec<'_>>,
+    field: &str,
+    key: OrderKey,
+    regex_bytes: &mut usize,
+) -> (Match, Option<Problem>) {
     let all =
         Match { path: PathMatch::Prefix("/".to_owned()), method: None, headers: Vec::new(), query: Vec::new(), key };
-    let mut builder = Builder { field, built: all, problem: None };
+    let mut builder = Builder { field, built: all, problem: None, regex_bytes };
     builder.built.key.rank = match spec {
         None => Vec::new(),
         Some(MatchSpec::Http(spec)) => builder.http(spec),
@@ -33,6 +44,7 @@ struct Builder<'a> {
     field: &'a str,
     built: Match,
     problem: Option<Problem>,
+    regex_bytes: &'a mut usize,
 }
 
 fn count(length: usize) -> u32 {
@@ -42,6 +54,16 @@ fn count(length: usize) -> u32 {
 impl Builder<'_> {
     fn refuse(&mut self, part: &str, why: &str) {
         self.problem.get_or_insert_with(|| Problem::unsupported(format!("{}.{part}", self.field), why));
+    }
+
+    fn check_regex(&mut self, text: &str, compile: fn(&str) -> Result<Pattern, String>) -> Result<(), String> {
+        if *self.regex_bytes >= REGEX_BYTES_MAX {
+            return Err("the regular expressions of the route need too much memory; simplify them, or split the route"
+                .to_owned());
+        }
+        let pattern = compile(text);
+        *self.regex_bytes += pattern.as_ref().map_or(FAILED_REGEX_BYTES, Pattern::bytes);
+        pattern.map(drop)
     }
 
     fn http(&mut self, spec: &HttpMatch) -> Vec<u32> {
@@ -139,7 +161,8 @@ impl Builder<'_> {
             true => format!("(?:{expression})$"),
             false => format!("{expression}$"),
         };
-        let checked = parts.iter().copied().chain([&*whole]).try_for_each(|one| Pattern::of_path(one).map(drop));
+        let checked =
+            parts.iter().copied().chain([&*whole]).try_for_each(|one| self.check_regex(one, Pattern::of_path));
         self.built.path = match checked {
             Ok(()) => PathMatch::Regex(whole),
             Err(why) => {
@@ -182,7 +205,7 @@ impl Builder<'_> {
             if names.contains(&name) {
                 continue;
             }
-            match check_name(&name).and_then(|()| value(spec)) {
+            match check_name(&name).and_then(|()| self.value(spec)) {
                 Ok(value) => conditions.push((name.clone(), value)),
                 Err(why) => self.refuse(&format!("{list}[{at}]"), &why),
             }
@@ -190,14 +213,18 @@ impl Builder<'_> {
         }
         (conditions, count(names.len()))
     }
-}
 
-fn value(spec: &gateway_types::ValueMatch) -> Result<ValueMatch, String> {
-    match spec.kind.as_deref().unwrap_or("Exact") {
-        _ if spec.value.len() > MATCH_TEXT_BYTES_MAX => Err(format!("the value exceeds {MATCH_TEXT_BYTES_MAX} bytes")),
-        "Exact" => Ok(ValueMatch::Exact(spec.value.clone())),
-        "RegularExpression" => Pattern::of_value(&spec.value).map(|_| ValueMatch::Regex(spec.value.clone())),
-        other => Err(format!("the type {:?} is not Exact or RegularExpression", shorten(other))),
+    fn value(&mut self, spec: &gateway_types::ValueMatch) -> Result<ValueMatch, String> {
+        match spec.kind.as_deref().unwrap_or("Exact") {
+            _ if spec.value.len() > MATCH_TEXT_BYTES_MAX => {
+                Err(format!("the value exceeds {MATCH_TEXT_BYTES_MAX} bytes"))
+            }
+            "Exact" => Ok(ValueMatch::Exact(spec.value.clone())),
+            "RegularExpression" => {
+                self.check_regex(&spec.value, Pattern::of_value).map(|()| ValueMatch::Regex(spec.value.clone()))
+            }
+            other => Err(format!("the type {:?} is not Exact or RegularExpression", shorten(other))),
+        }
     }
 }
 
@@ -206,8 +233,8 @@ fn without_anchors(expression: &str) -> &str {
     rest.strip_suffix('$').filter(|rest| !rest.ends_with('\\')).unwrap_or(rest)
 }
 
-/// Returns a match for every path that starts like an invalid `expression`.
-fn literal_prefix(expression: &str) -> PathMatch {
+/// Returns a match for every path that starts like `expression`, which may be invalid.
+pub(super) fn literal_prefix(expression: &str) -> PathMatch {
     let LiteralPrefix { text, any_case, .. } = LiteralPrefix::of(expression);
     let mut regex = String::from(if any_case { "(?i)" } else { "" });
     for character in text.chars().take(1024) {

@@ -1,10 +1,11 @@
 //! A route is attached to the listeners that admit it, and claims its hostnames on them.
 //!
-//! [`output`] later builds its fragments from the [`matches`] and the [`rule`]s, with their [`filters`] and
+//! [`output`] later builds its [`fragment`]s from the [`matches`] and the [`rule`]s, with their [`filters`] and
 //! [`backend`]s.
 
 pub(crate) mod backend;
 mod filters;
+mod fragment;
 mod matches;
 pub(crate) mod output;
 mod rule;
@@ -177,6 +178,10 @@ fn sites(
     let Some(written) = RouteSpec(route).hostnames() else {
         return Err(Problem::new("NotAllowedByListeners", field, format!("{kind} is not supported yet")));
     };
+    if listeners.iter().all(|(_, listener)| listener.protocol.is_none()) {
+        let message = format!("no selected listener of {name} has the protocol HTTP or HTTPS; see its status");
+        return Err(Problem::new("NotAllowedByListeners", field, message));
+    }
     let own = &parent.id().key().namespace;
     listeners.retain(|(_, listener)| {
         listener.kinds.contains(&kind) && listener.namespaces.admit(own, namespace, || view.namespace_labels(namespace))

@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::{
-    Body, Claims, Disabled, Domain, Envelope, FragmentBody, FragmentName, Kind, ListenerName, Match, PathMatch,
-    Resource, ResourceId, State,
-};
+use config::{Claims, Domain, FragmentName, Kind, ListenerName, Resource, ResourceId};
+use gateway_types::ParentReference;
 
 use super::backend::{Backends, ClientCertificate};
+use super::fragment::{self, Content, Extent};
 use super::rule::{self, Rules};
 use super::spec::RouteSpec;
 use super::{Attachment, Route, Site};
@@ -19,15 +18,10 @@ use crate::gateway::parent::listener::hostname;
 use crate::gateway::parent::status::OwnerView;
 use crate::gateway::problem::{DraftParts, Problem, condition};
 use crate::model::{
-    BackendRef, Condition, Draft, Finding, GatewayStatus, HostKey, ParentDraft, SharedResources, reasons,
+    BackendRef, Condition, Draft, Finding, GatewayStatus, HostKey, ParentDraft, Severity, SharedResources, reasons,
 };
 use crate::objects::{NamespacedName, ObjectId};
-use crate::tenancy::port_owner::{Conflict, Verdict};
-
-/// Fragments of this size are test-loaded; smaller ones always load.
-const LARGE_BYTES: usize = 256 << 10;
-/// The total size of a route's fragments, so that a route with many hostnames cannot delay the changes of others.
-const ROUTE_BYTES_MAX: usize = 8 << 20;
+use crate::tenancy::port_owner::{Conflict, Decision};
 
 /// Read access to the results of all earlier stages.
 pub(crate) trait RouteView: TlsPolicyView + OwnerView + GatewayClassView {
@@ -85,10 +79,15 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<RouteOutput>
     let mut builder =
         Builder { view, route, spec, variants: Vec::new(), placements: BTreeMap::new(), findings: Vec::new() };
     builder.report_spec();
-    let (mut parents, mut attached, mut ancestors) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-    for attachment in &route.attachments {
+    let placed = route.attachments.iter().map(|attachment| {
         let variant = builder.variant(attachment);
-        let outcome = builder.place(attachment, variant);
+        (attachment, variant, builder.place(attachment, variant))
+    });
+    let placed: Vec<_> = placed.collect();
+    let (extent, too_large) = builder.limit_size();
+    let (mut parents, mut attached, mut ancestors) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+    for (attachment, variant, outcome) in placed {
+        let outcome = outcome.and_then(|placed| too_large.clone().map_or(Ok(placed), Err));
         let Variant { rules, backends, .. } = &builder.variants[variant];
         if let Ok(placed) = &outcome {
             attached.extend(placed.sites.iter().map(|site| (site.listener.parent.clone(), site.listener.index)));
@@ -102,9 +101,9 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<RouteOutput>
         parents.push((attachment, variant, always.into_iter().chain(dropped).collect(), outcome));
     }
 
-    let is_refused = parents.iter().all(|(.., outcome)| outcome.is_err());
-    let (fragments, ids) = builder.fragments();
-    let reason = if is_refused { reasons::REJECTED } else { reasons::NOT_ATTACHED };
+    let (fragments, ids) = builder.fragments(extent);
+    let reason =
+        if parents.iter().all(|(.., outcome)| outcome.is_err()) { reasons::REJECTED } else { reasons::NOT_ATTACHED };
     let mut drafts = Vec::new();
     for (attachment, variant, conditions, outcome) in parents {
         builder.findings.extend(outcome.as_ref().err().map(|problem| problem.finding(reason)));
@@ -128,7 +127,7 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<RouteOutput>
         generation: spec.0.metadata.generation,
         findings,
         conditions: Vec::new(),
-        is_refused,
+        is_refused: served.is_empty(),
         fleets: drafts.iter().filter_map(|parent| parent.fleet.clone()).collect(),
         status: GatewayStatus::Route(drafts),
     };
@@ -170,10 +169,38 @@ impl<'a> Builder<'a> {
             let message = "ignored: default Gateways are not supported; name the Gateway in parentRefs";
             self.findings.push(Finding::note(reasons::FIELD_IGNORED, "spec.useDefaultGateways", message));
         }
-        if self.route.attachments.is_empty() {
+        if self.view.controller_settings().builtin_classes {
+            self.report_unknown_parents();
+        }
+    }
+
+    /// Without an API server no other controller reports on a parent, so a typo would go unnoticed.
+    fn report_unknown_parents(&mut self) {
+        let (route, references) = (self.route, self.spec.0.parents().unwrap_or_default());
+        let is_known =
+            |reference: &ParentReference| route.attachments.iter().any(|known| references[known.index] == *reference);
+        for (at, reference) in references.iter().enumerate().filter(|(_, reference)| !is_known(reference)) {
+            let kind = reference.kind.as_deref().unwrap_or("Gateway");
+            let name = NamespacedName::new(
+                reference.namespace.as_deref().unwrap_or(&route.id.key().namespace),
+                &reference.name,
+            );
             let message =
-                "no parentRef names an existing Gateway or ListenerSet of this controller, so the route is not served";
-            self.findings.push(Finding::warning(reasons::REJECTED, "spec.parentRefs", message));
+                format!("{kind} {name} does not exist, or its GatewayClass does not belong to this controller");
+            let finding = Problem::new("", format!("spec.parentRefs[{at}]"), message).finding(reasons::REJECTED);
+            self.findings.push(match route.attachments.is_empty() {
+                true => finding,
+                false => Finding::note(reasons::NOT_ATTACHED, finding.field, finding.message),
+            });
+        }
+        if references.is_empty() {
+            let unknown =
+                self.spec.0.unknown.first().map_or(String::new(), |field| format!(", and {field} is unknown"));
+            self.findings.push(Finding::warning(
+                reasons::REJECTED,
+                "spec.parentRefs",
+                format!("not set{unknown}; name a Gateway"),
+            ));
         }
     }
 
@@ -194,7 +221,7 @@ impl<'a> Builder<'a> {
     fn place(&mut self, attachment: &'a Attachment, variant: usize) -> Result<Placed<'a>, Problem> {
         let field = format!("spec.parentRefs[{}]", attachment.index);
         let rejection = attachment.fleet.as_ref().and_then(|fleet| self.rejection(fleet, &field));
-        let (mut placed, mut conflicts) = (Placed::default(), Vec::new());
+        let (mut placed, mut conflicts, first) = (Placed::default(), Vec::new(), self.findings.len());
         for site in attachment.sites.as_ref().map_err(Clone::clone)? {
             let before = conflicts.len();
             for (domain, precedence) in &site.hostnames {
@@ -217,6 +244,15 @@ impl<'a> Builder<'a> {
         }
         let refusal =
             if placed.sites.is_empty() && !conflicts.is_empty() { Some(conflicts.remove(0)) } else { rejection };
+        if refusal.is_none()
+            && placed.slots.is_empty()
+            && conflicts.is_empty()
+            && self.findings[first..].iter().all(|one| one.severity == Severity::Note)
+        {
+            let message =
+                "the route gets no requests, because more specific listeners take all its hostnames; attach it to them";
+            self.findings.push(Finding::warning(reasons::HOST_CONFLICT, &field, message));
+        }
         self.findings.extend(conflicts.iter().map(|conflict| conflict.finding(reasons::HOST_CONFLICT)));
         refusal.map_or(Ok(placed), Err)
     }
@@ -246,7 +282,7 @@ impl<'a> Builder<'a> {
             let owner = self.view.port_owner(&key, port)?;
             Some(((fleet, &site.host, domain, port), key, owner, owner.listeners.get(&site.listener)?))
         });
-        let Some((slot, key, owner, verdict)) = decided else {
+        let Some((slot, key, owner, decision)) = decided else {
             self.findings.push(Finding::warning(reasons::LISTENER_INVALID, field, not_served()));
             return Ok(None);
         };
@@ -254,9 +290,24 @@ impl<'a> Builder<'a> {
             Problem::new("HostnameConflict", field, format!("{} on {listener} is taken: {why}", key.describe()))
         };
         let own = &self.route.id;
-        match (verdict, &owner.first_route) {
-            (Verdict::Lost(conflict), _) => Err(taken(format!("{conflict}; use another hostname"))),
-            (Verdict::Isolated(other), _) => {
+        match (decision, &owner.first_route) {
+            (Decision::Lost(conflict), _) if conflict.winner == *parent => {
+                self.findings.push(Finding::warning(reasons::LISTENER_INVALID, field, not_served()));
+                Ok(None)
+            }
+            (Decision::Lost(conflict), _)
+                if conflict.winner.kind() == "Ingress" && conflict.winner.key().namespace == own.key().namespace =>
+            {
+                Err(taken(format!("{conflict}; remove the host from the Ingress to move it to this route")))
+            }
+            (Decision::Lost(conflict), _) => Err(taken(format!("{conflict}; use another hostname"))),
+            (Decision::Isolated(_), _)
+                if owner.is_listener()
+                    && ![&*own.key().namespace, site.listener.namespace()].contains(&owner.claim.namespace()) =>
+            {
+                Err(taken(format!("{}; use another hostname", owner.conflict())))
+            }
+            (Decision::Isolated(other), _) => {
                 let other = HostKey { domain: other.clone(), ..key.clone() }.describe();
                 let message =
                     format!("{listener} gets no requests for {}, because another has {other}", key.describe());
@@ -271,86 +322,53 @@ impl<'a> Builder<'a> {
                 let conflict = Conflict { winner: first.clone(), wildcard: None };
                 Err(taken(format!("{conflict}; an HTTPRoute and a GRPCRoute cannot have the same hostname")))
             }
-            (verdict, _) => {
-                let closed = (*verdict != Verdict::Serves).then(not_served);
+            (decision, _) => {
+                let closed = (*decision != Decision::Serves).then(not_served);
                 self.findings.extend(closed.iter().map(|why| Finding::warning(reasons::LISTENER_INVALID, field, why)));
                 Ok(Some((slot, closed, owner.is_exclusive && *domain != site.host)))
             }
         }
     }
 
-    /// Builds one fragment for all ports that serve a hostname alike. Also returns the fragment of each slot.
-    fn fragments(&mut self) -> (Vec<(FleetName, Resource)>, BTreeMap<Slot<'a>, ResourceId>) {
+    /// Returns the ports that one fragment serves, by fleet, hostname of the listener, hostname and placement.
+    fn groups(&self) -> BTreeMap<(&'a FleetName, &'a Domain, &'a Domain, &Placement), Vec<u16>> {
         let mut groups: BTreeMap<_, Vec<u16>> = BTreeMap::new();
         for ((fleet, host, domain, port), placement) in &self.placements {
             groups.entry((*fleet, *host, *domain, placement)).or_default().push(*port);
         }
-        let (mut fragments, mut ids, mut bytes) = (Vec::new(), BTreeMap::new(), 0);
-        for ((fleet, host, domain, placement), ports) in groups {
+        groups
+    }
+
+    /// Closes all placements if the fragments are too large.
+    fn limit_size(&mut self) -> (Extent, Option<Problem>) {
+        let mut counts: Vec<_> = self.variants.iter().map(|variant| (&variant.rules, 0)).collect();
+        self.groups().keys().for_each(|(.., placement)| counts[placement.variant].1 += 1);
+        counts.retain(|(_, count)| *count > 0);
+        let extent = fragment::extent(&counts);
+        let message = "the rules are too large once they are copied to each hostname and listener, so their paths return \
+                       503; split the route, or use fewer hostnames, filters or regular expressions";
+        let problem = (extent != Extent::Whole).then(|| Problem::new(reasons::TOO_LARGE, "spec.rules", message));
+        for placement in self.placements.values_mut().filter(|_| problem.is_some()) {
+            placement.closed = Some("the route is too large".to_owned());
+        }
+        (extent, problem)
+    }
+
+    /// Builds the fragments. Also returns the fragment of each slot.
+    fn fragments(&self, extent: Extent) -> (Vec<(FleetName, Resource)>, BTreeMap<Slot<'a>, ResourceId>) {
+        let (mut fragments, mut ids) = (Vec::new(), BTreeMap::new());
+        for ((fleet, host, domain, placement), ports) in self.groups() {
             let hostname = (domain != host).then(|| domain.clone());
             let variant = format!("{}:{}", hostname.as_ref().map_or("", Domain::as_str), ports[0]);
             let name = FragmentName { source: self.route.id.reference(), domain: host.clone(), variant };
             let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
             ids.extend(ports.iter().map(|port| ((fleet, host, domain, *port), id.clone())));
-            let listeners = ports.into_iter().map(ListenerName::tcp).collect();
-            let claims = Claims {
-                listeners,
-                host: host.clone(),
-                hostname,
-                exclusive: placement.is_exclusive,
-                matches: Vec::new(),
-            };
-            let rules = &self.variants[placement.variant].rules;
-            let built =
-                (bytes < ROUTE_BYTES_MAX).then(|| fragment(&id, &self.route.id, claims.clone(), rules, placement));
-            let resource = built.filter(|built| fits(built, rules)).unwrap_or_else(|| {
-                let host = HostKey { fleet: fleet.clone(), domain: domain.clone() }.describe();
-                let message =
-                    format!("the route is too large, so {host} returns 503; split it, or use fewer hostnames");
-                self.findings.push(Finding::warning(reasons::TOO_LARGE, "spec.rules", message));
-                oversized(id, &self.route.id, claims, rules, placement)
-            });
-            bytes += resource.bytes.len();
-            fragments.push((fleet.clone(), resource));
+            let (listeners, exclusive) = (ports.into_iter().map(ListenerName::tcp).collect(), placement.is_exclusive);
+            let claims = Claims { listeners, host: host.clone(), hostname, exclusive, matches: Vec::new() };
+            let (rules, closed) = (&self.variants[placement.variant].rules, placement.closed.as_deref());
+            let content = Content { rules, extent, precedence: placement.precedence, closed };
+            fragments.push((fleet.clone(), fragment::build(id, &self.route.id, claims, &content)));
         }
         (fragments, ids)
     }
-}
-
-fn fragment(id: &ResourceId, route: &ObjectId, mut claims: Claims, rules: &Rules, placement: &Placement) -> Resource {
-    claims.matches.clone_from(&rules.matches);
-    claims.matches.iter_mut().for_each(|one| one.key.rank.insert(0, placement.precedence));
-    let (id, origin, claims) = (id.clone(), vec![route.reference()], Some(claims));
-    match &placement.closed {
-        Some(why) => {
-            Envelope::without_body(id, origin, claims, Disabled { code: "NotServed".to_owned(), message: why.clone() })
-        }
-        None => {
-            Envelope::with_body(id, origin, claims, &Body::Fragment(FragmentBody { actions: rules.actions.clone() }))
-        }
-    }
-}
-
-fn fits(resource: &Resource, rules: &Rules) -> bool {
-    let loads = || {
-        config::load(resource.id.clone(), &resource.bytes).is_ok_and(|one| !matches!(one.state, State::NotLive { .. }))
-    };
-    (resource.bytes.len() < LARGE_BYTES && rules.matches.len() < 1_000) || loads()
-}
-
-/// Replaces all matches with the longest prefix that they share, at the best of their ranks, and returns 503.
-fn oversized(id: ResourceId, route: &ObjectId, mut claims: Claims, rules: &Rules, placement: &Placement) -> Resource {
-    let paths = rules.matches.iter().map(|one| match &one.path {
-        PathMatch::Exact(path) | PathMatch::Prefix(path) => path.split('/').collect(),
-        PathMatch::Regex(_) => Vec::new(),
-    });
-    let shared =
-        paths.reduce(|a: Vec<&str>, b| a.into_iter().zip(b).take_while(|(a, b)| a == b).map(|(a, _)| a).collect());
-    let prefix = format!("/{}", shared.unwrap_or_default().join("/").trim_matches('/'));
-    claims.matches.extend(rules.matches.iter().map(|one| one.key.clone()).min().map(|mut key| {
-        key.rank.insert(0, placement.precedence);
-        Match { path: PathMatch::Prefix(prefix), method: None, headers: Vec::new(), query: Vec::new(), key }
-    }));
-    let reason = Disabled { code: reasons::TOO_LARGE.to_owned(), message: "the route is too large".to_owned() };
-    Envelope::without_body(id, vec![route.reference()], Some(claims), reason)
 }

@@ -2,8 +2,8 @@
 
 use config::limits::RETRIES_MAX;
 use config::{
-    Action, Affinity, Balancing, ForwardAction, ForwardOptions, Match, OrderKey, PathMatch, Retry, RouteAction, Share,
-    ShareChanges, Timeouts,
+    Action, Affinity, Balancing, ForwardAction, ForwardOptions, Match, OrderKey, PathMatch, Redirect, Retry,
+    RouteAction, Share, ShareChanges, Timeouts,
 };
 use gateway_types::SessionPersistence;
 
@@ -13,8 +13,9 @@ use super::matches;
 use super::spec::{RouteSpec, RuleSpec};
 use crate::gateway::fleet::GatewayFleet;
 use crate::gateway::problem::Problem;
-use crate::model::{SharedResources, shorten};
+use crate::model::{Finding, SharedResources, reasons, shorten};
 use crate::references::policy::Policy;
+use crate::references::pool::usual_port;
 
 /// The largest request body that is kept for a retry.
 const REPLAY_BYTES: u32 = 64 << 10;
@@ -27,6 +28,8 @@ pub(super) struct Rules {
     /// One per match.
     pub(super) actions: Vec<RouteAction>,
     pub(super) shared: SharedResources,
+    /// The memory of the compiled regexes.
+    pub(super) regex_bytes: usize,
     /// Why rules are dropped.
     pub(super) dropped: Vec<Problem>,
 }
@@ -45,8 +48,12 @@ pub(super) fn build(backends: &mut Backends<'_>, route: RouteSpec<'_>, fleet: Op
             let number = u32::try_from(rules.matches.len()).unwrap_or(u32::MAX);
             let tie = (metadata.namespace().to_owned(), metadata.name().to_owned(), number);
             let key = OrderKey { rank: Vec::new(), created: metadata.creation_timestamp, tie };
-            let (built, invalid) =
-                matches::build(spec.matches.get(at).copied(), &format!("{field}.matches[{at}]"), key);
+            let (built, invalid) = matches::build(
+                spec.matches.get(at).copied(),
+                &format!("{field}.matches[{at}]"),
+                key,
+                &mut rules.regex_bytes,
+            );
             rules.matches.push(built);
             problem = problem.or(invalid);
         }
@@ -98,15 +105,24 @@ impl Builder<'_, '_> {
         let has_pool = forward.shares.iter().any(|share| matches!(share, Share::Pool { .. }));
         let action = match redirect {
             _ if is_closed => Action::Respond(self.failure),
-            Some(redirect) => Action::Redirect(redirect),
+            Some(redirect) => Action::Redirect(with_public_port(redirect, fleet)),
             None if has_weight && has_pool => Action::Forward(forward),
             None => Action::Respond(self.failure),
         };
+        if matches!(action, Action::Respond(_)) && !has_weight {
+            let message = format!("no backend has a weight above 0, so the rule returns {}", self.failure);
+            self.backends.findings.push(Finding::warning(
+                reasons::NO_BACKEND,
+                format!("{}.backendRefs", self.field),
+                message,
+            ));
+        }
         if !matches!(action, Action::Forward(_)) {
             self.shared = SharedResources::default();
         }
         let base = RouteAction { response_headers: changes.response_headers, ..RouteAction::of(action) };
 
+        let (cors, auth) = policies.split_at(usize::from(spec.filters.iter().any(|filter| filter.cors.is_some())));
         let lists = fleet.iter().flat_map(|fleet| &fleet.address_policies);
         let replaced = |fleet: &GatewayFleet| {
             has_auth && fleet.tenancy.global_auth_opt_out.contains(self.route.0.metadata.namespace())
@@ -118,8 +134,8 @@ impl Builder<'_, '_> {
                 .filter(|fleet| !replaced(fleet) && !is_exempt(fleet))
                 .and_then(|fleet| fleet.global_auth.as_ref());
             let mut action = base.clone();
-            // Global authentication is last, so that its headers win.
-            for Policy { name, shared } in lists.clone().chain(&policies).chain(global) {
+            // The rule's own authorization service may belong to the tenant and responds to the client, so it comes last.
+            for Policy { name, shared } in lists.clone().chain(cors).chain(global).chain(auth) {
                 action.policies.push(name.clone());
                 self.shared.extend(shared);
             }
@@ -150,7 +166,7 @@ impl Builder<'_, '_> {
         }
         forward.timeouts = self.timeouts(spec)?;
         if let Some(retry) = spec.retry {
-            let attempts = retry.attempts.unwrap_or(1);
+            let attempts = retry.attempts.unwrap_or(1).max(0);
             forward.retries = u8::try_from(attempts).unwrap_or(RETRIES_MAX).min(RETRIES_MAX);
             forward.options.retry = Retry {
                 on_status: retry.codes.clone(),
@@ -219,6 +235,16 @@ impl Builder<'_, '_> {
         });
         parsed.transpose()
     }
+}
+
+/// Under `scalwsctl up`, ports 80 and 443 stand for other ports in a redirect too.
+fn with_public_port(mut redirect: Redirect, fleet: Option<&GatewayFleet>) -> Redirect {
+    let port = redirect.port.or(redirect.scheme.as_ref().map(|scheme| usual_port(scheme == "https")));
+    let public = port.zip(fleet).and_then(|(port, fleet)| fleet.ports.find(port)).map(|found| found.public);
+    if redirect.host.is_none() && public.is_some_and(|public| Some(public) != port) {
+        redirect.port = public;
+    }
+    redirect
 }
 
 /// Parses one to four components of up to five digits and a unit (GEP-2257).

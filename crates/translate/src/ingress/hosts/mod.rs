@@ -79,12 +79,12 @@ impl HostState {
     }
 }
 
-/// Decides the owner and modes of a host. Returns `None` if it is unclaimed.
-pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<HostState> {
+/// Decides the owner and modes of a host. Returns `None` if it is unclaimed. See [`owner::decide`] for `reserved`.
+pub(crate) fn decide(view: &dyn HostView, key: &HostKey, reserved: Option<(&Domain, &str)>) -> Option<HostState> {
     let listeners = *view.fleet(&key.fleet)?;
     let (claims, requests) = view.claims(key)?;
-    let wildcard = key.parent().and_then(|parent| view.host(&parent));
-    let ownership = owner::decide(key, listeners, claims, wildcard.map(|host| &host.ownership))?;
+    let wildcard = key.parent().and_then(|parent| view.host(&parent)).filter(|state| !state.ports.is_empty());
+    let ownership = owner::decide(key, listeners, claims, wildcard.map(|host| &host.ownership), reserved)?;
     let (namespace, none) = (ownership.namespace(), HostRequests::default());
     let (of_owner, requests) = (claims.of(namespace), requests.unwrap_or(&none));
     let rules = view.rules(&key.fleet)?;

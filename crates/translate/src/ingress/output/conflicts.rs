@@ -28,16 +28,19 @@ struct Conflict {
 
 impl Builder<'_> {
     pub(super) fn host_conflict(&mut self, domain: &Domain, host: &HostState, claim: &DomainClaim) {
-        let by = match &host.covered_by {
-            Some(wildcard) => format!("{wildcard}, which covers it,"),
-            None => "it".to_owned(),
+        let source = &host.owner.source;
+        let why = match host.covered_by.as_ref().map(Domain::as_str) {
+            None => format!("Ingress {source} claims it"),
+            Some(wildcard) => match wildcard.strip_prefix("**") {
+                Some(suffix) => format!("a listener or route there claims *{suffix}, which covers it,"),
+                None => format!("Ingress {source} claims {wildcard}, which covers it,"),
+            },
         };
         let what = if domain.is_any() { "the catch-all host".to_owned() } else { format!("host {domain}") };
         let message = format!(
-            "{what} belongs to namespace {}, because Ingress {} claims {by} and is older or sorts first by name; use \
-             another host, or move this Ingress to that namespace",
+            "{what} belongs to namespace {}, because {why} and is older or sorts first by name; use another host, or \
+             move this Ingress to that namespace",
             host.namespace(),
-            host.owner.source
         );
         if claim.weak {
             // The catch-all was claimed only implicitly, so the Ingress is still fully served.
