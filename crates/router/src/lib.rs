@@ -28,7 +28,7 @@ pub use health_check::is_health_check;
 pub use networks::Networks;
 pub use rewrite::upstream_target;
 pub use routing::access::{Access, AccessRules};
-pub use routing::ambiguity::paths_to_authorize;
+pub use routing::ambiguity::{merged as merged_path, paths_to_authorize};
 pub use routing::fragment::{Fragment, Unbuilt};
 pub use routing::matched_host::{Ambiguous, MatchedHost};
 pub use routing::table::{Found, HostTable};

@@ -35,7 +35,11 @@ fn rewritten(rewrite: &PathRewrite, request: &RequestInfo<'_>, covered: usize) -
         PathRewrite::Full(path) => Ok(path.clone()),
         // Stripping `/a` from `/a//b/c` must not produce `//b/c`, which a URL parser takes for `/c` on the host `b`.
         PathRewrite::Prefix(replacement) => {
-            Ok(format!("/{}", replace_prefix(request.path, covered, replacement).trim_start_matches('/')))
+            let replaced = replace_prefix(request.path, covered, replacement);
+            let rest = replaced.trim_start_matches('/');
+            // A backend may decode these first. Where they already led the path, routing has considered that.
+            let is_hidden = covered > 0 && (rest.starts_with("%2F") || rest.starts_with("%5C"));
+            if is_hidden { Err(PathError::Illegal) } else { Ok(format!("/{rest}")) }
         }
         // Rewriting `/a(.*)` to `/public/$1` must not turn `/a../admin` into `/admin`.
         PathRewrite::Template(template) => {

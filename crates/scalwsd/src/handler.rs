@@ -260,8 +260,9 @@ async fn admit(
     if route.policies.is_empty() {
         return Ok(());
     }
-    let decided =
-        admission.decide(&AdmissionRequest { info, origin, host: routed.host }, body, &mut record.slots).await;
+    let rewrites_path = matches!(&route.action, Action::Forward(forward) if forward.rewrites_path());
+    let request = AdmissionRequest { info, origin, host: routed.host, rewrites_path };
+    let decided = admission.decide(&request, body, &mut record.slots).await;
     record.id = admission.request_id();
     match decided.map_err(EarlyResponse::Denied)? {
         Admitted::Request => Ok(()),

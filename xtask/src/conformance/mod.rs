@@ -32,8 +32,8 @@ const TIMEOUTS: &str = "GatewayMustHaveAddress GatewayMustHaveCondition GatewayS
   cargo xtask conformance --only HTTPRouteWeight --keep -- -cleanup-test-resources=false
   cargo xtask cluster enter --state target/conformance/cluster -- kubectl get httproutes -A
 
-Every run starts a new cluster with the current binaries. The suite tests the features that the GatewayClass reports,
-except for the tests in e2e/conformance/skipped.txt. Its output, its report and the logs of the controller and the
+Every run starts a new cluster with the current binaries. The suite runs all tests of both profiles, except for those
+in e2e/conformance/skipped.txt. Its output, its report and the logs of the controller and the
 proxies are written to target/conformance. Needs root and Go.
 
 Exit codes: 0 passed, 1 a test failed, none ran or a prerequisite is missing, 2 invalid arguments.")]
@@ -119,7 +119,7 @@ impl Cluster {
             ("helm", &["install", "scalws-crds", "charts/scalws-crds", NAMESPACE, "--create-namespace"]),
             ("kubectl", &["wait", "--for=condition=Established", "--all", "crds"]),
             ("helm", &["install", "scalws", "charts/scalws", NAMESPACE, &values]),
-            // The suite reads the supported features before it waits for anything.
+            // The supported features are read from its status.
             ("kubectl", &["wait", "--for=condition=Accepted", "gatewayclass/scalws", "--timeout=120s"]),
             ("kubectl", &["rollout", "status", "deployment/scalws-default", NAMESPACE, "--timeout=120s"]),
         ];
@@ -134,6 +134,8 @@ impl Cluster {
 fn flags(options: &Options, cluster: &Cluster, report: &Path) -> Result<Vec<String>> {
     let address = "--output=jsonpath={.status.loadBalancer.ingress[0].ip}";
     let address = command::output(cluster.command("kubectl", &["get", "service/scalws-default", NAMESPACE, address]))?;
+    let features = "--output=jsonpath={.status.supportedFeatures[*].name}";
+    let features = command::output(cluster.command("kubectl", &["get", "gatewayclass/scalws", features]))?;
     let version = command::output(program_at_root("git", ["describe", "--always", "--dirty"]))?;
     let fixed = [
         "-test.v=test2json",
@@ -153,6 +155,8 @@ fn flags(options: &Options, cluster: &Cluster, report: &Path) -> Result<Vec<Stri
     flags.extend([
         format!("-version={}", version.trim()),
         format!("-report-output={}", report.display()),
+        // The class does not claim this feature, but one of its two tests applies to a shared fleet.
+        format!("-supported-features={},GatewayInfrastructure", features.trim().replace(' ', ",")),
         format!("-usable-address={address}"),
         format!("-unusable-address={UNUSABLE_ADDRESS}"),
         format!("-skip-tests={}", suite::skipped().map(|(name, _)| name).collect::<Vec<_>>().join(",")),

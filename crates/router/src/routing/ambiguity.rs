@@ -58,7 +58,7 @@ pub fn paths_to_authorize(path: &str) -> Option<Vec<String>> {
 }
 
 /// Returns the interpretation by which nginx selects a location: `%2F` is a slash, and adjacent slashes are one.
-pub(crate) fn merged(path: &str) -> String {
+pub fn merged(path: &str) -> String {
     merge_slashes(&path.replace("%2F", "/"))
 }
 

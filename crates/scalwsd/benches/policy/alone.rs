@@ -31,7 +31,7 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
         let mut admission = Admission::new(&scalwsd::snapshot::route::of(&found).unwrap().policies, info.headers);
         let admitted = admission
             .decide(
-                &AdmissionRequest { info, origin: &origin, host: &host },
+                &AdmissionRequest { info, origin: &origin, host: &host, rewrites_path: false },
                 &mut UnreadBody::default(),
                 &mut Vec::new(),
             )

@@ -70,6 +70,12 @@ impl ShareChanges {
 }
 
 impl Forward {
+    /// Returns whether a backend may get another path than the client sent.
+    pub fn rewrites_path(&self) -> bool {
+        let mut shares = self.options.iter().flat_map(|options| &options.share_changes);
+        self.path.is_some() || shares.any(|changes| changes.path.is_some())
+    }
+
     /// Builds the action from the live `pools`.
     ///
     /// # Errors

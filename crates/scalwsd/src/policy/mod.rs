@@ -111,6 +111,8 @@ pub struct AdmissionRequest<'a> {
     pub origin: &'a Origin<'a>,
     /// The host's routes, used when the authentication service is on the same host.
     pub host: &'a dyn SubrequestRouter,
+    /// Whether the route rewrites the path.
+    pub rewrites_path: bool,
 }
 
 /// Routes an authentication subrequest within the host of the original request.

@@ -142,6 +142,21 @@ impl External {
             auth_output.edits.extend(changes.edits());
             return Box::pin(self.authorize(settings, incoming, body, auth_output)).await;
         }
+        let headers = self.call(incoming, auth_output).await?;
+        // A rewrite can turn `//app/admin` into `/admin`, so the service must also admit the path that was routed.
+        let merged = incoming.rewrites_path.then(|| router::merged_path(incoming.info.path));
+        if let Some(path) = merged.filter(|merged| merged != incoming.info.path) {
+            let target = incoming.info.query().map_or_else(|| path.clone(), |query| format!("{path}?{query}"));
+            let info = RequestInfo { target: &target, path: &path, captures: None, ..incoming.info };
+            Box::pin(self.call(&AdmissionRequest { info, ..*incoming }, auth_output)).await?;
+        }
+        auth_output.reserved.extend_from_slice(&self.response_headers);
+        auth_output.identity.extend(self.identity(&headers));
+        Ok(())
+    }
+
+    /// Returns the headers of a response that admits the request.
+    async fn call(&self, incoming: &AdmissionRequest<'_>, auth_output: &mut AuthOutput) -> Result<HeaderMap, Denial> {
         let (pool, request) = self.subrequest(incoming, &mut auth_output.id)?;
         let (response, body) = pool.send(request, TIMEOUT).await.map_err(failed)?.into_parts();
         body.discard();
@@ -150,9 +165,7 @@ impl External {
         if !response.status.is_success() {
             return Err(self.denial(response.status, &response.headers, &incoming.info));
         }
-        auth_output.reserved.extend_from_slice(&self.response_headers);
-        auth_output.identity.extend(self.identity(&response.headers));
-        Ok(())
+        Ok(response.headers)
     }
 
     /// Returns the headers of a response that are copied to the backend request.

@@ -230,6 +230,31 @@ async fn the_service_must_admit_every_interpretation_of_the_path() {
 }
 
 #[tokio::test]
+async fn a_rewrite_never_produces_a_path_that_an_auth_url_service_would_deny() {
+    let mut guarded = Guarded::new().await;
+    let script = |_, mut stream: tokio::net::TcpStream| async move {
+        let head = crate::backend::read_head(&mut stream).await;
+        let status = if values(&head, "x-original-uri") == ["/app/admin?q"] { 403 } else { 200 };
+        let response = format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+        tokio::io::AsyncWriteExt::write_all(&mut stream, response.as_bytes()).await.unwrap();
+    };
+    guarded.fixture.members("auth", &[&scripted(script).await.0]);
+    guarded.set_policy(json!({"external": {"pool": pool_name("auth"), "target": [{"text": "/"}]}})).await;
+    let mut route = guarded_route();
+    let Action::Forward(forward) = &mut route.action else { unreachable!() };
+    forward.path = Some(config::PathRewrite::Prefix("/".to_owned()));
+    guarded.routes(vec![("/app", route)]).await;
+    for path in ["/app/admin", "//app/admin", "/app//admin", "/app%2Fadmin"] {
+        assert_eq!(guarded.fetch(1, &format!("GET {path}?q"), &[]).await.status, 403, "{path}");
+    }
+    for path in ["/app/%2Fx/admin", "/app/%5Cx/admin"] {
+        assert_eq!(guarded.fetch(1, &format!("GET {path}?q"), &[]).await.status, 400, "{path}");
+    }
+    assert_eq!(guarded.backend.requests(), 0);
+    assert_eq!(guarded.fetch(1, "GET /app/group%2Fname?q", &[]).await.status, 200);
+}
+
+#[tokio::test]
 async fn filters_change_headers_in_order_and_the_fleet_identity_wins() {
     let mut guarded = Guarded::new().await;
     let allowed = ["x-tenant", "x-user", "x-absent"];
