@@ -18,7 +18,9 @@ impl StatusView {
     /// Returns each fleet's excerpt for a lowercase host name, or `None` if it changed while being read.
     pub(crate) fn excerpts(&self, name: &str) -> Option<Vec<Excerpt>> {
         let domains = covering(name);
-        self.fleets.all().iter().map(|(name, fleet)| self.excerpt(name, fleet, &domains)).collect()
+        let refused = self.report.read(|report| report.refused_routes(name));
+        let with_refused = |excerpt| Excerpt { refused_routes: refused.clone(), ..excerpt };
+        self.fleets.all().iter().map(|(name, fleet)| self.excerpt(name, fleet, &domains).map(with_refused)).collect()
     }
 
     fn excerpt(&self, name: &FleetName, fleet: &SharedFleet, domains: &[Domain]) -> Option<Excerpt> {
@@ -47,6 +49,8 @@ impl StatusView {
             let Resource { id, bytes, .. } = redacted(loaded);
             excerpt.resources.insert(id.to_string(), String::from_utf8_lossy(&bytes).into_owned());
         }
+        // Liveness covers the listeners of the hosts. A taken port elsewhere does not affect this name.
+        seen.retain(|id| id.kind != Kind::Listener);
         let sets = excerpt.members.keys().cloned().collect();
         excerpt.agents = self
             .report

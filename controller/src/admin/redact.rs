@@ -30,16 +30,21 @@ pub(super) fn redact(body: &mut Body) {
 }
 
 fn route(route: &mut RouteAction) {
-    route.response_headers = HeaderChanges::default();
+    blank_values(&mut route.response_headers);
     let Action::Forward(forward) = &mut route.action else { return };
-    forward.request_headers = HeaderChanges::default();
+    blank_values(&mut forward.request_headers);
     forward.options.computed_headers.retain(|(name, _)| name == "host");
     for share in &mut forward.options.share_changes {
-        (share.request_headers, share.response_headers) = Default::default();
+        blank_values(&mut share.request_headers);
+        blank_values(&mut share.response_headers);
     }
     let targets = forward.options.mirrors.iter_mut().filter_map(|mirror| mirror.target.as_mut());
     targets.for_each(|target| *target = Template::text("/"));
     forward.options.error_pages.iter_mut().for_each(|pages| pages.headers.clear());
+}
+
+fn blank_values(changes: &mut HeaderChanges) {
+    changes.set.iter_mut().chain(&mut changes.add).for_each(|(_, value)| "redacted".clone_into(value));
 }
 
 fn blank(digest: &mut SecretDigest) {

@@ -123,13 +123,19 @@ fn check_agents(
         let Some(fleet) = report.fleets().get(&target.fleet) else { continue };
         response.generations.insert(target.fleet.to_string(), target.version.generation);
         let before = awaited;
+        // A port that only other objects ask for must not fail the wait. The fleet's own ports have no users.
+        let is_needed = |listener: &str| {
+            let mut users = report.users_of(&target.fleet, listener).peekable();
+            users.peek().is_none() || users.any(|user| is_selected(request, user))
+        };
         for (name, agent) in &fleet.agents {
             if unseen.remove(name) || request.agents.is_empty() && agent.is_awaited() {
                 awaited += 1;
                 let reason = agent
                     .unavailable_reason(now_us)
                     .map(str::to_owned)
-                    .or_else(|| lag_reason(agent, target, fleet.version));
+                    .or_else(|| lag_reason(agent, target, fleet.version))
+                    .or_else(|| closed_port(agent, is_needed));
                 response.lagging.extend(reason.map(|why| Lagging { agent: name.clone(), why }));
             } else if request.agents.is_empty() {
                 response.left_out.push(name.clone());
@@ -201,10 +207,13 @@ fn lag_reason(agent: &Agent, target: &Target, published: Version) -> Option<Stri
         let rejection = agent.refused.as_ref().map_or(String::new(), |r| format!(" (rejected: {})", r.message));
         return Some(format!("the proxy runs {applied} of {}{rejection}", target.version));
     }
-    if agent.member_version < target.member_version {
-        return Some("the proxy does not have every member set yet".to_owned());
-    }
-    agent.closed_listener().map(|entry| format!("{} is not open: {}", entry.resource, entry.message))
+    (agent.member_version < target.member_version).then(|| "the proxy does not have every member set yet".to_owned())
+}
+
+/// Describes a needed listener that the agent's proxy is still trying to open.
+fn closed_port(agent: &Agent, is_needed: impl Fn(&str) -> bool) -> Option<String> {
+    let entry = agent.closed_listeners().find(|entry| is_needed(&entry.resource))?;
+    Some(format!("{} is not open: {}", entry.resource, entry.message))
 }
 
 #[cfg(test)]
@@ -278,7 +287,7 @@ mod tests {
             message: "m".to_owned(),
         };
         let with = |code: &str| Agent { not_live: [("listener/tcp/80".to_owned(), entry(code))].into(), ..live() };
-        assert!(lag_reason(&with("port_taken"), &target(), Version::new(3, 7)).unwrap().contains("not open"));
-        assert_eq!(lag_reason(&with("unsupported"), &target(), Version::new(3, 7)), None);
+        assert!(closed_port(&with("port_taken"), |_| true).unwrap().contains("not open"));
+        assert_eq!(closed_port(&with("unsupported"), |_| true), None);
     }
 }

@@ -101,9 +101,9 @@ impl Agent {
         self.connected.then_some(self.applied)
     }
 
-    /// Returns a listener that failed to open for a transient reason, such as a port in use.
-    pub fn closed_listener(&self) -> Option<&NotLive> {
-        self.failed_listeners().find(|entry| codes::is_environment(&entry.code))
+    /// Returns the listeners that failed to open for a transient reason, such as a port in use.
+    pub fn closed_listeners(&self) -> impl Iterator<Item = &NotLive> {
+        self.failed_listeners().filter(|entry| codes::is_environment(&entry.code))
     }
 
     /// Returns the configured listeners that are not open.

@@ -168,7 +168,7 @@ impl Report {
 
     /// Returns how much of an object is in the configuration, excluding quarantined resources.
     pub(crate) fn served(&self, object: &ObjectId) -> Served {
-        let Some(draft) = self.drafts.get(object) else {
+        let Some(draft) = self.drafts.get(object).filter(|draft| !super::is_unused_policy(draft)) else {
             return if self.active.contains_key(object) { Served::NotOurs } else { Served::Refused };
         };
         let is_quarantined = |(fleet, id): &(FleetName, config::ResourceId)| {

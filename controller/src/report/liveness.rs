@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use config::{HostName, Kind, PoolName, ResourceId};
 use proxy_api::admin::NotLive;
-use status::{AgentLiveness, AgentState, BackendStatus, Liveness, Served, Why};
+use status::{AgentLiveness, AgentState, BackendStatus, Liveness, Served, Why, display_name};
 use translate::{BackendRef, Draft, FleetName, GatewayStatus, Members, NamespacedName, ObjectId, ParentDraft};
 
 use super::{Agent, FleetReport, Report};
@@ -30,7 +30,7 @@ struct Requirements<'a> {
 
 /// Formats a proxy's reason for not serving a resource.
 pub(crate) fn not_live(entry: &NotLive) -> String {
-    format!("{} is not live: {} ({})", entry.resource, entry.message, entry.code)
+    format!("{} is not live: {} ({})", display_name(&entry.resource), entry.message, entry.code)
 }
 
 fn pools<'a>(resources: impl Iterator<Item = &'a ResourceId>) -> impl Iterator<Item = PoolName> {
@@ -183,7 +183,7 @@ impl Report {
         let no_proxy = || Some(NotApplied::NoProxy(format!("fleet {name} has no ready proxy")));
         let Some(fleet) = self.fleets.get(name) else { return no_proxy() };
         if let Some(id) = resources.iter().find(|id| fleet.is_quarantined(id)) {
-            return Some(NotApplied::NotLive(format!("{id} crashed a proxy and is quarantined")));
+            return Some(NotApplied::NotLive(format!("{} crashed a proxy and is quarantined", display_name(id))));
         }
         let changed = object.and_then(|object| fleet.redrafted.get(object).copied());
         let requirements = Requirements::new((name, fleet), resources.iter().collect(), changed, desired);
@@ -214,20 +214,27 @@ impl Report {
 
     /// Counts the agents on which an object is live. Returns `None` on a follower.
     pub(crate) fn liveness(&self, object: &ObjectId, desired: &Fleets, now_us: u64) -> Option<Liveness> {
-        if !self.leads() || !self.drafts.contains_key(object) {
+        if !self.leads() || self.drafts.get(object).is_none_or(|draft| super::is_unused_policy(draft)) {
             return None;
         }
-        let mut liveness = Liveness::default();
+        let (mut liveness, mut is_any_behind) = (Liveness::default(), false);
         for requirements in self.requirements(object, desired) {
             for (name, agent) in &requirements.fleet.agents {
                 liveness.of += 1;
                 if requirements.not_live_reason(agent, now_us).is_none() {
                     liveness.live += 1;
-                } else if liveness.lagging.len() < MAX_NAMED_AGENTS {
+                    continue;
+                }
+                if liveness.lagging.len() < MAX_NAMED_AGENTS {
                     liveness.lagging.push(name.clone());
                 }
+                let rejection = || requirements.rejection(agent).filter(|_| agent.unavailable_reason(now_us).is_none());
+                let why = requirements.disabled.map(str::to_owned).or_else(rejection);
+                is_any_behind |= why.is_none();
+                liveness.why = liveness.why.or(why);
             }
         }
+        liveness.why.take_if(|_| is_any_behind);
         Some(liveness)
     }
 

@@ -28,7 +28,7 @@ use config::{Kind, Name, ObjectRef, ResourceId};
 use manifests::{FileFinding, display_path};
 use push::server_session::Role;
 use translate::collections::SmallSet;
-use translate::{BackendRef, Change, Delta, Draft, FleetName, Members, Object, ObjectId};
+use translate::{BackendRef, Change, Delta, Draft, FleetName, GatewayStatus, Members, Object, ObjectId, Served};
 
 pub use agents::{Agent, AgentEvent, ExpectedPods, ProxyPod, Rejection};
 pub use shared::SharedReport;
@@ -89,6 +89,12 @@ impl FleetReport {
         // Avoids formatting the name in the common case.
         !self.quarantined.is_empty() && self.quarantined.contains_key(&id.to_string())
     }
+}
+
+/// Returns whether a draft is of a valid policy that no route uses. It has a draft only in a manifest directory.
+fn is_unused_policy(draft: &Draft) -> bool {
+    let status = draft.gateway.as_ref().map(|gateway| &gateway.status);
+    draft.served == Served::Full && matches!(status, Some(GatewayStatus::Policy(ancestors)) if ancestors.is_empty())
 }
 
 #[derive(Clone, Debug, Default)]
@@ -164,7 +170,8 @@ impl Report {
 
     /// Returns whether an object belongs to this controller, or might but is unreadable.
     pub fn is_ours(&self, object: &ObjectId) -> bool {
-        self.drafts.contains_key(object) || self.faults.contains(object) || self.files_about.contains_key(object)
+        let is_used = self.drafts.get(object).is_some_and(|draft| !is_unused_policy(draft));
+        is_used || self.faults.contains(object) || self.files_about.contains_key(object)
     }
 
     /// Returns the fleets that serve an object.
@@ -286,7 +293,7 @@ impl Report {
             }
         }
         if !is_few {
-            let refused = delta.drafts.values().flatten().filter(|d| d.served != translate::Served::Full).count();
+            let refused = delta.drafts.values().flatten().filter(|d| d.served != Served::Full).count();
             tracing::info!(objects = delta.drafts.len(), not_fully_served = refused, "statuses changed");
         }
         for (backend, members) in &delta.backends {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proxy_api::admin::{NotLive, codes};
 use push::limits;
-use status::{Event, EventType, RefusedStatus};
+use status::{Event, EventType, RefusedStatus, display_name};
 use translate::{FleetName, ObjectId, Served};
 
 use super::events::{NOT_LIVE, QUARANTINED};
@@ -81,7 +81,7 @@ impl Report {
                 let whose = fleet.crashed_on.get(&resource).map(|agent| format!(" ({agent})")).unwrap_or_default();
                 events.push(warning(
                     QUARANTINED,
-                    format!("{resource} crashed a proxy{whose} and returns 503 until the object changes"),
+                    format!("{} crashed a proxy{whose} and returns 503 until the object changes", display_name(id)),
                 ));
                 continue;
             }
@@ -93,7 +93,7 @@ impl Report {
             {
                 events.push(warning(
                     NOT_LIVE,
-                    format!("{resource} is not live on {agent}: {} ({})", entry.message, entry.code),
+                    format!("{} is not live on {agent}: {} ({})", display_name(id), entry.message, entry.code),
                 ));
             }
         }

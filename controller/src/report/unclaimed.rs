@@ -1,17 +1,35 @@
 //! Explains why a Gateway API object does not belong to this controller, by following its references to a class.
+//! Also finds the routes that were meant for a host name but are not served.
 
 use gateway_types::GROUP;
 use translate::objects::GatewayObjectSpec;
-use translate::{GatewayDraft, GatewayStatus, NamespacedName, Object, ObjectId};
+use translate::{GatewayDraft, GatewayStatus, NamespacedName, Object, ObjectId, Served};
 
 use super::Report;
 
+/// The maximum number of refused routes reported for a host name.
+const MAX_REFUSED_ROUTES: usize = 20;
+
 impl Report {
+    /// Returns the first routes that are served nowhere although their hostnames admit a lowercase name.
+    pub(crate) fn refused_routes(&self, name: &str) -> Vec<String> {
+        let admits = |id: &&ObjectId| match self.gateway_objects.get(id).map(|object| &**object) {
+            Some(Object::Gateway(object)) => match &object.spec {
+                GatewayObjectSpec::HttpRoute(spec) => status::hostnames_admit(&spec.hostnames, name),
+                GatewayObjectSpec::GrpcRoute(spec) => status::hostnames_admit(&spec.hostnames, name),
+                _ => false,
+            },
+            _ => false,
+        };
+        let is_refused = |id: &&ObjectId| self.drafts.get(id).is_some_and(|draft| draft.served == Served::Refused);
+        self.warned.iter().filter(is_refused).filter(admits).take(MAX_REFUSED_ROUTES).map(ToString::to_string).collect()
+    }
+
     /// Returns why a Gateway API object is not this controller's, or `None` if it is or is of another API.
     pub(super) fn unclaimed_reason(&self, id: &ObjectId) -> Option<String> {
         let Object::Gateway(object) = &**self.gateway_objects.get(id)? else { return None };
-        // In a manifest directory, a route has a draft even without a parent.
-        let is_orphan = |it: &GatewayDraft| matches!(&it.status, GatewayStatus::Route(parents) if parents.is_empty());
+        // In a manifest directory, a route or policy has a draft even without a parent.
+        let is_orphan = |it: &GatewayDraft| matches!(&it.status, GatewayStatus::Route(parents) | GatewayStatus::Policy(parents) if parents.is_empty());
         if self.drafts.get(id).is_some_and(|draft| !draft.gateway.as_deref().is_some_and(is_orphan)) {
             return None;
         }

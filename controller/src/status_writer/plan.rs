@@ -175,7 +175,7 @@ impl Plan {
             return Action::Nothing;
         }
         let liveness = report.liveness(object, snapshot.desired, snapshot.now_us).filter(|liveness| liveness.live > 0);
-        let Some(status::Liveness { live, of, lagging }) = liveness else { return Action::Later };
+        let Some(status::Liveness { live, of, lagging, .. }) = liveness else { return Action::Later };
         let message = format!("generation {} is live on {live} of {of} proxies", stored.generation);
         if live == of {
             return write(note(LIVE, message));

@@ -253,7 +253,8 @@ async fn rejections_appear_on_the_object_and_on_the_agent() {
     assert_eq!(controller.wait(&["replica-0"], 10_000).await.0, 200, "a permanent rejection completes the wait");
     let a = controller.object("Ingress/default/a").await;
     assert!(events(&a).contains(&("Warning".to_owned(), "NotLive".to_owned())), "{a}");
-    assert_eq!(a["liveness"], json!({ "live": 0, "of": 1, "lagging": ["replica-0"] }));
+    let why = "fragment/Ingress/default/a/a.example is not live: cannot be built (invalid)";
+    assert_eq!(a["liveness"], json!({ "live": 0, "of": 1, "lagging": ["replica-0"], "why": why }));
     let b = controller.object("Ingress/default/b").await;
     assert!(!events(&b).iter().any(|(_, reason)| reason == "Rejected"), "{b}");
     let status = controller.status().await;
@@ -382,7 +383,8 @@ async fn a_crashing_resource_is_quarantined_until_its_object_changes() {
     assert!(events(&a).contains(&("Warning".to_owned(), "Quarantined".to_owned())), "{a}");
     // Both agents applied the generation but return 503, so the object is not live.
     assert_eq!(a["served"], "refused", "{a}");
-    assert_eq!(a["liveness"], json!({ "live": 0, "of": 2, "lagging": ["replica-0", "replica-1"] }));
+    let why = "the object crashed a proxy and is quarantined; it returns 503";
+    assert_eq!(a["liveness"], json!({ "live": 0, "of": 2, "lagging": ["replica-0", "replica-1"], "why": why }));
     assert!(a.to_string().contains("crashed a proxy (replica-1) and returns 503"), "{a}");
     let other = controller.object("Ingress/default/b").await;
     assert_eq!((&other["served"], &other["liveness"]["live"]), (&json!("full"), &json!(2)), "{other}");

@@ -329,7 +329,9 @@ impl Index {
         let object = match &document.outcome {
             Outcome::Ignored { expected, kind } => {
                 if let Some(object) = expected {
-                    let message = format!("{kind} is not built yet: nothing of this object is served");
+                    let message = format!(
+                        "unknown kind {kind}, so the object is not served; check the spelling and case, as in HTTPRoute"
+                    );
                     claims.findings.push(finding(Some(ObjectRef::clone(object)), NOT_BUILT, message));
                 }
                 return;

@@ -29,4 +29,18 @@ pub struct Excerpt {
     pub members: BTreeMap<String, Vec<String>>,
     /// Whether all of this is live on each agent.
     pub agents: Vec<AgentLiveness>,
+    /// The first routes that are served nowhere although their hostnames admit the name, as `Kind/namespace/name`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub refused_routes: Vec<String>,
+}
+
+/// Returns whether the `hostnames` of a Gateway API route admit a lowercase name. An empty list admits every name.
+pub fn hostnames_admit(hostnames: &[String], name: &str) -> bool {
+    let admits = |it: &String| it == name || it.strip_prefix('*').is_some_and(|suffix| name.ends_with(suffix));
+    hostnames.is_empty() || hostnames.iter().any(admits)
+}
+
+/// Formats a domain or resource name with its wildcard as in the Gateway API: `*.x` instead of the internal `**.x`.
+pub fn display_name(name: &impl ToString) -> String {
+    name.to_string().replace("**.", "*.")
 }

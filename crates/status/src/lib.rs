@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 pub use certificate::{CertificateStatus, Expiry, IssuanceCandidate};
 pub use fleet::{AgentState, AgentStatus, FleetStatus, RefusedStatus};
-pub use host::{Excerpt, Excerpts};
+pub use host::{Excerpt, Excerpts, display_name, hostnames_admit};
 pub use object::{
     AgentLiveness, BackendStatus, ConditionStatus, Event, EventType, FileFindingStatus, FileStatus, ListenerStatus,
     Liveness, ObjectStatus, Served, Why,

@@ -115,6 +115,9 @@ pub struct Liveness {
     /// The first 20 agents on which it is not live.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lagging: Vec<String>,
+    /// Why it is not live, if none of those agents is merely behind or absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub why: Option<String>,
 }
 
 /// The response to `GET /v1/objects/KIND/NAMESPACE/NAME`: where an object is live, and why not.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::{Connection, get};
-use e2e::process::{Options, STOP, TIMEOUT, is_running, scalwsctl, send, stderr};
+use e2e::process::{Options, STOP, TIMEOUT, Up, is_running, scalwsctl, send, stderr};
 use e2e::secrets::files;
 use e2e::shop::{Shop, ingress};
 use http::StatusCode;
@@ -54,6 +54,111 @@ async fn the_gateway_of_the_shop_rewrites_paths_and_splits_traffic() -> Result<(
         services.insert(connection.get(HOST, "/").await?.echo("service"));
     }
     assert_eq!(Vec::from_iter(services), ["shop/web", "shop/web-next"]);
+    up.stop()
+}
+
+/// Writes Gateway API objects, given as kind, name and spec, into the namespace `shop`.
+fn write_gateway_objects(shop: &Shop, objects: &[(&str, &str, &str)]) -> Result<()> {
+    let documents = objects.iter().map(|(kind, name, spec)| {
+        let metadata = format!("metadata: {{name: {name}, namespace: shop}}");
+        format!("apiVersion: gateway.networking.k8s.io/v1\nkind: {kind}\n{metadata}\nspec: {{{spec}}}\n")
+    });
+    shop.write("shop/more.yaml", &documents.collect::<Vec<_>>().join("---\n"))
+}
+
+/// Runs a command against `up`. Returns its exit code and both outputs, with runs of spaces collapsed.
+fn run(shop: &Shop, command: &str) -> Result<(Option<i32>, String)> {
+    let state = shop.state().display().to_string();
+    let output = scalwsctl(command.split(' ').chain(["--state", &state]))?;
+    let text = String::from_utf8_lossy(&output.stdout).into_owned() + &stderr(&output);
+    Ok((output.status.code(), collapse(&text)))
+}
+
+fn collapse(text: &str) -> String {
+    text.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_taken_port_affects_only_the_gateway_that_asks_for_it() -> Result<()> {
+    let taken = TcpListener::bind("0.0.0.0:0")?;
+    let port = taken.local_addr()?.port();
+    let shop = Shop::copy()?;
+    let gateway =
+        format!("gatewayClassName: scalws, listeners: [{{name: a, port: {port}, protocol: HTTP, hostname: a.test}}]");
+    let route = "parentRefs: [{name: busy}], rules: [{backendRefs: [{name: web, port: 80}]}]";
+    write_gateway_objects(&shop, &[("Gateway", "busy", &gateway), ("HTTPRoute", "busy", route)])?;
+    let up = Up::start(&shop.manifests(), &shop.state(), &Options::default())?;
+    until(TIMEOUT, "the banner is printed", || Ok(up.logs().contains("Stop with Ctrl-C")))?;
+    let why = format!("listener/tcp/{port} is not live: port tcp/{port} is taken");
+    assert!(up.logs().contains(&format!("Warning: Gateway/shop/busy: {why}")), "{}", up.logs());
+    let (_, status) = run(&shop, "status")?;
+    assert!(status.contains(&format!("0/2 NotLive: {why}")) && !status.contains("Lagging"), "{status}");
+    for (command, wanted) in
+        [("wait -n blog --strict", 0), ("wait -n shop --timeout 300ms", 1), ("explain preview.example.com", 0)]
+    {
+        let (code, text) = run(&shop, command)?;
+        assert_eq!(code, Some(wanted), "{command}: {text}");
+    }
+    up.stop()
+}
+
+#[test]
+fn the_banner_and_the_commands_describe_gateway_objects_as_written() -> Result<()> {
+    let shop = Shop::copy()?;
+    let listeners = "gatewayClassName: scalws, listeners: [{name: a, port: 80, protocol: HTTP, hostname: '*.test'}, \
+        {name: b, port: 80, protocol: HTTP, hostname: plain.org}, \
+        {name: c, port: 443, protocol: HTTPS, hostname: tls.org, tls: {certificateRefs: [{name: gone}]}}]";
+    let rules = "parentRefs: [{name: g, sectionName: a}], rules: [{matches: [{path: {value: /old}}], \
+        filters: [{type: RequestRedirect, requestRedirect: {hostname: b.org}}]}, \
+        {matches: [{path: {value: /p}, method: POST, headers: [{name: x-a, value: b}]}], \
+        filters: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: x-key, value: hidden}]}}], \
+        timeouts: {request: 2s}, retry: {attempts: 3, codes: [503]}, backendRefs: [{name: web, port: 80}]}]";
+    let to =
+        |parent: &str| format!("parentRefs: [{{name: {parent}}}], rules: [{{backendRefs: [{{name: web, port: 80}}]}}]");
+    let policy = |service: &str| {
+        let validation = "validation: {hostname: a.test, wellKnownCACertificates: System}";
+        format!("targetRefs: [{{group: '', kind: Service, name: {service}}}], {validation}")
+    };
+    write_gateway_objects(
+        &shop,
+        &[
+            ("Gateway", "g", listeners),
+            ("Gateway", "alien", "gatewayClassName: typo, listeners: [{name: a, port: 80, protocol: HTTP}]"),
+            ("HTTPRoute", "rules", rules),
+            ("HTTPRoute", "lost", &format!("hostnames: [lost.test], {}", to("typo"))),
+            ("HTTPRoute", "tls", &format!("hostnames: [tls.org], {}", to("g, sectionName: c"))),
+            ("GRPCRoute", "grpc", &to("g, sectionName: b")),
+            ("BackendTLSPolicy", "used", &policy("web-next")),
+            ("BackendTLSPolicy", "unused", &policy("assets")),
+        ],
+    )?;
+    let up = shop.up(&Options::default())?;
+    until(TIMEOUT, "the banner is printed", || Ok(up.logs().contains("Stop with Ctrl-C")))?;
+    let (banner, http, https) = (collapse(&up.logs()), up.file().http, up.file().https);
+    for wanted in [
+        "Warning: Gateway/shop/alien: GatewayClass typo does not exist",
+        &format!("http://*.test:{http}/old -> redirect"),
+        "/p [POST, header x-a=b] -> shop/web:80",
+        &format!("http://plain.org:{http}/ -> shop/web:80 (GRPCRoute shop/grpc)"),
+    ] {
+        assert!(banner.contains(wanted), "{wanted:?} is not in {banner}");
+    }
+    let post = "explain a.test/p -X POST -H x-a:b -o wide";
+    for (command, wanted) in [
+        ("explain a.test", "no route of *.test matches /; it has prefix /old, prefix /p [POST, header x-a=b]"),
+        ("explain lost.test", "Rejected of HTTPRoute/shop/lost"),
+        (&format!("explain a.test:{https}"), "serves https; use https://"),
+        (post, "headers request sets x-key"),
+        (post, "timeouts request 2000 ms"),
+        (post, "retries up to 3 after a connection error, "),
+        ("status", "HTTPRoute/shop/tls degraded 0/2"),
+        ("why backendtlspolicy/used -n shop", "live on 2 of 2"),
+        ("why backendtlspolicy/unused -n shop", "no route of this controller uses it"),
+        ("wait backendtlspolicy", "live: 1 object"),
+    ] {
+        let (_, text) = run(&shop, command)?;
+        assert!(text.contains(wanted) && !text.contains("**.") && !text.contains("hidden"), "{command}: {text}");
+    }
     up.stop()
 }
 

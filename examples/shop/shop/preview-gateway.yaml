@@ -1,5 +1,5 @@
 # A Gateway for one host. Under `up`, its ports 80 and 443 stand for the HTTP and HTTPS ports that `up` prints.
-# It is older than blog/catch-all.yaml, whose default backend claims every host that has no owner yet.
+# Whatever its age, it takes this host from blog/catch-all.yaml, whose default backend serves only unclaimed hosts.
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata:

@@ -135,7 +135,7 @@ Exit codes: 0 written (missing.txt lists what could not be collected), 1 failed 
     Dump(DumpArguments),
     /// Report objects in DIR that would be refused or partially served.
     #[command(
-        after_help = "Examples:\n  scalwsctl lint manifests/\n  scalwsctl lint examples/shop --echo -o json\n\nExit codes: 0 nothing would be refused, 1 an object would be refused, or a file is invalid or unreadable."
+        after_help = "Examples:\n  scalwsctl lint manifests/\n  scalwsctl lint examples/shop --echo -o json\n\nExit codes: 0 nothing would be refused, 1 an object would be refused or has an invalid field, or a file is invalid or unreadable."
     )]
     Lint(LintArguments),
     /// Report what would work the same, differ or be refused after migrating from ingress-nginx.

@@ -81,7 +81,7 @@ pub(super) fn render(fleet: &FleetStatus, all: bool, wide: bool, paint: Paint) -
     let mut refusals = agents.iter().flat_map(|agent| agent.refused.iter().map(|one| (&agent.name, one))).collect();
     let rest = columns::truncate(&mut refusals, wide, |_| false);
     for (agent, refused) in refusals {
-        let what = if refused.resource == "*" { "the generation" } else { &refused.resource };
+        let what = if refused.resource == "*" { "the generation" } else { &status::display_name(&refused.resource) };
         let of = if refused.objects.is_empty() { String::new() } else { format!(" of {}", refused.objects.join(", ")) };
         out += &sanitize(&format!("{agent} cannot use {what}{of}: {} ({})", refused.message, refused.code));
         out.push('\n');

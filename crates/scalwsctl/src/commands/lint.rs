@@ -8,7 +8,9 @@ use config::ObjectRef;
 use manifests::{FileFinding, Index, display_path};
 use serde::Serialize;
 use status::{ConditionStatus, Event, EventType, FileFindingStatus, FileStatus, ListenerStatus, ObjectStatus};
-use translate::{Change, ClusterState, Condition, Draft, GatewayStatus, Served, Settings, Severity, translate};
+use translate::{
+    Change, ClusterState, Condition, Draft, GatewayStatus, Served, Settings, Severity, reasons, translate,
+};
 
 use crate::cli::LintArguments;
 use crate::exit_code::{FAILED, SUCCESS};
@@ -54,11 +56,24 @@ pub(super) fn run(arguments: &LintArguments) -> u8 {
 
 impl Report {
     fn is_good(&self) -> bool {
-        // An API server would reject a ProxyFleet with an invalid setting.
-        let has_bad_setting =
-            |o: &ObjectStatus| o.events.iter().any(|event| event.reason == translate::reasons::SETTING_INVALID);
-        self.files.is_empty() && !self.objects.iter().any(|o| o.health() == Health::Refused || has_bad_setting(o))
+        let is_refused = |object: &ObjectStatus| object.health() == Health::Refused && !lacks_only_certificates(object);
+        self.files.is_empty() && !self.objects.iter().any(|object| is_refused(object) || has_invalid_field(object))
     }
+}
+
+/// Returns whether a Gateway or ListenerSet is refused only for its certificates. Secrets are often kept outside of the
+/// directory, so this is a warning, as it is for an Ingress.
+fn lacks_only_certificates(object: &ObjectStatus) -> bool {
+    let has = |all: &[ConditionStatus], reason: &str| all.iter().any(|it| it.reason == reason);
+    let lacks = |it: &ListenerStatus| has(&it.conditions, "Accepted") && has(&it.conditions, "InvalidCertificateRef");
+    has(&object.conditions, "ListenersNotValid") && !object.listeners.is_empty() && object.listeners.values().all(lacks)
+}
+
+/// Returns whether a setting, rule or listener is wrong in itself, whatever other objects exist.
+fn has_invalid_field(object: &ObjectStatus) -> bool {
+    let mut of_listeners = object.listeners.values().flat_map(|listener| &listener.conditions);
+    object.events.iter().any(|event| [reasons::SETTING_INVALID, reasons::RULE_INVALID].contains(&&*event.reason))
+        || of_listeners.any(|it| matches!(&*it.reason, "UnsupportedValue" | "UnsupportedProtocol"))
 }
 
 /// Builds the cluster state from a manifest directory.
@@ -108,7 +123,8 @@ pub(super) fn status_of(reference: &ObjectRef, draft: &Draft) -> ObjectStatus {
     let has_event = events.iter().any(|e| e.kind == EventType::Warning && e.reason == "Rejected");
     let mut status = ObjectStatus { reference: reference.to_string(), ..ObjectStatus::default() };
     add_gateway_status(&mut status, &reference.namespace, draft);
-    if draft.served == Served::Refused && !has_event && status.health() != Health::Refused {
+    // A Gateway API object is rated by its conditions: an accepted route may only lack its listener's Secret.
+    if draft.served == Served::Refused && !has_event && draft.gateway.is_none() && status.health() != Health::Refused {
         let message = "the object would not be served".to_owned();
         events.push(Event { kind: EventType::Warning, reason: "Rejected".to_owned(), message });
     }
@@ -173,6 +189,9 @@ fn render(report: &Report, files: usize, paint: Paint) -> String {
     for (kind, files) in &report.unused {
         let files: Vec<String> = files.iter().map(|file| sanitize(file)).collect();
         out.push_str(&format!("  {}: {}\n", sanitize(kind), files.join(", ")));
+    }
+    for object in report.objects.iter().filter(|object| has_invalid_field(object)) {
+        out.push_str(&format!("\n{} {} has an invalid field\n", paint.bad("error:"), sanitize(&object.reference)));
     }
     let count = |wanted: Health| report.objects.iter().filter(|o| o.health() == wanted && !o.is_not_ours()).count();
     out.push_str(&format!(
@@ -288,10 +307,33 @@ mod tests {
     }
 
     #[test]
+    fn invalid_rules_and_listeners_are_errors_but_missing_references_are_not() {
+        const HTTP: &str = "{name: a, port: 80, protocol: HTTP}";
+        const RULE: &str = "{backendRefs: [{name: web, port: 80}]}";
+        let https = "{name: b, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: gone}]}}";
+        for (listeners, rule, is_good, message) in [
+            (HTTP, "{backendRef: [{name: web, port: 80}]}", false, "unknown field"),
+            (HTTP, "{matches: [{path: {type: Prefix, value: /}}]}", false, "path.type"),
+            (&format!("{HTTP}, {{name: b, port: 81, protocol: HTTP, hostnames: [a]}}"), RULE, false, "unknown field"),
+            (&format!("{HTTP}, {{name: b, port: 81, protocol: http}}"), RULE, false, "use HTTP or HTTPS"),
+            (HTTP, "{backendRefs: [{name: gone, port: 80}]}", true, "a/gone"),
+            (&format!("{HTTP}, {https}"), RULE, true, "a/gone"),
+            (https, RULE, true, "a/gone"),
+        ] {
+            let head = "apiVersion: gateway.networking.k8s.io/v1\nmetadata: {name: x, namespace: a}\nkind:";
+            let gateway = format!("{head} Gateway\nspec: {{gatewayClassName: scalws, listeners: [{listeners}]}}");
+            let route = format!("{head} HTTPRoute\nspec: {{parentRefs: [{{name: x}}], rules: [{rule}]}}");
+            let report = examine_texts(&[SERVICE, &gateway, &route]);
+            let text = render(&report, 3, Paint::plain());
+            assert_eq!((report.is_good(), text.matches(message).count()), (is_good, 1), "{text}");
+        }
+    }
+
+    #[test]
     fn an_unsupported_gateway_api_kind_is_reported() {
         let report = examine_texts(&["apiVersion: gateway.networking.k8s.io/v1\nkind: New\nmetadata: {name: one}\n"]);
         let text = render(&report, 1, Paint::plain());
-        assert!(text.starts_with("0.yaml, document 1 at line 1: New/default/one: New is not built yet"), "{text}");
+        assert!(text.starts_with("0.yaml, document 1 at line 1: New/default/one: unknown kind New, so"), "{text}");
         assert!(!report.is_good());
     }
 }

@@ -5,6 +5,7 @@ use config::{
     ListenerProtocol, ObjectRef, PoolName, State, TypedName, UnknownName,
 };
 use k8s_openapi::jiff::Timestamp;
+use status::display_name;
 
 use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
 
@@ -12,8 +13,12 @@ impl<'a> Explainer<'a> {
     /// Selects the listener by scheme. The port only breaks ties, because a Service may map any port to it: the public
     /// port is tried first, then the proxy's own, and then the scheme's default.
     pub(super) fn listener(&mut self, port: Option<u16>) -> StepResult<(ListenerName, &'a ListenerBody)> {
-        let (protocol, scheme, default_port) =
-            if self.request.tls { (ListenerProtocol::Tls, "https", 443) } else { (ListenerProtocol::Http, "http", 80) };
+        let (http, https) = self.resources.default_ports;
+        let (protocol, scheme, default_port) = if self.request.tls {
+            (ListenerProtocol::Tls, "https", https)
+        } else {
+            (ListenerProtocol::Http, "http", http)
+        };
         let listeners = self.resources.all().filter_map(|loaded| match (&loaded.name, &loaded.state) {
             (TypedName::Listener(name), State::Live(Body::Listener(body))) if body.protocol == protocol => {
                 Some((*name, body, &loaded.origin))
@@ -37,12 +42,17 @@ impl<'a> Explainer<'a> {
         };
         let (origin, body) = self.resources.get(Kind::Host, name);
         let Ok(Body::Host(host)) = body else {
-            self.record(Stage::Host, &name.domain, origin, "not served");
+            self.record(Stage::Host, display_name(&name.domain), origin, "not served");
             let why = format!("the host is not served: {}", body.err().unwrap_or_default());
             return Err(if self.request.tls { Outcome::closed(why) } else { Outcome::response(503, why) });
         };
         let what = if host.gateway_listener { "a Gateway listener, " } else { "" };
-        self.record(Stage::Host, &name.domain, origin, format!("{what}owned by namespace {}", host.owner));
+        self.record(
+            Stage::Host,
+            display_name(&name.domain),
+            origin,
+            format!("{what}owned by namespace {}", host.owner),
+        );
         match &host.tls {
             _ if !self.request.tls => Ok(()),
             Some(HostTls::Terminate { certificates, fallback, client_auth }) => {

@@ -149,4 +149,7 @@ pub enum Stage {
     Canary,
     Mirror,
     Errors,
+    Headers,
+    Timeouts,
+    Retries,
 }

@@ -8,6 +8,7 @@ mod forwarding;
 mod policies;
 mod resources;
 mod routing;
+mod settings;
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -104,7 +105,7 @@ impl Explainer<'_> {
             captures,
         };
         self.admit(route, &info)?;
-        Ok(match &route.action {
+        let outcomes = match &route.action {
             Action::Forward(forward) => self.forward(forward, &info, found.covered),
             Action::Redirect(to) => {
                 let location = redirect::location(to, &info, found.covered, client.port);
@@ -114,7 +115,9 @@ impl Explainer<'_> {
                 Outcome::Redirect { status: *status, location: info.url(url) }.always()
             }
             Action::Respond(status) => Outcome::response(*status, "the route has no usable backend").always(),
-        })
+        };
+        self.settings(route);
+        Ok(outcomes)
     }
 
     /// Returns the client, honoring forwarded headers from trusted proxies.

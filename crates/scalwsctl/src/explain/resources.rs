@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use config::{Body, Claims, Domain, Kind, Loaded, MemberSource, Name, ObjectRef, ResourceId, State, TypedName};
+use config::{
+    Body, Claims, Domain, Kind, ListenerProtocol, Loaded, MemberSource, Name, ObjectRef, ResourceId, State, TypedName,
+};
 use router::{Change, Fragment, Router};
 use status::Excerpt;
 use translate::FleetConfig;
@@ -12,6 +14,8 @@ use translate::FleetConfig;
 pub struct Resources {
     loaded: BTreeMap<ResourceId, Loaded>,
     members: BTreeMap<String, Vec<String>>,
+    /// The HTTP and HTTPS ports that a URL without a port stands for.
+    pub default_ports: (u16, u16),
 }
 
 impl Resources {
@@ -22,7 +26,7 @@ impl Resources {
     pub fn of_fleet(fleet: &FleetConfig) -> anyhow::Result<Resources> {
         let members =
             fleet.members.iter().map(|(set, all)| (set.to_string(), all.iter().map(ToString::to_string).collect()));
-        let mut resources = Resources { loaded: BTreeMap::new(), members: members.collect() };
+        let mut resources = Resources { loaded: BTreeMap::new(), members: members.collect(), default_ports: (80, 443) };
         for (id, resource) in &fleet.resources {
             resources.loaded.insert(id.clone(), config::load(id.clone(), &resource.bytes)?);
         }
@@ -34,7 +38,8 @@ impl Resources {
     /// # Errors
     /// Fails if this release cannot load one of them.
     pub fn of_excerpt(excerpt: &Excerpt) -> anyhow::Result<Resources> {
-        let mut resources = Resources { loaded: BTreeMap::new(), members: excerpt.members.clone() };
+        let mut resources =
+            Resources { loaded: BTreeMap::new(), members: excerpt.members.clone(), default_ports: (80, 443) };
         for (id, envelope) in &excerpt.resources {
             let loaded = id.split_once('/').and_then(|(kind, name)| {
                 let id = ResourceId { kind: kind.parse().ok()?, name: Name::from_wire(name) };
@@ -55,6 +60,19 @@ impl Resources {
             (TypedName::Host(host), _) => covers(&host.domain),
             (_, claims) => claims.iter().flat_map(|claims| &claims.hostname).any(covers),
         })
+    }
+
+    /// Returns whether `port` belongs only to listeners of the other scheme.
+    pub fn has_other_scheme(&self, port: u16, tls: bool) -> bool {
+        let has = |protocol| {
+            self.all().any(|loaded| match (&loaded.name, &loaded.state) {
+                (TypedName::Listener(name), State::Live(Body::Listener(body))) => {
+                    body.protocol == protocol && (name.port == port || body.options.public_port == Some(port))
+                }
+                _ => false,
+            })
+        };
+        (has(ListenerProtocol::Tls), has(ListenerProtocol::Http)) == (!tls, tls)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Loaded> {

@@ -2,8 +2,11 @@
 
 use std::cmp::Reverse;
 
-use config::{Action, Body, Claims, Domain, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName};
+use config::{
+    Action, Body, Claims, Domain, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName, ValueMatch,
+};
 use router::{Access, AccessRules, Ambiguous, Change, Found, Fragment, MatchedHost, Router};
+use status::display_name;
 
 use super::{Explainer, Outcome, Stage, StepResult};
 
@@ -28,7 +31,8 @@ impl<'a> Explainer<'a> {
             let hostname = hostname(fragment);
             let source = std::slice::from_ref(&name.source);
             if winner.is_some_and(|winner| std::ptr::eq(winner, one)) {
-                let detail = hostname.map(|hostname| format!("for the hostname {hostname}")).unwrap_or_default();
+                let detail =
+                    hostname.map(|hostname| format!("for the hostname {}", display_name(hostname))).unwrap_or_default();
                 self.record(Stage::Route, describe(one), source, detail);
                 self.canaries = fragment.origin.iter().filter(|object| **object != name.source).cloned().collect();
             } else if self.matches_alone(host, fragment, one, path) {
@@ -117,17 +121,22 @@ fn no_match_message(host: &HostName, path: &str, matches: &[(&Loaded, &Match)]) 
         1..=MAX_LISTED => named,
         all => format!("{named} and {} more", all - MAX_LISTED),
     };
-    format!("no route of {} matches {path}; it has {has}", host.domain)
+    format!("no route of {} matches {path}; it has {has}", display_name(&host.domain))
 }
 
 fn describe(one: &Match) -> String {
-    let mut text = match &one.path {
+    let path = match &one.path {
         PathMatch::Exact(path) => format!("exact {path}"),
         PathMatch::Prefix(path) => format!("prefix {path}"),
         PathMatch::Regex(path) => format!("regex {path}"),
     };
-    text.extend(one.method.iter().map(|method| format!(", {}", method.0)));
-    text.extend(one.headers.iter().map(|header| format!(", header {}", header.name)));
-    text.extend(one.query.iter().map(|parameter| format!(", parameter {}", parameter.name)));
-    text
+    let condition = |what: &str, name: &str, value: &ValueMatch| match value {
+        ValueMatch::Exact(value) => format!("{what} {name}={value}"),
+        ValueMatch::Regex(pattern) => format!("{what} {name}~{pattern}"),
+        ValueMatch::Present => format!("{what} {name}"),
+    };
+    let mut conditions: Vec<_> = one.method.iter().map(|method| method.0.to_string()).collect();
+    conditions.extend(one.headers.iter().map(|it| condition("header", &it.name, &it.value)));
+    conditions.extend(one.query.iter().map(|it| condition("parameter", &it.name, &it.value)));
+    if conditions.is_empty() { path } else { format!("{path} [{}]", conditions.join(", ")) }
 }

@@ -87,7 +87,8 @@ impl StatusExt for ObjectStatus {
         });
         for (place, c) in own.chain(of_listeners).filter(|(_, c)| is_failing(c)) {
             // An Event or another condition may already have this message.
-            if c.message.is_empty() || !pairs.iter().any(|(_, message)| message.contains(&c.message)) {
+            let text = c.message.trim_start_matches("Dropped Rule: ");
+            if text.is_empty() || !pairs.iter().any(|(_, message)| message.contains(text)) {
                 pairs.push((c.reason.clone(), place.unwrap_or_default() + &c.message));
             }
         }
@@ -102,7 +103,13 @@ impl StatusExt for ObjectStatus {
             let named = &late.lagging[..late.lagging.len().min(3)];
             let others = (late.of - late.live).saturating_sub(named.len());
             let others = if others > 0 { format!(" and {others} more") } else { String::new() };
-            out.push(("Lagging".to_owned(), format!("not live on {}{others}", named.join(", "))));
+            let place = format!("not live on {}{others}", named.join(", "));
+            match &late.why {
+                None => out.push(("Lagging".to_owned(), place)),
+                Some(_) if out.iter().any(|(reason, _)| reason == "NotLive") => {}
+                Some(why) if late.live == 0 => out.push(("NotLive".to_owned(), why.clone())),
+                Some(why) => out.push(("NotLive".to_owned(), format!("{place}: {why}"))),
+            }
         }
         if self.is_not_ours() || self.not_ours.is_some() {
             let message = self.not_ours.as_deref().unwrap_or("its class does not belong to this controller");
@@ -161,6 +168,13 @@ mod tests {
         let reasons: Vec<String> = seen.reasons().into_iter().map(|(r, m)| format!("{r} {m}")).collect();
         assert_eq!(reasons, ["A at a/b: gone", "B listener web: taken"]);
         assert_eq!(ObjectStatus { conditions: Vec::new(), ..seen }.health(), Health::Degraded);
+    }
+
+    #[test]
+    fn only_an_object_that_waits_for_a_proxy_is_lagging() {
+        let reason = |why: &str| object(&format!(r#"{{"liveness":{{"of":1,"lagging":["p"]{why}}}}}"#)).reasons();
+        assert_eq!(reason(""), [("Lagging".to_owned(), "not live on p".to_owned())]);
+        assert_eq!(reason(r#","why":"taken""#), [("NotLive".to_owned(), "taken".to_owned())]);
     }
 
     #[test]

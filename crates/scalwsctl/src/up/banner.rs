@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use status::{Document, Excerpts};
+use status::{Document, Excerpts, ObjectStatus, Served};
 use translate::Object;
-use translate::objects::{Backend, GatewayObject, GatewayObjectSpec, Ingress};
 
 use super::plan::Plan;
+use super::rows::{Row, rows_of, rows_of_route};
 use crate::client::Controller;
 use crate::explain::{Request, Resources, Stage, explain};
 use crate::output::health::{Health, StatusExt as _};
@@ -19,44 +19,47 @@ const MAX_FILES: usize = 1000;
 /// How many requests are suggested.
 const REQUESTS: usize = 3;
 
-/// One path of one Ingress or HTTPRoute.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Row {
-    kind: &'static str,
-    /// `namespace/name`.
-    object: String,
-    tls: bool,
-    /// The port of a Gateway's listener, unless it stands for `--http` or `--https`.
-    port: Option<u16>,
-    host: String,
-    path: String,
-    backend: String,
-    /// Whether a request for this path is known to succeed.
-    works: bool,
-}
-
 /// Prints the banner to stdout.
 pub async fn print(plan: &Plan, controller: &mut Controller) {
     let directory = plan.manifests.clone();
     let mut rows = tokio::task::spawn_blocking(move || rows(&directory)).await.ok().flatten();
     let status = controller.get("/v1/status").await.and_then(|response| response.read::<Document>());
-    let objects = status.map(|document| document.objects).unwrap_or_default();
-    let with = |health| objects.iter().filter(move |object| object.health() == health);
+    let Document { objects, fleets, .. } = status.unwrap_or_default();
+    let failures: Vec<_> = fleets.iter().flat_map(|fleet| &fleet.agents).flat_map(|agent| &agent.refused).collect();
     for row in rows.iter_mut().flatten().take(MAX_ROWS) {
-        let reference = format!("{}/{}", row.kind, row.object);
-        if with(Health::Refused).any(|object| object.reference == reference) {
-            row.backend = "refused".to_owned();
-        } else {
-            row.works = works(row, &reference, controller).await.unwrap_or(false);
+        let (reference, listener) =
+            (format!("{}/{}", row.kind, row.object), format!("listener/tcp/{}", port(plan, row)));
+        let object = objects.iter().find(|object| object.reference == reference);
+        if let Some(object) = object.filter(|object| object.health() == Health::Refused || object.is_not_ours()) {
+            object.word().clone_into(&mut row.backend);
+        } else if failures.iter().any(|failure| failure.resource == listener) {
+            "port not open".clone_into(&mut row.backend);
+        } else if row.conditions.is_empty() && row.kind != "GRPCRoute" {
+            row.works = works(plan, row, &reference, controller).await.unwrap_or(false);
         }
     }
-    let (refused, degraded) = (with(Health::Refused).count(), with(Health::Degraded).count());
-    let problems = (refused + degraded > 0).then(|| format!("{refused} refused, {degraded} degraded"));
-    plan.log.print(banner(plan, rows.as_deref(), problems.as_deref()));
+    plan.log.print(banner(plan, rows.as_deref(), &warnings(&objects)));
+}
+
+/// Counts the objects with findings, and names those with a class of another controller or a port that is not open.
+fn warnings(objects: &[ObjectStatus]) -> Vec<String> {
+    let count = |health| objects.iter().filter(|object| object.health() == health).count();
+    let (refused, degraded) = (count(Health::Refused), count(Health::Degraded));
+    let counts =
+        (refused + degraded > 0).then(|| format!("{refused} refused, {degraded} degraded; see `scalwsctl status`."));
+    let named = objects.iter().filter_map(|object| {
+        let why = match (object.reference.split_once('/')?.0, object.served?) {
+            ("Ingress" | "Gateway", Served::NotOurs) => object.reasons().pop()?.1,
+            ("Gateway" | "ListenerSet", Served::Full | Served::Partly) => object.liveness.as_ref()?.why.clone()?,
+            _ => return None,
+        };
+        Some(format!("{}: {why}", object.reference))
+    });
+    counts.into_iter().chain(named.take(MAX_ROWS)).collect()
 }
 
 /// Returns whether the row's example request matches a route of `object` and is not rejected.
-async fn works(row: &Row, object: &str, controller: &mut Controller) -> anyhow::Result<bool> {
+async fn works(plan: &Plan, row: &Row, object: &str, controller: &mut Controller) -> anyhow::Result<bool> {
     let host = example_host(row);
     let excerpts: Excerpts = controller.get(&format!("/v1/hosts/{host}")).await?.read()?;
     let Some(fleet) = excerpts.fleets.iter().find(|fleet| !fleet.agents.is_empty()) else { return Ok(false) };
@@ -64,7 +67,7 @@ async fn works(row: &Row, object: &str, controller: &mut Controller) -> anyhow::
         peer: [127, 0, 0, 1].into(),
         tls: row.tls,
         method: "GET".to_owned(),
-        authority: row.port.map_or(host.clone(), |port| format!("{host}:{port}")),
+        authority: format!("{host}:{}", port(plan, row)),
         target: row.path.clone(),
         headers: http::HeaderMap::new(),
     };
@@ -73,7 +76,7 @@ async fn works(row: &Row, object: &str, controller: &mut Controller) -> anyhow::
         && !explanation.outcomes.iter().any(|branch| branch.outcome.is_error()))
 }
 
-/// Returns the paths of every Ingress and HTTPRoute, or `None` if there are too many files.
+/// Returns the paths of every Ingress and route, or `None` if there are too many files.
 fn rows(directory: &Path) -> Option<Vec<Row>> {
     if manifests::count_files(directory) > MAX_FILES {
         return None;
@@ -89,7 +92,7 @@ fn rows(directory: &Path) -> Option<Vec<Row>> {
     Some(ingresses.flat_map(rows_of).chain(gateway_api().flat_map(|route| rows_of_route(route, &parents))).collect())
 }
 
-fn banner(plan: &Plan, rows: Option<&[Row]>, problems: Option<&str>) -> String {
+fn banner(plan: &Plan, rows: Option<&[Row]>, warnings: &[String]) -> String {
     let mut out = format!(
         "\nLive: {} served by {} on port {} (HTTP) and {} (HTTPS), all addresses.\n",
         plan.manifests.display(),
@@ -100,12 +103,13 @@ fn banner(plan: &Plan, rows: Option<&[Row]>, problems: Option<&str>) -> String {
     if let Some(port) = plan.status_page {
         out.push_str(&format!("Status page: http://127.0.0.1:{port}/\n"));
     }
-    if let Some(problems) = problems {
-        out.push_str(&format!("\nWarning: {problems}; see `scalwsctl status`.\n"));
+    if !warnings.is_empty() {
+        out.push('\n');
+        out.extend(warnings.iter().map(|warning| format!("Warning: {}\n", sanitize(warning))));
     }
     match rows {
         None => out.push_str("\n(Too many files to list.)\n"),
-        Some([]) => out.push_str("\nThe directory contains no Ingress or HTTPRoute yet.\n"),
+        Some([]) => out.push_str("\nThe directory contains no Ingress or route yet.\n"),
         Some(rows) => {
             out.push('\n');
             out.push_str(&table(plan, rows));
@@ -126,7 +130,12 @@ fn banner(plan: &Plan, rows: Option<&[Row]>, problems: Option<&str>) -> String {
 }
 
 fn table(plan: &Plan, rows: &[Row]) -> String {
-    let urls: Vec<String> = rows.iter().map(|r| format!("{}{}", origin(plan, r, &r.host), r.path)).collect();
+    let url = |row: &Row| {
+        let conditions =
+            if row.conditions.is_empty() { String::new() } else { format!(" [{}]", row.conditions.join(", ")) };
+        format!("{}{}{}", origin(plan, row, &row.host), row.path, sanitize(&conditions))
+    };
+    let urls: Vec<String> = rows.iter().map(url).collect();
     let shown = urls.len().min(MAX_ROWS);
     let width = urls[..shown].iter().map(|u| u.chars().count()).max().unwrap_or(0);
     let mut out = String::new();
@@ -199,94 +208,13 @@ fn shell_quote(word: &str) -> String {
     }
 }
 
-fn rows_of(ingress: &Ingress) -> Vec<Row> {
-    let name = ingress.metadata.key.to_string();
-    let secured: Vec<&str> = ingress.spec.tls.iter().flat_map(|tls| &tls.hosts).map(String::as_str).collect();
-    let row = |host: &str, path: &str, backend: &Backend| Row {
-        kind: "Ingress",
-        object: sanitize(&name),
-        port: None,
-        tls: secured.iter().any(|s| covers(s, host)),
-        host: sanitize(host),
-        path: sanitize(path),
-        backend: sanitize(&backend_of(ingress, backend)),
-        works: false,
-    };
-    let mut out = Vec::new();
-    for rule in &ingress.spec.rules {
-        for path in rule.http.iter().flat_map(|http| &http.paths) {
-            let at = path.path.as_deref().filter(|at| !at.is_empty()).unwrap_or("/");
-            out.push(row(rule.host.as_deref().unwrap_or_default(), at, &path.backend));
-        }
-    }
-    out.extend(ingress.spec.default_backend.iter().map(|backend| row("", "/", backend)));
-    out
-}
-
-/// Returns a row per hostname and match of an HTTPRoute, on the first listener that it may attach to, preferring HTTPS.
-fn rows_of_route(route: &GatewayObject, parents: &[&GatewayObject]) -> Vec<Row> {
-    let GatewayObjectSpec::HttpRoute(spec) = &route.spec else { return Vec::new() };
-    let own = route.metadata.namespace();
-    let mut listeners = Vec::new();
-    for reference in &spec.parent_refs {
-        let kind = reference.kind.as_deref().unwrap_or("Gateway");
-        let key = translate::NamespacedName::new(reference.namespace.as_deref().unwrap_or(own), &reference.name);
-        let parent = parents.iter().find(|it| it.kind() == kind && it.metadata.key == key);
-        let all = match parent.map(|parent| &parent.spec) {
-            Some(GatewayObjectSpec::Gateway(parent)) => &parent.listeners,
-            Some(GatewayObjectSpec::ListenerSet(parent)) => &parent.listeners,
-            _ => continue,
-        };
-        let named = all.iter().filter(|it| reference.section_name.as_ref().is_none_or(|name| *name == it.name));
-        listeners.extend(named.filter(|it| reference.port.is_none_or(|port| port == it.port)));
-    }
-    listeners.sort_by_key(|listener| listener.protocol != "HTTPS");
-    let of_listener = listeners.first().map(|listener| listener.hostname.clone().unwrap_or_default());
-    let mut rows = Vec::new();
-    for host in spec.hostnames.iter().chain(of_listener.iter().filter(|_| spec.hostnames.is_empty())) {
-        let admits = |name: &String| name == host || name.strip_prefix('*').is_some_and(|rest| host.ends_with(rest));
-        let Some(listener) = listeners.iter().find(|it| it.hostname.as_ref().is_none_or(admits)) else { continue };
-        for rule in spec.rules.iter().flatten() {
-            let backends = rule.backend_refs.iter().map(|it| {
-                format!("{}/{}:{}", it.namespace.as_deref().unwrap_or(own), it.name, it.port.unwrap_or_default())
-            });
-            let backend = backends.reduce(|all, one| format!("{all}, {one}"));
-            let paths = rule.matches.iter().map(|it| it.path.as_ref().and_then(|path| path.value.as_deref()));
-            rows.extend(paths.chain(rule.matches.is_empty().then_some(None)).map(|path| Row {
-                kind: route.kind(),
-                object: sanitize(&route.metadata.key.to_string()),
-                tls: listener.protocol == "HTTPS",
-                port: Some(listener.port).filter(|port| ![80, 443].contains(port)),
-                host: sanitize(host),
-                path: sanitize(path.unwrap_or("/")),
-                backend: sanitize(backend.as_deref().unwrap_or("(no Service)")),
-                works: false,
-            }));
-        }
-    }
-    rows
-}
-
-fn covers(pattern: &str, host: &str) -> bool {
-    pattern.eq_ignore_ascii_case(host)
-        || pattern.strip_prefix("*.").is_some_and(|rest| {
-            host.split_once('.').is_some_and(|(label, tail)| !label.is_empty() && tail.eq_ignore_ascii_case(rest))
-        })
-}
-
-fn backend_of(ingress: &Ingress, backend: &Backend) -> String {
-    match &backend.service {
-        Some(service) => format!("{}/{}:{}", ingress.metadata.namespace(), service.name, service.port),
-        None => "(no Service)".to_owned(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::cli::LogFormat;
     use crate::up::log::Log;
     use serde_json::json;
+    use translate::objects::Ingress;
 
     fn plan() -> Plan {
         Plan {
@@ -330,9 +258,9 @@ mod tests {
     #[test]
     fn paths_and_example_requests_are_listed() {
         let mut rows = rows_of(&ingress("/x"));
-        assert!(!banner(&plan(), Some(&rows), None).contains("curl"), "only working paths are suggested");
+        assert!(!banner(&plan(), Some(&rows), &[]).contains("curl"), "only working paths are suggested");
         rows.iter_mut().for_each(|row| row.works = true);
-        let text = banner(&plan(), Some(&rows), None);
+        let text = banner(&plan(), Some(&rows), &[]);
         for wanted in [
             "https://a.example.com:8443/x  ->  shop/web:80  (shop/web)",
             "http://*.example.org/",
@@ -361,7 +289,8 @@ mod tests {
             let Ok(Object::Gateway(object)) = Object::from_value(object) else { panic!("invalid {kind}") };
             object
         });
-        let wanted = "  https://a.example.com:8443/  ->  default/web:80  (HTTPRoute default/x)
+        let wanted = "  http://a.example.com:9000/   ->  default/web:80  (HTTPRoute default/x)
+  https://a.example.com:8443/  ->  default/web:80  (HTTPRoute default/x)
   http://b.test:9000/          ->  default/web:80  (HTTPRoute default/x)
 ";
         assert_eq!(table(&plan(), &rows_of_route(&route, &[&gateway])), wanted);
@@ -375,8 +304,8 @@ mod tests {
 
     #[test]
     fn an_empty_directory_and_problems_are_reported() {
-        assert!(banner(&plan(), Some(&[]), None).contains("no Ingress"));
-        let problems = banner(&plan(), Some(&[]), Some("1 refused, 0 degraded"));
+        assert!(banner(&plan(), Some(&[]), &[]).contains("no Ingress"));
+        let problems = banner(&plan(), Some(&[]), &["1 refused, 0 degraded;".to_owned()]);
         assert!(problems.contains("Warning: 1 refused, 0 degraded;"), "{problems}");
     }
 }

@@ -11,6 +11,7 @@ pub mod orphans;
 pub mod plan;
 pub mod readiness;
 pub mod role;
+mod rows;
 pub mod runtime_dir;
 pub mod supervisor;
 

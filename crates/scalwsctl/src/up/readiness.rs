@@ -18,8 +18,10 @@ const RETRY: Duration = Duration::from_millis(50);
 pub async fn announce(plan: Plan) {
     let mut controller = Controller::at(Target::Up(plan.state.clone()));
     let mut last = String::new();
+    // Selecting only Ingresses skips the ports that Gateways ask for. The banner reports those that are taken.
+    let request = WaitRequest { kinds: vec!["Ingress".to_owned()], ..WaitRequest::default() };
     loop {
-        let text = match controller.wait(WaitRequest::default(), Instant::now() + REPORT_AFTER).await {
+        let text = match controller.wait(request.clone(), Instant::now() + REPORT_AFTER).await {
             Ok(response) if response.live => {
                 banner::print(&plan, &mut controller).await;
                 return;

@@ -8,8 +8,9 @@ use anyhow::{Context as _, Result};
 use http::{HeaderMap, Method, StatusCode};
 use manifests::display_path;
 use serde::Serialize;
-use status::{AgentLiveness, Excerpts, ObjectStatus, Why};
-use translate::Settings;
+use status::{AgentLiveness, Excerpts, ObjectStatus, Why, hostnames_admit};
+use translate::objects::GatewayObjectSpec;
+use translate::{Object, Served, Settings};
 
 use super::{lint, run_with_target};
 use crate::cli::ExplainArguments;
@@ -18,6 +19,7 @@ use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
 use crate::explain::{Explanation, Request, Resources, Stage, explain};
 use crate::output::health::StatusExt as _;
 use crate::output::{print_error, sanitize, show};
+use crate::state::UpFile;
 
 /// The command's output.
 #[derive(Debug, Serialize)]
@@ -25,7 +27,7 @@ struct Report {
     fleet: String,
     #[serde(flatten)]
     explanation: Explanation,
-    /// Warnings on the matched route's object or, without a match, on the host's objects.
+    /// Warnings on the matched route's object or, without a match, on the host's objects and refused routes.
     warnings: Vec<Warning>,
     /// Liveness per proxy; `None` with `--dir`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -63,7 +65,10 @@ fn from_directory(path: &Path, arguments: &ExplainArguments) -> Result<u8> {
     let translation = translate::translate(&lint::cluster_state(&directory, settings));
     let fleets = translation.fleets.iter().map(|(name, fleet)| Ok((name.to_string(), Resources::of_fleet(fleet)?)));
     let Some(mut report) = Report::new(fleets.collect::<Result<_>>()?, arguments)? else { return Ok(USAGE) };
-    let related_objects = report.related_objects();
+    let host = host(arguments)?;
+    let refused = directory.objects().filter(|object| admits(object, &host)).map(|object| object.id());
+    let refused = refused.filter(|id| translation.drafts.get(id).is_some_and(|draft| draft.served == Served::Refused));
+    let related_objects = report.related_objects(refused.map(|id| id.to_string()).collect());
     for (object, draft) in translation.drafts.iter().filter(|(object, _)| related_objects.contains(&object.to_string()))
     {
         report.add_warnings(lint::status_of(&object.reference(), draft));
@@ -74,16 +79,32 @@ fn from_directory(path: &Path, arguments: &ExplainArguments) -> Result<u8> {
     report.show(arguments)
 }
 
+/// Returns whether an object is a route whose hostnames admit `host`.
+fn admits(object: &Object, host: &str) -> bool {
+    let Object::Gateway(object) = object else { return false };
+    match &object.spec {
+        GatewayObjectSpec::HttpRoute(spec) => hostnames_admit(&spec.hostnames, host),
+        GatewayObjectSpec::GrpcRoute(spec) => hostnames_admit(&spec.hostnames, host),
+        _ => false,
+    }
+}
+
 async fn from_controller(target: &Target, arguments: &ExplainArguments) -> Result<u8> {
     let mut controller = Controller::announced(target.clone());
     // Send only the host, because the path and headers may contain credentials.
     let path = format!("/v1/hosts/{}", host(arguments)?);
     let Excerpts { fleets, stale_reason } = controller.with_retries(async |at| at.get(&path).await).await?.read()?;
-    let loaded = fleets.iter().map(|excerpt| Ok((excerpt.fleet.clone(), Resources::of_excerpt(excerpt)?)));
+    let up = if let Target::Up(state) = target { UpFile::read(state)? } else { None };
+    let loaded = fleets.iter().map(|excerpt| {
+        let mut resources = Resources::of_excerpt(excerpt)?;
+        resources.default_ports = up.as_ref().map_or(resources.default_ports, |up| (up.http, up.https));
+        Ok((excerpt.fleet.clone(), resources))
+    });
     let Some(mut report) = Report::new(loaded.collect::<Result<_>>()?, arguments)? else { return Ok(USAGE) };
-    report.agents = fleets.into_iter().find(|excerpt| excerpt.fleet == report.fleet).map(|excerpt| excerpt.agents);
+    let excerpt = fleets.into_iter().find(|excerpt| excerpt.fleet == report.fleet).unwrap_or_default();
+    report.agents = Some(excerpt.agents);
     report.stale_reason = stale_reason;
-    for object in report.related_objects() {
+    for object in report.related_objects(excerpt.refused_routes) {
         let path = format!("/v1/objects/{object}");
         let reply = controller.with_retries(async |at| at.send(Method::GET, &path, Vec::new()).await).await?;
         // The object may have been deleted in the meantime.
@@ -108,7 +129,8 @@ fn request(ExplainArguments { url, header, method, client_ip, .. }: &ExplainArgu
 }
 
 impl Report {
-    /// Builds the report for the selected fleet. Prints an error and returns `None` unless exactly one matches.
+    /// Builds the report for the selected fleet. Prints an error and returns `None` unless exactly one matches,
+    /// or if the URL has the port of the other scheme.
     fn new(mut fleets: Vec<(String, Resources)>, arguments: &ExplainArguments) -> Result<Option<Report>> {
         anyhow::ensure!(!fleets.is_empty(), "there is no fleet, so nothing is served");
         let (host, all) =
@@ -125,14 +147,25 @@ impl Report {
             print_error(&sanitize(&format!("{problem}; pass --fleet with one of: {all}")));
             return Ok(None);
         };
-        let explanation = explain(&resources, &request(arguments)?);
+        let request = request(arguments)?;
+        if let Some(port) = arguments.url.port_u16().filter(|port| resources.has_other_scheme(*port, request.tls)) {
+            let scheme = if request.tls { "http" } else { "https" };
+            print_error(&format!("port {port} serves {scheme}; use {scheme}:// or another port"));
+            return Ok(None);
+        }
+        let explanation = explain(&resources, &request);
         Ok(Some(Report { fleet, explanation, warnings: Vec::new(), agents: None, stale_reason: None }))
     }
 
     /// Returns the objects whose warnings may explain the outcome.
-    fn related_objects(&self) -> Vec<String> {
+    fn related_objects(&self, refused_routes: Vec<String>) -> Vec<String> {
         let last = self.explanation.steps.iter().rfind(|step| matches!(step.stage, Stage::Host | Stage::Route));
-        last.map(|step| step.from.clone()).unwrap_or_default()
+        let mut objects = last.map(|step| step.from.clone()).unwrap_or_default();
+        let is_routed = last.is_some_and(|step| step.stage == Stage::Route);
+        if !is_routed && self.explanation.outcomes.iter().any(|branch| branch.outcome.is_error()) {
+            objects.extend(refused_routes);
+        }
+        objects
     }
 
     fn add_warnings(&mut self, status: ObjectStatus) {

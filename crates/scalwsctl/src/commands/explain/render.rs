@@ -78,6 +78,9 @@ fn condition(Condition { any_of, otherwise }: &Condition) -> String {
 fn steps(steps: &[Step], wide: bool, paint: Paint) -> String {
     let mut rows = Vec::new();
     for group in steps.chunk_by(|a, b| a.stage == b.stage) {
+        if !wide && matches!(group[0].stage, Stage::Headers | Stage::Timeouts | Stage::Retries) {
+            continue;
+        }
         let shown = if wide || group[0].stage != Stage::Outranked { group.len() } else { MAX_ITEMS };
         let stage = format!("{:?}", group[0].stage).to_lowercase();
         rows.extend(
