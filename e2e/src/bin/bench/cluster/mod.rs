@@ -5,6 +5,7 @@ mod latency;
 mod load;
 mod plain;
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
@@ -108,7 +109,8 @@ fn ingresses(options: &Options) -> Result<()> {
     let replicas = replicas(options, &environment)?;
     let mut load = Vec::new();
     let mut agent_group = None;
-    for agents in [0, 1, options.agents] {
+    // A second round with one agent would repeat the same writes, which change nothing.
+    for agents in BTreeSet::from([0, 1, options.agents]) {
         // An agent can have only one stream.
         drop(agent_group.take());
         let joined = AgentGroup::start(
