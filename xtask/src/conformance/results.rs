@@ -30,7 +30,7 @@ pub(super) fn summary(report: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{summary, outcome};
+    use super::{outcome, summary};
 
     #[test]
     fn only_the_end_of_a_top_level_test_is_an_outcome() {

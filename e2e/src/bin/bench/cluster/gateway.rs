@@ -65,6 +65,12 @@ impl Fixture<'_> {
         })
     }
 
+    fn wait_for_status_of(&self, number: u64) -> Result<()> {
+        until(LIMIT, "the route has a status", || {
+            Ok(self.get(&format!("{ROUTES}/app-{number}"))?["status"]["parents"][0].is_object())
+        })
+    }
+
     fn wait_attached(&self, routes: u64) -> Result<()> {
         until(LIMIT, &format!("attachedRoutes is {routes}"), || {
             Ok(self.get(&format!("{GATEWAYS}/shared"))?["status"]["listeners"][0]["attachedRoutes"] == routes)
@@ -122,11 +128,11 @@ pub(super) fn run(options: &Options) -> Result<()> {
     let Some(environment) = &Environment::start(what, 2, TIMES)? else { return Ok(()) };
     environment.plane.install_crds(&crds)?;
     let runtime = &environment.runtime;
-    // The routes at the start, after the first latency row, after the burst, and after the second row.
+    // The routes at the start, after the first two latency rows, after the burst, and after the last row.
     let initial = options.http_routes.max(EDITED);
-    let [before_burst, after_burst, all] =
-        [options.changes, options.changes + options.burst, 2 * options.changes + options.burst]
-            .map(|more| initial + more);
+    let before_burst = initial + 2 * options.changes;
+    let after_burst = before_burst + options.burst;
+    let all = after_burst + options.changes;
 
     let began = Instant::now();
     let workload = runtime.block_on(Workload::create_backends(environment.client.clone(), all, options.endpoints))?;
@@ -149,7 +155,10 @@ pub(super) fn run(options: &Options) -> Result<()> {
     fixture.wait_for_status()?;
 
     let mut table = Table::start(environment, agent.progress(), options.replicas);
-    table.measure("new HTTPRoute", What::NewRoute, initial..before_burst, create)?;
+    // Each route causes a status write, which competes with the next route for the processors unless it is awaited.
+    let (middle, settle) = (initial + options.changes, |number| fixture.wait_for_status_of(number));
+    table.measure_paced("new HTTPRoute", What::NewRoute, initial..middle, create, settle)?;
+    table.measure("new HTTPRoute during status writes", What::NewRoute, middle..before_burst, create)?;
     fixture.wait_for_status()?;
 
     let began = Instant::now();
@@ -164,7 +173,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
     invalid[0]["matches"] = json!([{ "path": { "type": "RegularExpression", "value": "/(" } }]);
     runtime.block_on(fixture.workload.post(ROUTES, &route("invalid", "invalid.example.com", &invalid)))?;
     fixture.wait_for_status()?;
-    table.measure("new HTTPRoute while another is invalid", What::NewRoute, after_burst..all, create)?;
+    table.measure_paced("new HTTPRoute while another is invalid", What::NewRoute, after_burst..all, create, settle)?;
     fixture.wait_for_status()?;
 
     let edits = fixture.edit_under_traffic(options, agent.progress())?;
