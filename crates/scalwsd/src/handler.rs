@@ -122,6 +122,13 @@ impl Handler {
             let status = if *self.draining.borrow() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
             return finish(local_response(record, status));
         }
+        let is_other_host = |host: &MatchedHost<'_>| sni_host.as_ref().map(MatchedHost::name) != Some(host.name());
+        if peer.tls && (is_gateway || is_gateway_sni) && host.as_ref().is_some_and(is_other_host) {
+            // No GOAWAY: the connection still serves its own SNI, and some clients discard a response that follows one.
+            record.set_reason("the SNI selects another Gateway listener");
+            let response = local_response(record, StatusCode::MISDIRECTED_REQUEST);
+            return finish(with_connection_close(response, head.version));
+        }
         let routed = match find_route(host.as_ref(), sni_host.as_ref(), &head, &mut record) {
             Ok(routed) => routed,
             Err(status) => return finish(unrouted(record, status, head.version)),
@@ -181,10 +188,6 @@ fn check_connection(
     record: &mut RequestRecord,
 ) -> Result<Option<Arc<ClientAuthResult>>, StatusCode> {
     let (peer, state) = (&record.peer, host.host().map_or(&Host::NotLive, |state| state));
-    let involves_gateway = is_gateway_listener(host) || sni_host.is_some_and(is_gateway_listener);
-    if peer.tls && involves_gateway && sni_host.map(MatchedHost::name) != Some(host.name()) {
-        return Err(reject(record, "the SNI selects another Gateway listener", StatusCode::MISDIRECTED_REQUEST));
-    }
     match state.handshake() {
         Some(Handshake::Terminate { client_auth: required, .. }) => {
             let of_sni = sni_host.and_then(client_auth_of);

@@ -76,6 +76,10 @@ async fn a_request_is_misdirected_if_only_its_sni_or_its_host_selects_a_gateway_
     ] {
         assert_eq!(over_tls(&fixture, sni, name).await.status, status, "{name} with SNI {sni:?}");
     }
+    let mut h2 = H2::over(Tls { alpn: &["h2"], ..Tls::default() }.connect(port, Some("x.g.test")).await.unwrap()).await;
+    for (name, status) in [("one.g.test", 421), ("x.g.test", 200), ("a.test", 421), ("y.g.test", 200)] {
+        assert_eq!(h2.get(&format!("https://{name}/")).await.status, status, "{name} on a coalesced connection");
+    }
 }
 
 #[tokio::test]
