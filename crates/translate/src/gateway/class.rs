@@ -70,11 +70,10 @@ pub(crate) trait GatewayClassView {
 pub(crate) fn fleet_of(settings: &Settings, class: &GatewayObject) -> Option<Result<FleetName, Problem>> {
     let GatewayObjectSpec::GatewayClass(spec) = &class.spec else { return None };
     let invalid = |field: &str, message| Err(Problem::new("InvalidParameters", field, message));
-    Some(match (&spec.parameters_ref, class.unknown.first()) {
+    Some(match &spec.parameters_ref {
         _ if spec.controller_name != settings.gateway_controller => return None,
-        (_, Some(field)) => Err(Problem { reason: "InvalidParameters", ..Problem::unknown_field(field) }),
-        (None, _) => Ok(settings.default_fleet.clone()),
-        (Some(ObjectReference { group: Some(group), kind: Some(kind), name, namespace: Some(namespace) }), _)
+        None => Ok(settings.default_fleet.clone()),
+        Some(ObjectReference { group: Some(group), kind: Some(kind), name, namespace: Some(namespace) })
             if group == FLEET_GROUP && kind == "ProxyFleet" =>
         {
             Ok(FleetName::new(namespace, name))
@@ -106,11 +105,18 @@ pub(crate) fn resolve(view: &dyn GatewayClassView, name: &str) -> Option<Result<
     }))
 }
 
+/// Returns the first unknown field of a class. Its Gateways are then not served, but keep their fleet and claims.
+pub(crate) fn unknown_field(view: &dyn GatewayClassView, name: &str) -> Option<Problem> {
+    let field = view.gateway_class(name)?.unknown.first()?;
+    Some(Problem { reason: "InvalidParameters", ..Problem::unknown_field(field) })
+}
+
 /// Returns the status of a GatewayClass of this controller.
 pub(crate) fn draft(view: &dyn GatewayClassView, name: &str) -> Option<Arc<Draft>> {
     let generation = view.gateway_class(name)?.metadata.generation;
     let fleet = resolve(view, name)?;
-    let problem = fleet.as_ref().err();
+    let unknown = unknown_field(view, name);
+    let problem = unknown.as_ref().or(fleet.as_ref().err());
     let parts = DraftParts {
         generation,
         findings: problem.iter().map(|problem| problem.finding(reasons::REJECTED)).collect(),

@@ -76,7 +76,7 @@ impl Cluster {
 
     /// Makes one random change that the guarantee covers.
     fn disturb(&mut self, rng: &mut Rng) -> Option<Change> {
-        Some(match rng.index(12) {
+        Some(match rng.index(13) {
             0 | 1 => self.delete(self.pick(rng, &["Secret", "Service", "ConfigMap", "ReferenceGrant"])?),
             2 => {
                 let mut value = self.pick(rng, &["Secret", "ConfigMap"])?;
@@ -98,6 +98,10 @@ impl Cluster {
                 let cap = json!({*rng.pick(&["hosts", "routes", "pools"]): 1 + rng.index(2)});
                 fleet["spec"]["ingress"]["tenancy"]["namespaceCaps"][*rng.pick(&NAMESPACES)] = cap;
                 self.put(fleet)
+            }
+            7 => {
+                let spec = json!({"controllerName": gateway_types::GATEWAY_CONTROLLER, "futureField": true});
+                self.put(manifest("GatewayClass", "", "scalws", 0, spec))
             }
             _ => {
                 let kind = *rng.pick(&["Ingress", "Route", "Route", "Gateway", "ListenerSet"]);

@@ -100,10 +100,12 @@ pub(crate) fn parse(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject
 }
 
 fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &GatewaySpec) -> Option<Parent> {
-    let fleet = class::resolve(view, &spec.gateway_class_name)?.map_err(|Problem { reason, field, message }| {
+    let of_class = |Problem { reason, field, message }| {
         let message = format!("GatewayClass {} is not accepted: {field}: {message}", spec.gateway_class_name);
         Problem::new(reason, "spec.gatewayClassName", message)
-    });
+    };
+    let fleet = class::resolve(view, &spec.gateway_class_name)?.map_err(of_class);
+    let unknown = class::unknown_field(view, &spec.gateway_class_name).map(of_class);
     let mut findings = Vec::new();
     let mut ignore = |field: &str, why: &str| findings.push(Finding::note(reasons::FIELD_IGNORED, field, why));
     let infrastructure = spec.infrastructure.clone().unwrap_or_default();
@@ -134,7 +136,7 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
         gateway: id.key().clone(),
         generation: object.metadata.generation,
         fleet: fleet.ok(),
-        refusal: parameters.or(addresses.clone().err()),
+        refusal: unknown.or(parameters).or(addresses.clone().err()),
         listeners: Vec::new(),
         listener_sets,
         closes_listener_sets: invalid.is_some(),
