@@ -28,6 +28,16 @@ stories:
         - "HTTPRoute/a/r Warning RuleInvalid: spec.rules[5] ... only a prefix match"
         - "HTTPRoute/a/r Warning RuleInvalid: spec.rules[6].filters[0] ... and no other"
 
+  an unknown path type covers the requests of every known one:
+    gatewayApi:
+      Gateway/a/g: *gateway
+      HTTPRoute/a/r:
+        parentRefs: *g
+        rules: [{backendRefs: *web}, {backendRefs: *web, matches: [{path: {type: Future, value: /p/}}]}]
+    expect:
+      hosts: {"h.x.io:80": {owner: a, routes: [regex /p -> 500, prefix / -> a/web:80]}}
+      findings: [HTTPRoute/a/r Warning RuleInvalid ... is not Exact]
+
   an authorization service that is not granted closes its rule, and a mirror is only dropped:
     gatewayApi:
       Gateway/a/g: *gateway

@@ -81,7 +81,9 @@ impl Builder<'_> {
                     "path.type",
                     &format!("{:?} is not Exact, PathPrefix or RegularExpression", shorten(other)),
                 );
-                self.built.path = literal_prefix(value);
+                // As a `PathPrefix`, `/p/` would also match `/p`.
+                self.built.path =
+                    literal_prefix(Some(value.trim_end_matches('/')).filter(|it| !it.is_empty()).unwrap_or("/"));
                 [REGEX, count(value.len())]
             }
         };
