@@ -53,8 +53,8 @@ fleet:
   imageTag: ""
   # Container ports of the proxies.
   ports: {http: 80, https: 443}
-  # More ports for the listeners of Gateways, such as {port: 8443, protocol: HTTPS}. `port` is that of the Service and the listener;
-  # `containerPort` defaults to it. Adding or removing one restarts no pod.
+  # More ports for the listeners of Gateways, such as {port: 8443, protocol: HTTPS}. The protocols are HTTP, HTTPS, TLS, TCP and UDP.
+  # `port` is that of the Service and the listener; `containerPort` defaults to it. Adding or removing one restarts no pod.
   extraPorts: []
   gatewayClass:
     # -- Defaults to the name of the release.
@@ -99,6 +99,35 @@ fleet:
     targetCPUUtilizationPercentage: 70
   nodeSelector: {}
   tolerations: []
+
+# A second GatewayClass, whose Gateways each get their own proxies and address (docs/guides/install.md#a-fleet-per-gateway).
+# Their pods use the image, resources, drain, volume and scheduling values of `fleet`.
+gatewayFleets:
+  # Lets the controllers create workloads, within the bounds of an admission policy. Requires the Gateway API CRDs.
+  enabled: false
+  # -- Defaults to RELEASE-per-gateway.
+  className: ""
+  # The namespaces in which the controllers may create workloads. They must exist. Empty means all namespaces.
+  namespaces: []
+  # Proxies per Gateway. With null, a Deployment starts with one and an autoscaler may change that.
+  replicas: 2
+  # The Service of each Gateway. loadBalancerClass may be set too.
+  service:
+    type: LoadBalancer
+    externalTrafficPolicy: Local
+    annotations: {}
+  # What the owner of a Gateway may ask for. `gateways` and `gatewaysPerNamespace` limit the number of Gateways.
+  limits:
+    replicas: 10
+    # Service types besides service.type.
+    serviceTypes: []
+    # Networks in CIDR notation for spec.addresses.
+    addresses: []
+    # Keys for spec.infrastructure; a trailing * matches any suffix. They can select network policies and cloud identities.
+    labels: []
+    annotations: []
+  # Proxy settings in the format of fleet.ingress, which these proxies do not inherit.
+  ingress: {}
 
 # NetworkPolicies for controllers and proxies. Disable them if the network plugin does not support them.
 networkPolicies:

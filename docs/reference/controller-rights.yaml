@@ -40,6 +40,9 @@ rules:
 - apiGroups: [gateway.networking.k8s.io] # not needed with --gateway-api=false
   resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
+- apiGroups: [scalws.io] # not needed with --gateway-api=false
+  resources: [proxyfleettemplates]
+  verbs: [list, watch]
 - apiGroups: [networking.k8s.io] # publishes Ingress addresses; does not allow changing the spec
   resources: [ingresses/status]
   verbs: [patch]

@@ -154,6 +154,10 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
+# The parameters of GatewayClasses and Gateways.
+- apiGroups: [scalws.io]
+  resources: [proxyfleettemplates]
+  verbs: [list, watch]
 # Gateway API status.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tlsroutes/status,

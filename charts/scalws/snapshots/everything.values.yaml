@@ -10,7 +10,12 @@ controller:
 fleet:
   name: edge
   ports: {http: 8080, https: 8443}
-  extraPorts: [{port: 8080, containerPort: 18080, protocol: HTTP}, {port: 9443, protocol: HTTPS}]
+  extraPorts:
+  - {port: 8080, containerPort: 18080, protocol: HTTP}
+  - {port: 9443, protocol: HTTPS}
+  - {port: 853, protocol: TLS}
+  - {port: 53, protocol: TCP}
+  - {port: 53, protocol: UDP}
   gatewayClass: {name: public, create: true}
   ingress:
     publicPorts: {https: 30443}
@@ -19,7 +24,15 @@ fleet:
     tenancy: {crossNamespacePaths: true}
   autoscaling: {enabled: true}
   service: {annotations: {example.com/scheme: internal}}
-  tolerations: [{key: dedicated, operator: Exists}]
+  volumeSize: 1024Mi
+  tolerations: [{key: dedicated, operator: Exists, effect: ""}]
+gatewayFleets:
+  enabled: true
+  className: dedicated
+  namespaces: [shop, blog]
+  service: {loadBalancerClass: example.com/balancer, annotations: {example.com/scheme: internal}}
+  limits: {gateways: 50, serviceTypes: [ClusterIP], addresses: [198.51.100.0/24], labels: [team, example.com/*], annotations: [note]}
+  ingress: {forwarded: {trustedProxies: [10.0.0.0/24]}}
 serviceMonitor: {enabled: true, labels: {release: prometheus}}
 prometheusRule: {enabled: true, labels: {release: prometheus}, without: [ScalwsProxyErrors]}
 grafanaDashboard: {enabled: true, namespace: monitoring}

@@ -40,7 +40,7 @@ spec:
       app.kubernetes.io/component: proxy
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: http}, {port: https}, {port: metrics}, {port: 18080}, {port: 9443}]
+  - ports: [{port: http}, {port: https}, {port: metrics}, {port: 18080}, {port: 9443}, {port: 853}, {port: 53}, {port: 53, protocol: UDP}]
 ---
 # Source: scalws/templates/controller.yaml
 apiVersion: policy/v1
@@ -117,6 +117,22 @@ metadata:
 data:
   scalws.json: "{\"annotations\":{\"list\":[]},\"description\":\"Push lag by fleet and stage, agents, rejections, churn, resources and requests.\",\"editable\":true,\"graphTooltip\":1,\"panels\":[{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":0},\"id\":1,\"panels\":[],\"title\":\"Propagation\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Age of the oldest change that a proxy has yet to acknowledge.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"orange\",\"value\":1},{\"color\":\"red\",\"value\":10}]},\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":0,\"y\":1},\"id\":2,\"targets\":[{\"expr\":\"max(scalws_controller_oldest_unacknowledged_seconds{fleet=~\\\"$fleet\\\"})\",\"instant\":true,\"legendFormat\":\"age\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Oldest unacknowledged\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the controller seeing a change to a proxy acknowledging it, over the time shown.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"orange\",\"value\":1},{\"color\":\"red\",\"value\":10}]},\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":4,\"y\":1},\"id\":3,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__range])))\",\"instant\":true,\"legendFormat\":\"p99\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Push lag, p99\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Proxies that serve everything published up to a second ago.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":8,\"y\":1},\"id\":4,\"targets\":[{\"expr\":\"sum(scalws_controller_agents{fleet=~\\\"$fleet\\\", state=\\\"current\\\"})\",\"instant\":true,\"legendFormat\":\"current\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Proxies current\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The table below names them.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"red\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":12,\"y\":1},\"id\":5,\"targets\":[{\"expr\":\"sum(scalws_controller_agents{fleet=~\\\"$fleet\\\", state!=\\\"current\\\"})\",\"instant\":true,\"legendFormat\":\"not current\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Proxies not current\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Should be 1. Without a leader, nothing is pushed and proxy state is unknown.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":1},{\"color\":\"orange\",\"value\":2}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":16,\"y\":1},\"id\":6,\"targets\":[{\"expr\":\"sum(scalws_controller_leader)\",\"instant\":true,\"legendFormat\":\"leaders\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Leaders\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"1 while a mass deletion awaits verification or scalwsctl confirm.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"red\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":20,\"y\":1},\"id\":7,\"targets\":[{\"expr\":\"max(scalws_controller_updates_paused and scalws_controller_leader == 1)\",\"instant\":true,\"legendFormat\":\"paused\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Updates paused\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From observing a change to its ACK. Gaps mean no changes.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":5},\"id\":8,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99 {{fleet}} {{lane}}\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50 {{fleet}} {{lane}}\",\"refId\":\"B\"}],\"title\":\"Push lag by fleet\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Covers pending changes, which the histograms do not include.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":5},\"id\":9,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (fleet, lane) (scalws_controller_oldest_unacknowledged_seconds{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{fleet}} {{lane}}\",\"refId\":\"A\"}],\"title\":\"Oldest unacknowledged by fleet\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Time spent in each stage. Quantiles do not add up.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":5},\"id\":10,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, stage, le) (rate(scalws_controller_push_stage_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}} {{stage}}\",\"refId\":\"A\"}],\"title\":\"Stages, p99\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":13},\"id\":11,\"panels\":[],\"title\":\"Agents\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Up to 20 per fleet; empty if all are current. Run scalwsctl agents for details.\",\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":10,\"x\":0,\"y\":14},\"id\":12,\"targets\":[{\"expr\":\"max by (fleet, agent, node, state) (scalws_controller_agent_stuck{fleet=~\\\"$fleet\\\"})\",\"format\":\"table\",\"instant\":true,\"range\":false,\"refId\":\"A\"}],\"title\":\"Stuck proxies\",\"transformations\":[{\"id\":\"organize\",\"options\":{\"excludeByName\":{\"Time\":true,\"Value\":true},\"renameByName\":{\"agent\":\"pod\"}}}],\"type\":\"table\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"As reported by the leader.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":40,\"stacking\":{\"group\":\"A\",\"mode\":\"normal\"}},\"min\":0,\"unit\":\"short\"},\"overrides\":[{\"matcher\":{\"id\":\"byName\",\"options\":\"current\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"green\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"lagging\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"yellow\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"not_live\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"orange\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"refused\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"red\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"absent\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"dark-red\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"outdated\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"purple\",\"mode\":\"fixed\"}}]}]},\"gridPos\":{\"h\":8,\"w\":7,\"x\":10,\"y\":14},\"id\":13,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (state) (scalws_controller_agents{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{state}}\",\"refId\":\"A\"}],\"title\":\"Agents by state\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Agent connects, disconnects and attempts deferred by the admission limit.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":7,\"x\":17,\"y\":14},\"id\":14,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalws_controller_connects_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"connected\",\"refId\":\"A\"},{\"expr\":\"sum by (reason) (rate(scalws_controller_disconnects_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"disconnected: {{reason}}\",\"refId\":\"B\"},{\"expr\":\"sum(rate(scalws_controller_admission_rejections_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"not admitted\",\"refId\":\"C\"}],\"title\":\"Connections\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":22},\"id\":15,\"panels\":[],\"title\":\"Rejections\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Configuration problems by reason, in all fleets. scalwsctl status names the objects.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":23},\"id\":16,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (reason) (scalws_controller_findings)\",\"legendFormat\":\"{{reason}}\",\"refId\":\"A\"}],\"title\":\"Findings about objects\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Rejected pushes, and resyncs in which controller and agent compared digests.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":23},\"id\":17,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalws_controller_rejections_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"rejected: {{code}}\",\"refId\":\"A\"},{\"expr\":\"sum by (lane) (rate(scalws_controller_resyncs_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"resync: {{lane}}\",\"refId\":\"B\"}],\"title\":\"Rejections and resyncs\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resources loaded but not served; the maximum over all proxies.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":23},\"id\":18,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (fleet) (scalwsd_resources_not_live{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{fleet}}\",\"refId\":\"A\"}],\"title\":\"Resources not live\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":31},\"id\":19,\"panels\":[],\"title\":\"Churn\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Changes of objects in all fleets, and pushes to agents. Full pushes are for new agents.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":32},\"id\":20,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max(rate(scalws_controller_changes_total[$__rate_interval]))\",\"legendFormat\":\"changes\",\"refId\":\"A\"},{\"expr\":\"sum by (lane, mode) (rate(scalws_controller_pushes_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{lane}} {{mode}}\",\"refId\":\"B\"}],\"title\":\"Changes and pushes\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Should scale with the size of the change, not of the cluster.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":32},\"id\":21,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, le) (rate(scalws_controller_push_size_bytes_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}}\",\"refId\":\"A\"}],\"title\":\"Size of a push, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resources or member sets.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":32},\"id\":22,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, le) (rate(scalws_controller_push_items_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}}\",\"refId\":\"A\"}],\"title\":\"Items in a push, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Queued work in the controllers.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":40},\"id\":23,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (queue) (scalws_controller_queue_depth)\",\"legendFormat\":\"{{queue}}\",\"refId\":\"A\"},{\"expr\":\"max(scalws_controller_status_queue_depth)\",\"legendFormat\":\"status writes\",\"refId\":\"B\"}],\"title\":\"Queues\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Time until a status or Event is written. Pushes never wait for it.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":40},\"id\":24,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalws_controller_status_lag_seconds_bucket[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"}],\"title\":\"Status lag, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Writes to the API server.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":40},\"id\":25,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (kind, result) (rate(scalws_controller_status_writes_total[$__rate_interval]))\",\"legendFormat\":\"{{kind}} {{result}}\",\"refId\":\"A\"}],\"title\":\"Status writes\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":48},\"id\":26,\"panels\":[],\"title\":\"Resources\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"100% is one core.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":0,\"y\":49},\"id\":27,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(process_cpu_seconds_total[$__rate_interval]) and on (job, instance) scalws_controller_leader\",\"legendFormat\":\"{{instance}}\",\"refId\":\"A\"}],\"title\":\"Controller CPU\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resident memory, which grows with the number of objects.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":6,\"y\":49},\"id\":28,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"process_resident_memory_bytes and on (job, instance) scalws_controller_leader\",\"legendFormat\":\"{{instance}}\",\"refId\":\"A\"}],\"title\":\"Controller memory\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Objects of the cluster; resources and member sets of the chosen fleets.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":12,\"y\":49},\"id\":29,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (kind) (scalws_controller_objects)\",\"legendFormat\":\"{{kind}}\",\"refId\":\"A\"},{\"expr\":\"sum(max by (fleet) (scalws_controller_resources{fleet=~\\\"$fleet\\\"}))\",\"legendFormat\":\"resources\",\"refId\":\"B\"},{\"expr\":\"sum(max by (fleet) (scalws_controller_member_sets{fleet=~\\\"$fleet\\\"}))\",\"legendFormat\":\"member sets\",\"refId\":\"C\"}],\"title\":\"Objects and resources\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The next controller and agent certificates to expire. Each is renewed at half its lifetime.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":18,\"y\":49},\"id\":30,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"min(scalws_controller_certificate_expiration_timestamp_seconds > 0) - time()\",\"legendFormat\":\"controllers\",\"refId\":\"A\"},{\"expr\":\"min(scalws_agent_certificate_expiration_timestamp_seconds{fleet=~\\\"$fleet\\\"} > 0) - time()\",\"legendFormat\":\"agents\",\"refId\":\"B\"}],\"title\":\"Certificates: time left\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":57},\"id\":31,\"panels\":[],\"title\":\"Proxies\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"By status code class.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":40,\"stacking\":{\"group\":\"A\",\"mode\":\"normal\"}},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[{\"matcher\":{\"id\":\"byName\",\"options\":\"2xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"green\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"3xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"blue\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"4xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"yellow\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"5xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"red\",\"mode\":\"fixed\"}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":58},\"id\":32,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{code}}\",\"refId\":\"A\"}],\"title\":\"Requests\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The fraction of 5xx responses, including those from backends.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":58},\"id\":33,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (fleet) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\", code=\\\"5xx\\\"}[$__rate_interval])) / sum by (fleet) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{fleet}}\",\"refId\":\"A\"}],\"title\":\"Errors\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the request headers to the end of the response.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":58},\"id\":34,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalwsd_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(scalwsd_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50\",\"refId\":\"B\"}],\"title\":\"Latency\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Open client connections and active requests.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":66},\"id\":35,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(scalwsd_connections_active{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"connections\",\"refId\":\"A\"},{\"expr\":\"sum(scalwsd_requests_active{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"requests\",\"refId\":\"B\"}],\"title\":\"In flight\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Upstream and client-side failures.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":66},\"id\":36,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalwsd_upstream_connect_errors_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"backend unreachable\",\"refId\":\"A\"},{\"expr\":\"sum(rate(scalwsd_upstream_responses_aborted_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"response aborted\",\"refId\":\"B\"},{\"expr\":\"sum(rate(scalwsd_handshakes_failed_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"TLS handshake\",\"refId\":\"C\"}],\"title\":\"Failures\",\"type\":\"timeseries\"}],\"refresh\":\"30s\",\"schemaVersion\":39,\"tags\":[\"scalws\",\"ingress\"],\"templating\":{\"list\":[{\"label\":\"Data source\",\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Fleet\",\"multi\":true,\"name\":\"fleet\",\"query\":\"label_values(scalws_controller_generation, fleet)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"ScalWS\",\"uid\":\"scalws\"}"
 ---
+# Source: scalws/templates/gateway-fleets.yaml
+# Without admission-policy.yaml, this role could run any pod as any service account. The garbage collector deletes the objects.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: scalws-system-scalws-per-gateway
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+rules:
+- {apiGroups: [""], resources: [configmaps, serviceaccounts, services], verbs: [get, create, patch]}
+- {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch]}
+- {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch]}
+---
 # Source: scalws/templates/rbac.yaml
 # A test checks that these rules match docs/reference/controller-rights.yaml.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -169,11 +185,19 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
+# The parameters of GatewayClasses and Gateways.
+- apiGroups: [scalws.io]
+  resources: [proxyfleettemplates]
+  verbs: [list, watch]
 # Gateway API status.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tlsroutes/status,
     tcproutes/status, udproutes/status, backendtlspolicies/status]
   verbs: [patch]
+# Detects changes to the objects of Gateways. The permission to write them is in gateway-fleets.yaml.
+- {apiGroups: [""], resources: [serviceaccounts], verbs: [list, watch]}
+- {apiGroups: [apps], resources: [deployments], verbs: [list, watch]}
+- {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [list, watch]}
 # A new leader lists existing Events once to avoid duplicates.
 - apiGroups: [events.k8s.io]
   resources: [events]
@@ -267,6 +291,36 @@ rules:
   resourceNames: [scalws-ca-bundle]
   verbs: [get]
 ---
+# Source: scalws/templates/gateway-fleets.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: scalws-system-scalws-per-gateway
+  namespace: "shop"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-per-gateway}
+subjects:
+- {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
+---
+# Source: scalws/templates/gateway-fleets.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: scalws-system-scalws-per-gateway
+  namespace: "blog"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-per-gateway}
+subjects:
+- {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
+---
 # Source: scalws/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -330,6 +384,9 @@ spec:
   - {name: https, port: 443, targetPort: https}
   - {name: http-8080, port: 8080, targetPort: 18080}
   - {name: https-9443, port: 9443, targetPort: 9443}
+  - {name: tls-853, port: 853, targetPort: 853}
+  - {name: tcp-53, port: 53, targetPort: 53}
+  - {name: udp-53, port: 53, targetPort: 53, protocol: UDP}
 ---
 # Source: scalws/templates/controller.yaml
 apiVersion: apps/v1
@@ -396,6 +453,7 @@ spec:
         - --status-listen=127.0.0.1:9446
         - --status-page
         - --log=json
+        - --provision-gateways
         - --namespace=shop
         - --namespace=blog
         - --namespace=scalws-system
@@ -566,7 +624,7 @@ spec:
         - {name: token, mountPath: /var/run/secrets/scalws.io, readOnly: true}
       volumes:
       # Memory-backed, because it holds private keys.
-      - {name: volume, emptyDir: {medium: Memory, sizeLimit: 256Mi}}
+      - {name: volume, emptyDir: {medium: Memory, sizeLimit: 1024Mi}}
       # The kubelet evicts a pod that exceeds the limit, so it is above what scalwsd uses.
       - {name: request-buffer, emptyDir: {sizeLimit: 4160Mi}}
       # Created by the leader. Pods wait until it exists.
@@ -593,7 +651,8 @@ spec:
             app.kubernetes.io/instance: scalws
             app.kubernetes.io/component: proxy
       tolerations:
-        - key: dedicated
+        - effect: ""
+          key: dedicated
           operator: Exists
 ---
 # Source: scalws/templates/fleet.yaml
@@ -645,6 +704,20 @@ spec:
   controllerName: scalws.io/gateway-controller
   parametersRef: {group: scalws.io, kind: ProxyFleet, namespace: scalws-system, name: edge}
 ---
+# Source: scalws/templates/gateway-fleets.yaml
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata:
+  name: dedicated
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  controllerName: scalws.io/gateway-controller
+  parametersRef: {group: scalws.io, kind: ProxyFleetTemplate, namespace: scalws-system, name: scalws-per-gateway}
+---
 # Source: scalws/templates/controller.yaml
 # A Lease without a holder is acquired immediately; a missing one only after a lease duration.
 apiVersion: coordination.k8s.io/v1
@@ -680,6 +753,39 @@ spec:
     interval: 15s
     relabelings:
     - {action: replace, targetLabel: fleet, replacement: scalws-system/edge}
+    - {action: replace, targetLabel: node, sourceLabels: [__meta_kubernetes_pod_node_name]}
+---
+# Source: scalws/templates/monitoring.yaml
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: scalws-per-gateway
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    release: prometheus
+spec:
+  namespaceSelector: {matchNames: ["shop","blog"]}
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: scalws
+      app.kubernetes.io/instance: scalws
+      app.kubernetes.io/component: gateway-proxy
+  podMetricsEndpoints:
+  - port: metrics
+    interval: 15s
+    relabelings:
+    # The controller calls the fleet NAMESPACE/gateway_NAME_HASH.
+    - action: replace
+      targetLabel: fleet
+      sourceLabels:
+      - __meta_kubernetes_namespace
+      - __meta_kubernetes_pod_label_gateway_networking_k8s_io_gateway_name
+      - __meta_kubernetes_pod_label_scalws_io_gateway_fleet
+      regex: (.+);(.+);.*-(.+)
+      replacement: ${1}/gateway_${2}_${3}
     - {action: replace, targetLabel: node, sourceLabels: [__meta_kubernetes_pod_node_name]}
 ---
 # Source: scalws/templates/alerts.yaml
@@ -811,6 +917,12 @@ spec:
     protocol: HTTP
   - port: 9443
     protocol: HTTPS
+  - port: 853
+    protocol: TLS
+  - port: 53
+    protocol: TCP
+  - port: 53
+    protocol: UDP
   ingress:
     defaults:
       proxyBodySize: 67108864
@@ -823,6 +935,154 @@ spec:
       https: 30443
     tenancy:
       crossNamespacePaths: true
+---
+# Source: scalws/templates/gateway-fleets.yaml
+apiVersion: scalws.io/v1alpha1
+kind: ProxyFleetTemplate
+metadata:
+  name: scalws-per-gateway
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  replicas: 2
+  service:
+    annotations:
+      example.com/scheme: internal
+    externalTrafficPolicy: Local
+    loadBalancerClass: example.com/balancer
+    type: LoadBalancer
+  limits:
+    addresses:
+    - 198.51.100.0/24
+    annotations:
+    - note
+    gateways: 50
+    labels:
+    - team
+    - example.com/*
+    namespaces:
+    - shop
+    - blog
+    replicas: 10
+    serviceTypes:
+    - ClusterIP
+  ingress:
+    forwarded:
+      trustedProxies:
+      - 10.0.0.0/24
+  pod:
+    metadata:
+      labels:
+        app.kubernetes.io/name: scalws
+        app.kubernetes.io/instance: scalws
+        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/component: gateway-proxy
+    spec:
+      automountServiceAccountToken: false
+      # The drain delay, the drain timeout and a margin.
+      terminationGracePeriodSeconds: 50
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        seccompProfile: {type: RuntimeDefault}
+        # Allows ports below 1024 without a capability. This is a safe sysctl.
+        sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
+      imagePullSecrets:
+        - name: pull
+      containers:
+      - name: scalwsd
+        image: registry.example.com/scalws/scalws-proxy:0.1.0
+        imagePullPolicy: IfNotPresent
+        command: [/usr/local/bin/scalwsd]
+        args:
+        - run
+        - --volume=/run/scalws
+        - --admin=/run/scalws/admin.sock
+        - --drain-timeout=30s
+        - --buffer-dir=/var/cache/scalws
+        - --buffer-size-mib=4096
+        - --access-log=stdout
+        - --log=json
+        # Keep serving until load balancers have removed the pod.
+        lifecycle: {preStop: {sleep: {seconds: 10}}}
+        resources:
+          limits:
+            memory: 1Gi
+          requests:
+            cpu: 250m
+            memory: 192Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities: {drop: [ALL]}
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - {name: volume, mountPath: /run/scalws}
+        - {name: request-buffer, mountPath: /var/cache/scalws}
+      - name: agent
+        image: registry.example.com/scalws/scalws-proxy:0.1.0
+        imagePullPolicy: IfNotPresent
+        command: [/usr/local/bin/scalws-agent]
+        args:
+        - --controller=scalws-agents.scalws-system.svc
+        - --ca-file=/etc/scalws/ca-bundle/ca.crt
+        - --token=/var/run/secrets/scalws.io/token
+        - --volume=/run/scalws
+        - --admin=/run/scalws/admin.sock
+        - --metrics-listen=0.0.0.0:9446
+        - --name=$(POD_NAME)
+        - --log=json
+        env:
+        - name: POD_NAME
+          valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        ports:
+        - {name: metrics, containerPort: 9446}
+        # Ready once the proxy has a configuration and listens. Lagging or losing the controller never makes it unready.
+        readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2}
+        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
+        # Keep applying endpoint changes while the proxy drains.
+        lifecycle: {preStop: {sleep: {seconds: 10}}}
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 50m
+            memory: 64Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities: {drop: [ALL]}
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - {name: volume, mountPath: /run/scalws}
+        - {name: ca-bundle, mountPath: /etc/scalws/ca-bundle, readOnly: true}
+        - {name: token, mountPath: /var/run/secrets/scalws.io, readOnly: true}
+      volumes:
+      # Memory-backed, because it holds private keys.
+      - {name: volume, emptyDir: {medium: Memory, sizeLimit: 1024Mi}}
+      # The kubelet evicts a pod that exceeds the limit, so it is above what scalwsd uses.
+      - {name: request-buffer, emptyDir: {sizeLimit: 4160Mi}}
+      # Created by the leader. Pods wait until it exists.
+      - {name: ca-bundle, configMap: {name: scalws-ca-bundle}}
+      - name: token
+        projected:
+          sources:
+          - serviceAccountToken: {audience: scalws.io/agent, expirationSeconds: 3600, path: token}
+      topologySpreadConstraints:
+      - maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      - maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      tolerations:
+        - effect: ""
+          key: dedicated
+          operator: Exists
 ---
 # Source: scalws/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -843,3 +1103,181 @@ spec:
       app.kubernetes.io/component: controller
   endpoints:
   - {port: metrics, interval: 15s}
+---
+# Source: scalws/templates/admission-policy.yaml
+# Restricts the controllers to the objects that they create for Gateways, even if their token is stolen. In general, a field must have
+# the value from this chart or stay unchanged, so that the controllers can still update an object that others have edited.
+# The policy has no paramKind: if that CRD were missing, the API server would deny these writes to every user.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: scalws-system-scalws-per-gateway
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [configmaps, secrets, serviceaccounts, services]}
+    - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [deployments]}
+    - {apiGroups: [policy], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [poddisruptionbudgets]}
+  matchConditions:
+  - name: controller
+    expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"
+  variables:
+  - {name: kind, expression: request.kind.kind}
+  - {name: name, expression: object.metadata.name}
+  - {name: new, expression: dyn(object)}
+  - {name: old, expression: 'request.operation == "UPDATE" ? dyn(oldObject) : dyn({})'}
+  - {name: selector, expression: '{"scalws.io/gateway-fleet": variables.name}'}
+  - name: isBundle
+    expression: variables.kind == "ConfigMap" && variables.name == "scalws-ca-bundle"
+  # The metadata of the object and of its pods, each as [new, old].
+  - name: metadata
+    expression: >-
+      [[variables.new.metadata, variables.old.?metadata.orValue({})], [variables.new.?spec.?template.?metadata.orValue({}),
+      variables.old.?spec.?template.?metadata.orValue({})]]
+  - name: labels
+    expression: >-
+      {"app.kubernetes.io/component": dyn("gateway-proxy"), "app.kubernetes.io/instance": dyn("scalws"), "app.kubernetes.io/managed-by": dyn("scalws-controller"), "app.kubernetes.io/name": dyn("scalws"), "app.kubernetes.io/version": dyn("0.1.0"), "scalws.io/gateway-fleet": dyn(variables.name)}
+  - name: serviceAnnotations
+    expression: >-
+      {"example.com/scheme": dyn("internal")}
+  - name: pod
+    expression: >-
+      {
+      "automountServiceAccountToken": dyn(false),
+      "dnsPolicy": dyn("ClusterFirst"),
+      "imagePullSecrets": dyn([dyn({"name": dyn("pull")})]),
+      "restartPolicy": dyn("Always"),
+      "schedulerName": dyn("default-scheduler"),
+      "securityContext": dyn({"fsGroup": dyn(65532), "runAsGroup": dyn(65532), "runAsNonRoot": dyn(true), "runAsUser": dyn(65532), "seccompProfile": dyn({"type": dyn("RuntimeDefault")}), "sysctls": dyn([dyn({"name": dyn("net.ipv4.ip_unprivileged_port_start"), "value": dyn("0")})])}),
+      "serviceAccount": dyn(variables.name),
+      "serviceAccountName": dyn(variables.name),
+      "terminationGracePeriodSeconds": dyn(50),
+      "tolerations": dyn([dyn({"key": dyn("dedicated"), "operator": dyn("Exists")})]),
+      "topologySpreadConstraints": dyn([dyn({"labelSelector": dyn({"matchLabels": dyn({"scalws.io/gateway-fleet": dyn(variables.name)})}), "maxSkew": dyn(1), "topologyKey": dyn("kubernetes.io/hostname"), "whenUnsatisfiable": dyn("ScheduleAnyway")}), dyn({"labelSelector": dyn({"matchLabels": dyn({"scalws.io/gateway-fleet": dyn(variables.name)})}), "maxSkew": dyn(1), "topologyKey": dyn("topology.kubernetes.io/zone"), "whenUnsatisfiable": dyn("ScheduleAnyway")})]),
+      "volumes": dyn([dyn({"emptyDir": dyn({"medium": dyn("Memory"), "sizeLimit": dyn("1Gi")}), "name": dyn("volume")}), dyn({"emptyDir": dyn({"sizeLimit": dyn("4160Mi")}), "name": dyn("request-buffer")}), dyn({"configMap": dyn({"defaultMode": dyn(420), "name": dyn(variables.name)}), "name": dyn("ca-bundle")}), dyn({"name": dyn("token"), "projected": dyn({"defaultMode": dyn(420), "sources": dyn([dyn({"serviceAccountToken": dyn({"audience": dyn("scalws.io/agent"), "expirationSeconds": dyn(3600), "path": dyn("token")})})])})})]),}
+  - name: containers
+    expression: >-
+      {
+      "scalwsd": {
+        "args": dyn([dyn("run"), dyn("--volume=/run/scalws"), dyn("--admin=/run/scalws/admin.sock"), dyn("--drain-timeout=30s"), dyn("--buffer-dir=/var/cache/scalws"), dyn("--buffer-size-mib=4096"), dyn("--access-log=stdout"), dyn("--log=json")]),
+        "command": dyn([dyn("/usr/local/bin/scalwsd")]),
+        "image": dyn("registry.example.com/scalws/scalws-proxy:0.1.0"),
+        "imagePullPolicy": dyn("IfNotPresent"),
+        "lifecycle": dyn({"preStop": dyn({"sleep": dyn({"seconds": dyn(10)})})}),
+        "name": dyn("scalwsd"),
+        "securityContext": dyn({"allowPrivilegeEscalation": dyn(false), "capabilities": dyn({"drop": dyn([dyn("ALL")])}), "readOnlyRootFilesystem": dyn(true)}),
+        "terminationMessagePath": dyn("/dev/termination-log"),
+        "terminationMessagePolicy": dyn("File"),
+        "volumeMounts": dyn([dyn({"mountPath": dyn("/run/scalws"), "name": dyn("volume")}), dyn({"mountPath": dyn("/var/cache/scalws"), "name": dyn("request-buffer")})]),},
+      "agent": {
+        "args": dyn([dyn("--controller=scalws-agents.scalws-system.svc"), dyn("--ca-file=/etc/scalws/ca-bundle/ca.crt"), dyn("--token=/var/run/secrets/scalws.io/token"), dyn("--volume=/run/scalws"), dyn("--admin=/run/scalws/admin.sock"), dyn("--metrics-listen=0.0.0.0:9446"), dyn("--name=$(POD_NAME)"), dyn("--log=json")]),
+        "command": dyn([dyn("/usr/local/bin/scalws-agent")]),
+        "env": dyn([dyn({"name": dyn("POD_NAME"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.name")})})})]),
+        "image": dyn("registry.example.com/scalws/scalws-proxy:0.1.0"),
+        "imagePullPolicy": dyn("IfNotPresent"),
+        "lifecycle": dyn({"preStop": dyn({"sleep": dyn({"seconds": dyn(10)})})}),
+        "livenessProbe": dyn({"failureThreshold": dyn(6), "httpGet": dyn({"path": dyn("/healthz"), "port": dyn("metrics"), "scheme": dyn("HTTP")}), "periodSeconds": dyn(10), "successThreshold": dyn(1), "timeoutSeconds": dyn(1)}),
+        "name": dyn("agent"),
+        "ports": dyn([dyn({"containerPort": dyn(9446), "name": dyn("metrics"), "protocol": dyn("TCP")})]),
+        "readinessProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/readyz"), "port": dyn("metrics"), "scheme": dyn("HTTP")}), "periodSeconds": dyn(2), "successThreshold": dyn(1), "timeoutSeconds": dyn(1)}),
+        "securityContext": dyn({"allowPrivilegeEscalation": dyn(false), "capabilities": dyn({"drop": dyn([dyn("ALL")])}), "readOnlyRootFilesystem": dyn(true)}),
+        "terminationMessagePath": dyn("/dev/termination-log"),
+        "terminationMessagePolicy": dyn("File"),
+        "volumeMounts": dyn([dyn({"mountPath": dyn("/run/scalws"), "name": dyn("volume")}), dyn({"mountPath": dyn("/etc/scalws/ca-bundle"), "name": dyn("ca-bundle"), "readOnly": dyn(true)}), dyn({"mountPath": dyn("/var/run/secrets/scalws.io"), "name": dyn("token"), "readOnly": dyn(true)})]),},}
+  # The pod and each container, as [new, old, expected, the field that is exempt].
+  - name: podParts
+    expression: >-
+      [[dyn(variables.new.spec.template.spec), dyn(variables.old.?spec.?template.?spec.orValue(variables.pod)), dyn(variables.pod), dyn("containers")]] +
+      variables.new.spec.template.spec.containers.map(container, [
+        dyn(container),
+        dyn((variables.old.?spec.?template.?spec.?containers.orValue([]).filter(old, old.name == container.name))[?0]
+          .orValue(variables.containers[?container.name].orValue({}))),
+        dyn(variables.containers[?container.name].orValue({})),
+        dyn("resources")])
+  # Unknown fields are included, so a new Kubernetes feature is denied by default.
+  - name: forbiddenFields
+    expression: >-
+      variables.podParts.map(part, (part[0].map(key, key) + part[2].filter(key, !(key in part[0])))
+        .filter(key, key != part[3] && part[0][?key] != part[1][?key] && part[0][?key] != part[2][?key]).join(" ")).filter(keys, keys != "")
+  validations:
+  # Kubernetes would fill a Secret of type service-account-token with the token of any account in the namespace.
+  - message: the only Secret that the controller may write is its CA
+    expression: >-
+      variables.kind != "Secret" ||
+      variables.name == "scalws-ca" && variables.new.type == variables.old.?type.orValue("Opaque")
+  - message: the name must be gw-NAME-HASH and the controlling owner must be a Gateway
+    expression: >-
+      variables.kind == "Secret" || variables.isBundle ||
+      variables.name.matches("^gw-([a-z0-9-]*-)?[0-9a-f]{10}$") && variables.new.metadata.?ownerReferences.orValue([]).exists(owner,
+        owner.apiVersion == "gateway.networking.k8s.io/v1" && owner.kind == "Gateway" && owner.?controller.orValue(false))
+  - message: the object was not created by the controller
+    expression: >-
+      request.operation == "CREATE" || variables.kind == "Secret" || (variables.isBundle ?
+        request.namespace == "scalws-system" ||
+          variables.old.metadata.?labels[?"app.kubernetes.io/managed-by"].orValue("") == "scalws-controller" :
+        variables.old.metadata.?labels[?"scalws.io/gateway-fleet"].orValue("") == variables.name ||
+          "scalws.io/applied-digest" in variables.old.metadata.?annotations.orValue({}))
+  - message: finalizers and owners must not be added or changed
+    expression: >-
+      variables.metadata.all(pair, pair[0].?finalizers == pair[1].?finalizers) && (request.operation == "CREATE" ?
+        size(variables.new.metadata.?ownerReferences.orValue([])) <= 1 :
+        variables.new.metadata.?ownerReferences == variables.old.metadata.?ownerReferences)
+  - message: a label is not allowed by gatewayFleets.limits.labels
+    expression: >-
+      variables.metadata.all(pair, pair[0].?labels.orValue({}).all(key,
+        pair[0].labels[?key] == pair[1].?labels[?key] || pair[0].labels[?key] == variables.labels[?key] ||
+        key in ["gateway.networking.k8s.io/gateway-name", "gateway.networking.k8s.io/gateway-class-name"] ||
+        !(key in variables.labels) && (key == "team" || key.startsWith("example.com/"))))
+  - message: an annotation is not allowed by gatewayFleets.limits.annotations
+    expression: >-
+      variables.metadata.all(pair, pair[0].?annotations.orValue({}).all(key,
+        pair[0].annotations[?key] == pair[1].?annotations[?key] || key.startsWith("scalws.io/") ||
+        variables.kind == "Service" && pair[0].annotations[?key] == variables.serviceAnnotations[?key] ||
+        key == "note"))
+  - messageExpression: '"these fields of the pod differ from the chart: " + variables.forbiddenFields.join(" ")'
+    expression: variables.kind != "Deployment" || size(variables.forbiddenFields) == 0
+  - message: the selector must match only the pods of this Gateway
+    expression: >-
+      !(variables.kind in ["Deployment", "PodDisruptionBudget", "Service"]) ||
+      variables.new.spec.?selector.orValue({}) == (variables.kind == "Service" ? dyn(variables.selector) : dyn({"matchLabels": variables.selector})) ||
+      request.operation == "UPDATE" && variables.new.spec.?selector == variables.old.spec.?selector
+  - message: the type or class of the Service is not allowed by gatewayFleets
+    expression: >-
+      variables.kind != "Service" ||
+      variables.new.spec.type in [string(variables.old.?spec.?type.orValue(""))] + ["ClusterIP","LoadBalancer"] &&
+      variables.new.spec.?loadBalancerClass.orValue("") in
+        ["", "example.com/balancer", string(variables.old.?spec.?loadBalancerClass.orValue(""))]
+  # With externalIPs, a Service intercepts the cluster's traffic to any address (CVE-2020-8554).
+  - message: an address is not allowed by gatewayFleets.limits.addresses
+    expression: >-
+      variables.kind != "Service" || variables.new.spec.?externalIPs == variables.old.?spec.?externalIPs && (
+        variables.new.spec.?loadBalancerIP.orValue("") in ["", string(variables.old.?spec.?loadBalancerIP.orValue(""))] ||
+        cidr("198.51.100.0/24").containsIP(string(variables.new.spec.loadBalancerIP)))
+  - message: the ServiceAccount must not mount tokens or name Secrets
+    expression: >-
+      variables.kind != "ServiceAccount" || !variables.new.?automountServiceAccountToken.orValue(true) &&
+      variables.new.?secrets == variables.old.?secrets && variables.new.?imagePullSecrets == variables.old.?imagePullSecrets
+  - message: the ConfigMap may hold only ca.crt
+    expression: >-
+      variables.kind != "ConfigMap" || variables.new.?binaryData == variables.old.?binaryData &&
+      variables.new.?data.orValue({}).all(key, key == "ca.crt" || variables.new.data[?key] == variables.old.?data[?key])
+---
+# Source: scalws/templates/admission-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: scalws-system-scalws-per-gateway
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  policyName: scalws-system-scalws-per-gateway
+  validationActions: [Deny]

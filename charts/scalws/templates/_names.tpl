@@ -30,6 +30,11 @@
 {{- end -}}
 {{- end -}}
 
+{{/* The name of the ProxyFleetTemplate and the default name of its GatewayClass. */}}
+{{- define "scalws.perGateway" -}}
+{{- include "scalws.name" . }}-per-gateway
+{{- end -}}
+
 {{- define "scalws.labels" -}}
 app.kubernetes.io/name: scalws
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -62,7 +67,7 @@ readOnlyRootFilesystem: true
 
 {{/* Takes (list PORTS PORT VALUE). Records in the map PORTS that VALUE uses PORT, or fails if another value does. */}}
 {{- define "scalws.reservePort" -}}
-{{- $port := index . 1 | int | toString -}}
+{{- $port := index . 1 | toString -}}
 {{- with get (first .) $port -}}
 {{- fail (printf "%s is %s, which collides with %s; choose another port" (last $) $port .) -}}
 {{- end -}}

@@ -61,6 +61,9 @@ spec:
         {{- if not .Values.controller.gatewayApi }}
         - --gateway-api=false
         {{- end }}
+        {{- if .Values.gatewayFleets.enabled }}
+        - --provision-gateways
+        {{- end }}
         {{- with .Values.controller.watchNamespaces }}
         {{- /* The ProxyFleet is in the release namespace. */}}
         {{- range append . $.Release.Namespace | uniq }}

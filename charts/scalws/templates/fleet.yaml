@@ -11,13 +11,14 @@
 {{- $public := dict -}}
 {{- $container := dict "9446" "the agent's metrics port" -}}
 {{- range $scheme, $port := .Values.fleet.ports -}}
-{{- include "scalws.reservePort" (list $container $port (print "fleet.ports." $scheme)) -}}
+{{- include "scalws.reservePort" (list $container (int $port) (print "fleet.ports." $scheme)) -}}
 {{- $_ := set $public (get $ingress.publicPorts $scheme | int | toString) (print "fleet.ingress.publicPorts." $scheme) -}}
 {{- $_ := set $public (get $.Values.fleet.service.ports $scheme | int | toString) (print "fleet.service.ports." $scheme) -}}
 {{- end -}}
 {{- range $index, $extra := .Values.fleet.extraPorts -}}
-{{- include "scalws.reservePort" (list $public .port (printf "fleet.extraPorts[%d].port" $index)) -}}
-{{- include "scalws.reservePort" (list $container (.containerPort | default .port) (printf "fleet.extraPorts[%d].containerPort" $index)) -}}
+{{- $transport := eq .protocol "UDP" | ternary "/UDP" "" -}}
+{{- include "scalws.reservePort" (list $public (print (int .port) $transport) (printf "fleet.extraPorts[%d].port" $index)) -}}
+{{- include "scalws.reservePort" (list $container (print (.containerPort | default .port | int) $transport) (printf "fleet.extraPorts[%d].containerPort" $index)) -}}
 {{- end -}}
 apiVersion: scalws.io/v1alpha1
 kind: ProxyFleet
@@ -84,104 +85,7 @@ spec:
   updateStrategy:
     rollingUpdate: {maxUnavailable: 1}
   {{- end }}
-  template:
-    metadata:
-      labels: {{- include "scalws.labels" . | nindent 8 }}
-        app.kubernetes.io/component: proxy
-    spec:
-      serviceAccountName: {{ $name }}
-      automountServiceAccountToken: false
-      # The drain delay, the drain timeout and a margin.
-      terminationGracePeriodSeconds: {{ add .Values.fleet.drain.delaySeconds .Values.fleet.drain.timeoutSeconds 10 }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
-        # Allows ports below 1024 without a capability. This is a safe sysctl.
-        sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      containers:
-      - name: scalwsd
-        image: {{ include "scalws.image" (dict "root" . "name" "scalws-proxy" "tag" .Values.fleet.imageTag) }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
-        command: [/usr/local/bin/scalwsd]
-        args:
-        - run
-        - --volume=/run/scalws
-        - --admin=/run/scalws/admin.sock
-        - --drain-timeout={{ .Values.fleet.drain.timeoutSeconds }}s
-        - --buffer-dir=/var/cache/scalws
-        - --buffer-size-mib={{ int .Values.fleet.requestBufferMiB }}
-        - --access-log=stdout
-        - --log=json
-        ports:
-        - {name: http, containerPort: {{ .Values.fleet.ports.http }}}
-        - {name: https, containerPort: {{ .Values.fleet.ports.https }}}
-        # Keep serving until load balancers have removed the pod.
-        lifecycle: {preStop: {sleep: {seconds: {{ .Values.fleet.drain.delaySeconds }}}}}
-        resources: {{- toYaml .Values.fleet.resources.scalwsd | nindent 10 }}
-        securityContext: {{- include "scalws.containerSecurity" . | nindent 10 }}
-        volumeMounts:
-        - {name: volume, mountPath: /run/scalws}
-        - {name: request-buffer, mountPath: /var/cache/scalws}
-      - name: agent
-        image: {{ include "scalws.image" (dict "root" . "name" "scalws-proxy" "tag" .Values.fleet.imageTag) }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
-        command: [/usr/local/bin/scalws-agent]
-        args:
-        - --controller={{ include "scalws.controllers" . }}-agents.{{ include "scalws.controllersNamespace" . }}.svc
-        - --ca-file=/etc/scalws/ca-bundle/ca.crt
-        - --token=/var/run/secrets/scalws.io/token
-        - --volume=/run/scalws
-        - --admin=/run/scalws/admin.sock
-        - --metrics-listen=0.0.0.0:9446
-        - --name=$(POD_NAME)
-        - --log=json
-        env:
-        - name: POD_NAME
-          valueFrom: {fieldRef: {fieldPath: metadata.name}}
-        ports:
-        - {name: metrics, containerPort: 9446}
-        # Ready once the proxy has a configuration and listens. Lagging or losing the controller never makes it unready.
-        readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2}
-        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
-        # Keep applying endpoint changes while the proxy drains.
-        lifecycle: {preStop: {sleep: {seconds: {{ .Values.fleet.drain.delaySeconds }}}}}
-        resources: {{- toYaml .Values.fleet.resources.agent | nindent 10 }}
-        securityContext: {{- include "scalws.containerSecurity" . | nindent 10 }}
-        volumeMounts:
-        - {name: volume, mountPath: /run/scalws}
-        - {name: ca-bundle, mountPath: /etc/scalws/ca-bundle, readOnly: true}
-        - {name: token, mountPath: /var/run/secrets/scalws.io, readOnly: true}
-      volumes:
-      # Memory-backed, because it holds private keys.
-      - {name: volume, emptyDir: {medium: Memory, sizeLimit: {{ .Values.fleet.volumeSize }}}}
-      # The kubelet evicts a pod that exceeds the limit, so it is above what scalwsd uses.
-      - {name: request-buffer, emptyDir: {sizeLimit: {{ add .Values.fleet.requestBufferMiB 64 }}Mi}}
-      # Created by the leader. Pods wait until it exists.
-      - {name: ca-bundle, configMap: {name: {{ include "scalws.controllers" . }}-ca-bundle}}
-      - name: token
-        projected:
-          sources:
-          - serviceAccountToken: {audience: scalws.io/agent, expirationSeconds: 3600, path: token}
-      topologySpreadConstraints:
-      {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-      - maxSkew: 1
-        topologyKey: {{ . }}
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels: {{- include "scalws.proxySelector" $ | nindent 12 }}
-      {{- end }}
-      {{- with .Values.fleet.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.fleet.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+  template: {{- include "scalws.pod" (dict "root" . "shared" true) | nindent 4 }}
 ---
 apiVersion: v1
 kind: Service
@@ -203,7 +107,7 @@ spec:
   - {name: https, port: {{ .Values.fleet.service.ports.https }}, targetPort: https}
   {{- /* By number: a named port would be part of the pod template, so a change would replace the pods. */}}
   {{- range .Values.fleet.extraPorts }}
-  - {name: {{ lower .protocol }}-{{ .port }}, port: {{ .port }}, targetPort: {{ .containerPort | default .port }}}
+  - {name: {{ lower .protocol }}-{{ .port }}, port: {{ .port }}, targetPort: {{ .containerPort | default .port }}{{ if eq .protocol "UDP" }}, protocol: UDP{{ end }}}
   {{- end }}
 ---
 apiVersion: policy/v1

@@ -29,4 +29,34 @@ spec:
     relabelings:
     - {action: replace, targetLabel: fleet, replacement: {{ .Release.Namespace }}/{{ .Values.fleet.name }}}
     - {action: replace, targetLabel: node, sourceLabels: [__meta_kubernetes_pod_node_name]}
+{{- if .Values.gatewayFleets.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: {{ include "scalws.perGateway" . }}
+  labels: {{- include "scalws.labels" . | nindent 4 }}
+    {{- with .Values.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{- end }}
+spec:
+  namespaceSelector: {{ with .Values.gatewayFleets.namespaces }}{matchNames: {{ toJson . }}}{{ else }}{any: true}{{ end }}
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: scalws
+      app.kubernetes.io/instance: {{ .Release.Name }}
+      app.kubernetes.io/component: gateway-proxy
+  podMetricsEndpoints:
+  - port: metrics
+    interval: {{ .Values.serviceMonitor.interval }}
+    relabelings:
+    # The controller calls the fleet NAMESPACE/gateway_NAME_HASH.
+    - action: replace
+      targetLabel: fleet
+      sourceLabels:
+      - __meta_kubernetes_namespace
+      - __meta_kubernetes_pod_label_gateway_networking_k8s_io_gateway_name
+      - __meta_kubernetes_pod_label_scalws_io_gateway_fleet
+      regex: (.+);(.+);.*-(.+)
+      replacement: ${1}/gateway_${2}_${3}
+    - {action: replace, targetLabel: node, sourceLabels: [__meta_kubernetes_pod_node_name]}
+{{- end }}
 {{- end }}

@@ -63,11 +63,21 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
+# The parameters of GatewayClasses and Gateways.
+- apiGroups: [scalws.io]
+  resources: [proxyfleettemplates]
+  verbs: [list, watch]
 # Gateway API status.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tlsroutes/status,
     tcproutes/status, udproutes/status, backendtlspolicies/status]
   verbs: [patch]
+{{- end }}
+{{- if .Values.gatewayFleets.enabled }}
+# Detects changes to the objects of Gateways. The permission to write them is in gateway-fleets.yaml.
+- {apiGroups: [""], resources: [serviceaccounts], verbs: [list, watch]}
+- {apiGroups: [apps], resources: [deployments], verbs: [list, watch]}
+- {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [list, watch]}
 {{- end }}
 # A new leader lists existing Events once to avoid duplicates.
 - apiGroups: [events.k8s.io]

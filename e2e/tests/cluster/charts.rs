@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use e2e::cluster::{CONTROLLER_RBAC, helm};
-use serde_json::Value;
+use serde_json::{Value, json};
 use testkit::not_run;
 
 /// The release name and namespace of the snapshots. `ANOTHER` is a fleet-only release.
@@ -91,7 +91,15 @@ fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
         ("fleet.ports.http=443", "fleet.ports.https"),
         ("fleet.ports.http=9446", "fleet.ports.http"),
         ("fleet.extraPorts[0].port=81", "protocol"),
-        ("fleet.extraPorts[0].port=81,fleet.extraPorts[0].protocol=TCP", "fleet.extraPorts.protocol"),
+        ("fleet.extraPorts[0].port=81,fleet.extraPorts[0].protocol=SCTP", "fleet.extraPorts.protocol"),
+        ("gatewayFleets.enabled=true,controller.enabled=false", "gatewayFleets.enabled"),
+        ("gatewayFleets.enabled=true,controller.gatewayApi=false", "gatewayFleets.enabled"),
+        (
+            "gatewayFleets.enabled=true,gatewayFleets.namespaces={a},controller.watchNamespaces={b}",
+            "gatewayFleets.namespaces",
+        ),
+        ("gatewayFleets.limits.addresses={192.0.2.1}", "gatewayFleets.limits.addresses"),
+        ("gatewayFleets.limits.labels={a*b}", "gatewayFleets.limits.labels"),
         ("fleet.gatewayClass.create=yes", "fleet.gatewayClass.create"),
         ("controller.ingress=false,controller.gatewayApi=false", "controller.gatewayApi"),
         ("fleet.ingress.blockedSource={10.0.0.0/8}", "fleet.ingress.blockedSource"),
@@ -171,6 +179,16 @@ fn extra_ports_restart_no_pod_and_must_not_collide() -> Result<()> {
     ] {
         let error = with(ports).context("no helm")?.err().with_context(|| format!("{ports} was accepted"))?;
         ensure!(error.to_string().contains(other), "{ports}: {error}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_port_number_can_be_used_once_for_each_transport() -> Result<()> {
+    for (protocols, is_valid) in [(["TCP", "UDP"], true), (["UDP", "UDP"], false), (["TLS", "TCP"], false)] {
+        let ports = Value::from_iter(protocols.map(|protocol| json!({ "port": 53, "protocol": protocol })));
+        let Some(rendered) = release(&[&format!("--set-json=fleet.extraPorts={ports}")]) else { return Ok(()) };
+        ensure!(rendered.is_ok() == is_valid, "{protocols:?}: {rendered:?}");
     }
     Ok(())
 }

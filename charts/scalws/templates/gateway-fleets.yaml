@@ -1,0 +1,61 @@
+{{- if .Values.gatewayFleets.enabled -}}
+{{- $values := .Values.gatewayFleets -}}
+{{- $name := include "scalws.perGateway" . -}}
+{{- if not (and .Values.controller.enabled .Values.controller.gatewayApi) -}}
+{{- fail "gatewayFleets.enabled requires controller.enabled and controller.gatewayApi" -}}
+{{- end -}}
+{{- range $values.namespaces -}}
+{{- if and $.Values.controller.watchNamespaces (not (has . (append $.Values.controller.watchNamespaces $.Release.Namespace))) -}}
+{{- fail (printf "gatewayFleets.namespaces has %s, which is not watched; add it to controller.watchNamespaces" .) -}}
+{{- end -}}
+{{- end -}}
+apiVersion: scalws.io/v1alpha1
+kind: ProxyFleetTemplate
+metadata:
+  name: {{ $name }}
+  labels: {{- include "scalws.labels" . | nindent 4 }}
+spec:
+  {{- if hasKey $values "replicas" }}
+  replicas: {{ $values.replicas }}
+  {{- end }}
+  service: {{- toYaml $values.service | nindent 4 }}
+  limits: {{- merge (dict "namespaces" $values.namespaces) $values.limits | toYaml | nindent 4 }}
+  {{- with $values.ingress }}
+  ingress: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  pod: {{- include "scalws.pod" (dict "root" . "shared" false) | nindent 4 }}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata:
+  name: {{ $values.className | default $name }}
+  labels: {{- include "scalws.labels" . | nindent 4 }}
+spec:
+  controllerName: scalws.io/gateway-controller
+  parametersRef: {group: scalws.io, kind: ProxyFleetTemplate, namespace: {{ .Release.Namespace }}, name: {{ $name }}}
+---
+# Without admission-policy.yaml, this role could run any pod as any service account. The garbage collector deletes the objects.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ .Release.Namespace }}-{{ $name }}
+  labels: {{- include "scalws.labels" . | nindent 4 }}
+rules:
+- {apiGroups: [""], resources: [configmaps, serviceaccounts, services], verbs: [get, create, patch]}
+- {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch]}
+- {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch]}
+{{- range $values.namespaces | default (list "") }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ if . }}RoleBinding{{ else }}ClusterRoleBinding{{ end }}
+metadata:
+  name: {{ $.Release.Namespace }}-{{ $name }}
+  {{- with . }}
+  namespace: {{ quote . }}
+  {{- end }}
+  labels: {{- include "scalws.labels" $ | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $.Release.Namespace }}-{{ $name }}}
+subjects:
+- {kind: ServiceAccount, name: {{ include "scalws.name" $ }}-controller, namespace: {{ $.Release.Namespace }}}
+{{- end }}
+{{- end }}
