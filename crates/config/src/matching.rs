@@ -24,6 +24,13 @@ pub struct Match {
     pub key: OrderKey,
 }
 
+impl Match {
+    /// Returns the match of a stream route, which has no condition.
+    pub fn stream(key: OrderKey) -> Match {
+        Match { path: PathMatch::Prefix("/".to_owned()), method: None, headers: Vec::new(), query: Vec::new(), key }
+    }
+}
+
 /// How a path is compared. Paths start with `/`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

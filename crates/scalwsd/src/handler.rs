@@ -1,6 +1,7 @@
 //! Handles a request: validates it, finds its route, checks the policies and runs the action.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use http::header::{CONNECTION, HeaderValue, LOCATION};
@@ -26,6 +27,10 @@ use crate::tls::client_auth::{self, ClientAuth, ClientAuthResult};
 pub struct Proxy {
     /// The active configuration.
     pub snapshot: ArcSwap<Snapshot>,
+    /// Notified after each change of `snapshot`.
+    pub reloads: watch::Sender<()>,
+    /// How long a stream stays open after its route is gone.
+    pub drain_timeout: Duration,
     /// The metrics and the access log.
     pub telemetry: Arc<Telemetry>,
     /// The open client connections.
@@ -34,9 +39,10 @@ pub struct Proxy {
 
 impl Proxy {
     /// Creates a proxy with an empty configuration.
-    pub fn new(telemetry: Telemetry) -> Arc<Proxy> {
+    pub fn new(telemetry: Telemetry, drain_timeout: Duration) -> Arc<Proxy> {
         let connections = OpenConnections::new(telemetry.metrics.connections_active.clone());
-        Arc::new(Proxy { snapshot: ArcSwap::default(), telemetry: Arc::new(telemetry), connections })
+        let (snapshot, reloads) = (ArcSwap::default(), watch::Sender::new(()));
+        Arc::new(Proxy { snapshot, reloads, drain_timeout, telemetry: Arc::new(telemetry), connections })
     }
 
     /// Returns the metrics.
@@ -111,8 +117,8 @@ impl Handler {
             let response = if is_grpc { grpc::convert_errors(response) } else { response };
             options.decorate(response, client.https && !is_gateway)
         };
-        if peer.tls != matches!(protocol, Protocol::Tls(..)) {
-            record.set_reason("the port has changed between HTTP and HTTPS");
+        if !matches!((protocol, peer.tls), (Protocol::Http, false) | (Protocol::Tls(..), true)) {
+            record.set_reason("the protocol of the port has changed");
             return finish(unrouted(record, StatusCode::MISDIRECTED_REQUEST, head.version));
         }
         if router::is_health_check(&authority.host, head.uri.path(), host.as_ref(), |host| {
@@ -194,8 +200,8 @@ fn check_connection(
             let admitted = client_auth::admit(required.as_deref(), of_sni, peer.client_auth.as_deref());
             admitted.map_err(|error| reject(record, error.why, error.status))
         }
-        // This host rejects or passes through handshakes, so the connection used another SNI.
-        _ if peer.tls => Err(reject(record, "the host does not terminate TLS", StatusCode::MISDIRECTED_REQUEST)),
+        // This host rejects handshakes or forwards streams, so the connection used another SNI.
+        _ if peer.tls => Err(reject(record, "the host does not serve HTTPS", StatusCode::MISDIRECTED_REQUEST)),
         _ if matches!(state, Host::NotLive) => {
             Err(reject(record, "the host is not live", StatusCode::SERVICE_UNAVAILABLE))
         }
@@ -287,6 +293,10 @@ async fn run_action(
         Action::Unavailable => {
             record.set_reason("a policy of the route is not live");
             local_response(record, StatusCode::SERVICE_UNAVAILABLE)
+        }
+        Action::Stream(_) => {
+            record.set_reason("the route does not serve HTTP");
+            local_response(record, StatusCode::MISDIRECTED_REQUEST)
         }
         Action::Respond(status) => local_response(record, *status),
         Action::Redirect { redirect: change, status } => {

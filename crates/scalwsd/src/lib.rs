@@ -3,7 +3,8 @@
 //! Configuration: [`app`] starts the process, [`admin`] receives the agent's calls, and [`reload`] builds a snapshot.
 //!
 //! Requests:
-//! - [`listener`] accepts connections and runs the TLS handshake and the HTTP server.
+//! - [`listener`] accepts connections and runs the TLS handshake and the HTTP server. It also relays TCP streams and
+//!   UDP flows.
 //! - [`handler`] routes a request, checks its policies and runs its action.
 //! - [`snapshot`] is the immutable configuration: listeners, hosts and routes.
 //! - [`forward`] selects a pool and rewrites the request and the response.

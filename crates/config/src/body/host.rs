@@ -37,14 +37,15 @@ pub enum HostTls {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         client_auth: Option<ClientAuth>,
     },
-    /// Terminates TLS and forwards the byte stream.
+    /// Forwards the byte stream by the first route for the SNI, which must have a `stream` action. Otherwise the
+    /// connection is closed without an alert.
     Stream {
-        /// As in `terminate`.
-        certificates: Vec<CertificateName>,
-        /// The destination pool.
-        pool: PoolName,
+        /// Terminates TLS with one of these certificates, or closes the connection if none is live. If unset, the
+        /// connection is not decrypted.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        terminate: Option<Vec<CertificateName>>,
     },
-    /// Forwards the connection without decrypting it. Only the ClientHello is parsed.
+    /// Forwards every connection to one pool without decrypting it, whatever routes the host has.
     Passthrough {
         /// The destination pool.
         pool: PoolName,

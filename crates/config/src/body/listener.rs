@@ -16,7 +16,7 @@ pub enum ListenerProtocol {
     Http,
     /// TLS. Each host terminates it, for HTTP or a byte stream, or passes it through.
     Tls,
-    /// A byte stream, forwarded to one pool.
+    /// TCP streams or UDP flows, forwarded by the first route of the host `*`.
     Raw,
 }
 
@@ -29,6 +29,8 @@ pub enum UnknownName {
     Default,
     /// Rejects the handshake with `unrecognized_name` (RFC 6066 section 3).
     Refuse,
+    /// Closes the connection without an alert.
+    Close,
 }
 
 /// A listening port.
@@ -43,9 +45,6 @@ pub struct ListenerBody {
     /// TLS only: the certificate for hosts without one. Defaults to a self-signed certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_certificate: Option<CertificateName>,
-    /// Raw only: the destination pool.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pool: Option<PoolName>,
     /// Options for all connections and requests.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: ListenerOptions,
@@ -55,7 +54,7 @@ impl ListenerBody {
     /// Returns a listener with default settings.
     pub fn of(protocol: ListenerProtocol) -> ListenerBody {
         let options = ListenerOptions::default();
-        ListenerBody { protocol, unknown_name: UnknownName::Default, default_certificate: None, pool: None, options }
+        ListenerBody { protocol, unknown_name: UnknownName::Default, default_certificate: None, options }
     }
 }
 
@@ -81,6 +80,10 @@ pub struct ListenerOptions {
     /// Client timeouts and the request head limit.
     #[serde(default, skip_serializing_if = "is_default")]
     pub clients: ClientLimits,
+    /// How long a stream or UDP flow may carry no data, up to one day. Defaults to one hour for TCP and one minute for
+    /// UDP.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stream_idle_ms: Option<u64>,
     /// Forwards headers with `_` in their names, unless they could be mistaken for a header that the proxy sets.
     #[serde(default, skip_serializing_if = "is_default")]
     pub underscores_in_headers: bool,

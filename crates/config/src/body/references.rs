@@ -11,15 +11,11 @@ impl Body {
         match self {
             Body::Listener(body) => {
                 named.add(Kind::Certificate, &body.default_certificate);
-                named.add(Kind::Pool, &body.pool);
                 named.add(Kind::Pool, body.options.traces.as_ref().map(|traces| &traces.pool));
             }
             Body::Host(body) => match &body.tls {
                 Some(HostTls::Terminate { certificates, .. }) => named.add(Kind::Certificate, certificates),
-                Some(HostTls::Stream { certificates, pool }) => {
-                    named.add(Kind::Certificate, certificates);
-                    named.add(Kind::Pool, [pool]);
-                }
+                Some(HostTls::Stream { terminate }) => named.add(Kind::Certificate, terminate.iter().flatten()),
                 Some(HostTls::Passthrough { pool, policies }) => {
                     named.add(Kind::Pool, [pool]);
                     named.add(Kind::Policy, policies);
@@ -29,8 +25,10 @@ impl Body {
             Body::Fragment(body) => {
                 for route in &body.actions {
                     named.add(Kind::Policy, &route.policies);
-                    if let Action::Forward(forward) = &route.action {
-                        named.add(Kind::Pool, forward.pools());
+                    match &route.action {
+                        Action::Forward(forward) => named.add(Kind::Pool, forward.pools()),
+                        Action::Stream(shares) => named.add(Kind::Pool, shares.iter().filter_map(Share::pool)),
+                        Action::Redirect(_) | Action::RedirectTo { .. } | Action::Respond(_) => {}
                     }
                 }
             }
@@ -42,14 +40,22 @@ impl Body {
     }
 }
 
+impl Share {
+    /// Returns the pool, unless the share is a fixed status.
+    pub fn pool(&self) -> Option<&PoolName> {
+        match self {
+            Share::Pool { name, .. } => Some(name),
+            Share::Status { .. } => None,
+        }
+    }
+}
+
 impl ForwardAction {
     /// Returns every pool that the action can send to.
     pub fn pools(&self) -> impl Iterator<Item = &PoolName> {
-        let shares = self.shares.iter().filter_map(|share| match share {
-            Share::Pool { name, .. } => Some(name),
-            Share::Status { .. } => None,
-        });
-        shares
+        self.shares
+            .iter()
+            .filter_map(Share::pool)
             .chain(self.options.canary.iter().map(|canary| &canary.pool))
             .chain(self.options.mirrors.iter().map(|mirror| &mirror.pool))
             .chain(self.options.error_pages.iter().map(|pages| &pages.pool))

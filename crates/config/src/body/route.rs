@@ -1,4 +1,4 @@
-//! Defines the actions of routes: forward, redirect or respond.
+//! Defines the actions of routes: forward, redirect, respond or stream.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ pub struct FragmentBody {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RouteAction {
-    /// Forward, redirect or respond.
+    /// Forward, redirect, respond or stream.
     pub action: Action,
     /// Redirects plain HTTP to HTTPS before any other processing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,6 +81,10 @@ pub enum Action {
     },
     /// Returns this status, with its reason phrase as the body.
     Respond(u16),
+    /// Forwards a TCP stream or UDP flow to one of these shares, whatever the protocol of its pool. A `status` share
+    /// refuses it, as does a list without any weight. Of the route's other fields, only the address lists of `policies` and
+    /// `recording` apply. A policy that requires credentials refuses all clients.
+    Stream(Vec<Share>),
 }
 
 /// Forwarding to weighted shares.

@@ -321,6 +321,11 @@ impl ListenerName {
         ListenerName { transport: Transport::Tcp, port }
     }
 
+    /// Returns the name of a UDP listener.
+    pub fn udp(port: u16) -> ListenerName {
+        ListenerName { transport: Transport::Udp, port }
+    }
+
     /// Encodes the name.
     pub fn to_name(&self) -> Name {
         Name::encode(&[self.transport.as_str(), &self.port.to_string()])

@@ -106,19 +106,35 @@ impl Converter<'_> {
             Some(name) => Some(self.certificate_name(name).map_err(|why| format!(".defaultCertificate: {why}"))?),
             None => None,
         };
-        let pool = match &listener.pool {
-            Some(name) => Some(self.pool_name(name).map_err(|why| format!(".pool: {why}"))?),
-            None => None,
-        };
+        if (listener.protocol == ListenerProtocol::Raw) != listener.pool.is_some() {
+            return Err(".pool: required for raw listeners and not allowed for others".to_owned());
+        }
         let body = ListenerBody {
             protocol: listener.protocol,
             unknown_name: listener.unknown_name,
             default_certificate,
-            pool,
             options: listener.options.clone(),
         };
         let name = ListenerName { transport: listener.transport, port: listener.port };
-        self.put(Kind::Listener, name.to_name(), None, &Body::Listener(body))
+        self.put(Kind::Listener, name.to_name(), None, &Body::Listener(body))?;
+        listener.pool.as_ref().map_or(Ok(()), |pool| self.stream_route(name, pool))
+    }
+
+    /// Adds the only route of a raw listener.
+    fn stream_route(&mut self, listener: ListenerName, pool: &str) -> Result<(), String> {
+        let pool = self.pool_name(pool).map_err(|why| format!(".pool: {why}"))?;
+        let variant = format!("{}-{}", listener.transport.as_str(), listener.port);
+        let key = OrderKey { rank: Vec::new(), created: 0, tie: (NAMESPACE.to_owned(), variant.clone(), 0) };
+        let claims = Claims {
+            listeners: vec![listener],
+            host: Domain::any(),
+            hostname: None,
+            exclusive: false,
+            matches: vec![Match::stream(key)],
+        };
+        let actions = vec![RouteAction::of(Action::Stream(vec![Share::Pool { name: pool, weight: 1 }]))];
+        let name = FragmentName { source: source(), domain: Domain::any(), variant };
+        self.put(Kind::Fragment, name.to_name(), Some(claims), &Body::Fragment(FragmentBody { actions }))
     }
 
     fn certificate(

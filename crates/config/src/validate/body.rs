@@ -31,9 +31,6 @@ fn check_listener(transport: Transport, body: &ListenerBody) -> Result<(), Strin
     if transport == Transport::Udp && body.protocol != ListenerProtocol::Raw {
         return Err("protocol: a udp listener can only be raw".to_owned());
     }
-    if (body.protocol == ListenerProtocol::Raw) != body.pool.is_some() {
-        return Err("pool: required for raw listeners and not allowed for others".to_owned());
-    }
     let has_tls_fields = body.unknown_name != UnknownName::Default || body.default_certificate.is_some();
     if body.protocol != ListenerProtocol::Tls && has_tls_fields {
         return Err("unknownName, defaultCertificate: only a tls listener may have them".to_owned());
@@ -53,8 +50,8 @@ fn check_host(body: &HostBody) -> Result<(), String> {
                 .map_or(Ok(()), check_client_auth)
                 .map_err(|why| format!("tls.terminate.clientAuth.{why}"))
         }
-        Some(HostTls::Stream { certificates, .. }) => {
-            at_most("tls.stream.certificates", certificates.len(), CERTIFICATES_MAX)
+        Some(HostTls::Stream { terminate }) => {
+            at_most("tls.stream.terminate", terminate.as_ref().map_or(0, Vec::len), CERTIFICATES_MAX)
         }
         Some(HostTls::Passthrough { policies, .. }) => {
             at_most("tls.passthrough.policies", policies.len(), POLICIES_MAX)
@@ -92,6 +89,7 @@ pub fn check_route(path: &PathMatch, route: &RouteAction) -> Result<(), String> 
             redirect_status(*status).and_then(|()| check_url(url)).map_err(|why| format!("action.redirectTo.{why}"))
         }
         Action::Respond(status) => response_status(*status).map_err(|why| format!("action.respond: {why}")),
+        Action::Stream(shares) => check_shares("action.stream", shares),
     }
 }
 
@@ -99,19 +97,7 @@ fn check_forward(matched: &PathMatch, forward: &ForwardAction) -> Result<(), Str
     if forward.shares.is_empty() {
         return Err("shares: at least one is required".to_owned());
     }
-    at_most("shares", forward.shares.len(), SHARES_MAX)?;
-    for (i, share) in forward.shares.iter().enumerate() {
-        let weight = match share {
-            Share::Pool { weight, .. } => *weight,
-            Share::Status { status, weight } => {
-                response_status(*status).map_err(|why| format!("shares[{i}].status: {why}"))?;
-                *weight
-            }
-        };
-        if weight > WEIGHT_MAX {
-            return Err(format!("shares[{i}].weight: {weight} exceeds the maximum of {WEIGHT_MAX}"));
-        }
-    }
+    check_shares("shares", &forward.shares)?;
     check_request_changes(matched, forward.path.as_ref(), forward.host.as_deref(), &forward.request_headers)?;
     let changes = &forward.options.share_changes;
     if !changes.is_empty() && changes.len() != forward.shares.len() {
@@ -127,6 +113,23 @@ fn check_forward(matched: &PathMatch, forward: &ForwardAction) -> Result<(), Str
         return Err(format!("retries: {} exceeds the maximum of {RETRIES_MAX}", forward.retries));
     }
     check_forwarding(&forward.options).map_err(|why| format!("options.{why}"))
+}
+
+fn check_shares(field: &str, shares: &[Share]) -> Result<(), String> {
+    at_most(field, shares.len(), SHARES_MAX)?;
+    for (i, share) in shares.iter().enumerate() {
+        let weight = match share {
+            Share::Pool { weight, .. } => *weight,
+            Share::Status { status, weight } => {
+                response_status(*status).map_err(|why| format!("{field}[{i}].status: {why}"))?;
+                *weight
+            }
+        };
+        if weight > WEIGHT_MAX {
+            return Err(format!("{field}[{i}].weight: {weight} exceeds the maximum of {WEIGHT_MAX}"));
+        }
+    }
+    Ok(())
 }
 
 fn check_request_changes(

@@ -55,7 +55,6 @@ fn a_default_listener_encodes_only_its_protocol() {
         protocol: ListenerProtocol::Http,
         unknown_name: UnknownName::Default,
         default_certificate: None,
-        pool: None,
         options: Default::default(),
     };
     let wanted = r#"{"origin":[{"kind":"Ingress","namespace":"demo","name":"shop"}],"body":{"protocol":"http"}}"#;
@@ -68,7 +67,6 @@ fn a_full_listener() {
         protocol: ListenerProtocol::Tls,
         unknown_name: UnknownName::Refuse,
         default_certificate: Some(certificate()),
-        pool: None,
         options: Default::default(),
     };
     let wanted = concat!(

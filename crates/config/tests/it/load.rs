@@ -172,6 +172,7 @@ fn an_invalid_body_reports_the_field() {
         (redirect(r#""status":302,"scheme":"javascript""#), "scheme"),
         (redirect(r#""status":302,"host":"*.io""#), "not a wildcard"),
         (redirect(r#""status":302,"host":"[::1""#), "action.redirect.host"),
+        (r#"{"action":{"stream":[{"status":{"status":500,"weight":1000001}}]}}"#.to_owned(), "stream[0].weight"),
         (redirect(r#""status":302,"port":0"#), "port: 0"),
         (redirect(r#""status":302,"path":{"full":"//x\r\ny"}"#), "path.full"),
         (r#"{"action":{"respond":404},"toHttps":{"status":200,"port":443}}"#.to_owned(), "toHttps.status"),
@@ -183,7 +184,7 @@ fn an_invalid_body_reports_the_field() {
     cases.push((Kind::Fragment, fragment(&exact, ""), "0 for 1 matches"));
     for (kind, body, wanted) in [
         (Kind::Listener, r#"["http"]"#, "not a JSON object"),
-        (Kind::Listener, r#"{"protocol":"raw"}"#, "pool"),
+        (Kind::Listener, r#"{"protocol":"raw","options":{"streamIdleMs":0}}"#, "streamIdleMs"),
         (Kind::Listener, r#"{"protocol":"http","unknownName":"refuse"}"#, "only a tls listener"),
         (Kind::Host, r#"{"owner":"a\nb"}"#, "owner"),
         (
@@ -373,7 +374,7 @@ fn body() -> impl Strategy<Value = Body> {
                 HostTls::Terminate { certificates, fallback, client_auth }
             }
         ),
-        (certificates(), pool_name()).prop_map(|(certificates, pool)| HostTls::Stream { certificates, pool }),
+        prop::option::of(certificates()).prop_map(|terminate| HostTls::Stream { terminate }),
         pool_name().prop_map(|pool| HostTls::Passthrough { pool, policies: vec![] }),
     ];
     let host = (text(), prop::option::of(tls))

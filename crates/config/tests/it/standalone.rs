@@ -68,6 +68,7 @@ fn a_file_becomes_live_resources_and_member_sets() {
         "host/tcp/8443/db.example.com",
         "host/tcp/8443/shop.example.com",
         "fragment/File//scalws.yaml/*",
+        "fragment/File//scalws.yaml/*/tcp-5432",
         "fragment/File//scalws.yaml/shop.example.com",
         "pool/file/api/1/",
         "pool/file/web/1/",

@@ -104,6 +104,14 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         })
     }
 
+    /// Returns the first route for a TCP stream or UDP flow, from the most specific hostname that has one. See
+    /// [`config::Match::stream`].
+    pub fn stream(&self) -> Option<Found<'t, F>> {
+        let headers = HeaderMap::new();
+        let request = Request::new("", "/", &headers, None);
+        self.first(&request).map(|first| first.entry.found(&request, None))
+    }
+
     /// Selects the route. `may_replace` says whether it may serve a request that could be meant for another.
     fn select(
         &self,

@@ -48,7 +48,7 @@ pub(super) struct Common {
     /// Unix socket for the admin API.
     #[arg(long, value_name = "SOCK")]
     pub admin: Option<PathBuf>,
-    /// How long to wait for open connections at shutdown, such as 5s or 1m30s.
+    /// How long to wait for open connections at shutdown, and for streams whose route is removed, such as 5s or 1m30s.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = humantime::parse_duration)]
     pub drain_timeout: Duration,
     /// Access log destination: off, stdout or a file. Defaults to stdout, or to off with --supervised.

@@ -48,9 +48,10 @@ impl Worker {
         rules: AddressRules,
         telemetry: Telemetry,
         buffers: Arc<Buffers>,
+        drain_timeout: Duration,
     ) -> anyhow::Result<Worker> {
         let members = Arc::new(Members::default());
-        let proxy = Proxy::new(telemetry);
+        let proxy = Proxy::new(telemetry, drain_timeout);
         let builder = Builder {
             tls: Arc::new(Tls::new().context("failed to initialize TLS")?),
             members: Arc::clone(&members),
@@ -90,7 +91,15 @@ pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
     let (reader, accepted) = JournalReader::open(&journal).with_context(|| journal.display().to_string())?;
     let keys = Keys::Directory(options.volume.join(KEYS_DIR));
     let rules = AddressRules::for_this_host(common.allow_loopback);
-    let worker = Worker::new(Source::Volume(Box::new(reader)), keys, sockets, rules, telemetry, buffers(common))?;
+    let worker = Worker::new(
+        Source::Volume(Box::new(reader)),
+        keys,
+        sockets,
+        rules,
+        telemetry,
+        buffers(common),
+        common.drain_timeout,
+    )?;
     let admin = common.admin.clone().unwrap_or_else(|| options.volume.join("admin.sock"));
     // Bind first: a process that fails to start must not accept connections.
     let admin = open_admin(Some(&admin))?;
@@ -112,7 +121,7 @@ pub(super) async fn run_standalone(file: &Path, common: &Common) -> anyhow::Resu
     let source = Source::File(ConfigFile::new(file));
     let keys = Keys::Memory(Default::default());
     let rules = AddressRules::for_this_host(common.allow_loopback);
-    let worker = Worker::new(source, keys, Sockets::Own, rules, telemetry, buffers(common))?;
+    let worker = Worker::new(source, keys, Sockets::Own, rules, telemetry, buffers(common), common.drain_timeout)?;
     let admin = open_admin(common.admin.as_deref())?;
     let response = worker.loader.reload(&ReloadRequest::default()).await?;
     for fault in response.not_live {

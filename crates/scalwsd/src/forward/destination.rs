@@ -25,7 +25,7 @@ pub(super) struct Destination<'a> {
 
 /// Weighted pools and fixed statuses.
 #[derive(Debug)]
-pub(super) struct Shares(Box<[(u32, Target)]>);
+pub(crate) struct Shares(Box<[(u32, Target)]>);
 
 type Target = Result<Arc<Pool>, StatusCode>;
 
@@ -66,7 +66,7 @@ impl<'a> Destination<'a> {
 
 impl Shares {
     /// A share whose pool is not live returns 503.
-    pub(super) fn build(shares: &[Share], pools: &Pools) -> Result<Shares, String> {
+    pub(crate) fn build(shares: &[Share], pools: &Pools) -> Result<Shares, String> {
         let build = |share: &Share| match share {
             Share::Status { status, weight } => Ok((*weight, Err(final_status(*status)?))),
             Share::Pool { name, weight } => {
@@ -77,7 +77,7 @@ impl Shares {
     }
 
     /// Returns the index of a random share, or `None` if all weights are 0.
-    pub(super) fn pick(&self) -> Option<usize> {
+    pub(crate) fn pick(&self) -> Option<usize> {
         let total: u64 = self.0.iter().map(|(weight, _)| u64::from(*weight)).sum();
         self.at(if self.0.len() > 1 && total > 0 { rand::random_range(0..total) } else { 0 })
     }
@@ -91,19 +91,19 @@ impl Shares {
     }
 
     /// Returns 500 without a share (Gateway API, HTTPBackendRef.weight).
-    pub(super) fn pool(&self, share: Option<usize>) -> Result<&Pool, StatusCode> {
+    pub(crate) fn shared_pool(&self, share: Option<usize>) -> Result<&Arc<Pool>, StatusCode> {
         let (_, target) = share.and_then(|share| self.0.get(share)).ok_or(StatusCode::INTERNAL_SERVER_ERROR)?;
-        target.as_deref().map_err(|status| *status)
+        target.as_ref().map_err(|status| *status)
+    }
+
+    pub(crate) fn pool(&self, share: Option<usize>) -> Result<&Pool, StatusCode> {
+        self.shared_pool(share).map(|pool| &**pool)
     }
 }
 
 impl Balancer {
     pub(super) fn of_shares(balancing: &Balancing, shares: &[Share]) -> Balancer {
-        let pools = shares.iter().map(|share| match share {
-            Share::Pool { name, .. } => Some(name),
-            Share::Status { .. } => None,
-        });
-        Balancer::new(balancing, pools)
+        Balancer::new(balancing, shares.iter().map(Share::pool))
     }
 
     fn new<'p>(balancing: &Balancing, pools: impl IntoIterator<Item = Option<&'p PoolName>>) -> Balancer {

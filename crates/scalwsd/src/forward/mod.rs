@@ -30,6 +30,7 @@ use crate::upstream::{Attempts, SendError, UpstreamResponse};
 pub use action::Forward;
 use action::ShareChanges;
 use destination::Destination;
+pub(crate) use destination::Shares;
 pub use local_response::{fixed_response, local_response};
 use response_rewrite::Replacements;
 use upgrade::UpgradeRequest;

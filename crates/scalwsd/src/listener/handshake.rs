@@ -4,18 +4,20 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use config::ListenerName;
+use http::StatusCode;
 use rustls::ServerConfig;
-use tokio::io::AsyncWriteExt;
+use rustls::server::ClientHello;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::server::{StartHandshake, TlsStream};
 
 use super::client_hello;
 use super::connection::{Accepted, Version, serve_tls, stopped};
-use super::passthrough::PeekedStream;
+use super::stream::Stream;
 use crate::handler::Proxy;
-use crate::snapshot::{Handshake, Passthrough, Protocol, Snapshot};
+use crate::snapshot::{Handshake, Protocol};
 use crate::tls::client_auth::{ClientAuth, PresentedChain};
+use crate::upstream::SendError;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -23,54 +25,81 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const UNRECOGNIZED_NAME: [u8; 7] = [21, 3, 3, 0, 2, 2, 112];
 
 enum Decision {
-    Terminate { server: Arc<ServerConfig>, client_auth: Option<Arc<ClientAuth>> },
-    Passthrough(Arc<Passthrough>),
+    Http {
+        server: Arc<ServerConfig>,
+        client_auth: Option<Arc<ClientAuth>>,
+    },
+    /// Without a `server`, the connection is passed through.
+    Stream {
+        stream: Box<Stream>,
+        server: Option<Arc<ServerConfig>>,
+    },
+    /// Closes the connection without an alert.
+    Close,
 }
 
 /// A connection after the proxy's part of the handshake.
 enum Established {
-    Terminated { stream: Box<TlsStream<TcpStream>>, client_auth: Option<Box<PresentedChain>>, server_name: Box<str> },
-    Passthrough(Arc<Passthrough>, PeekedStream),
+    Http {
+        socket: Box<TlsStream<TcpStream>>,
+        client_auth: Option<Box<PresentedChain>>,
+        server_name: Box<str>,
+    },
+    Terminated(Box<Stream>, Box<TlsStream<TcpStream>>),
+    /// With the bytes that were already read.
+    Passthrough(Box<Stream>, TcpStream, Vec<u8>),
 }
 
-/// Returns `None` to reject the handshake. Without SNI, the catch-all host applies.
-fn decide(snapshot: &Snapshot, listener: ListenerName, name: &str) -> Option<Decision> {
-    let Protocol::Tls(termination, unknown) = &snapshot.listeners.get(&listener)?.protocol else { return None };
-    let host = snapshot.router.find_host(listener, name);
+/// Returns `None` to reject the handshake with an alert. Without SNI, the catch-all host applies.
+fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &str) -> Option<Decision> {
+    let snapshot = proxy.snapshot.load();
+    let Protocol::Tls(termination, unknown) = &snapshot.listeners.get(&accepted.listener)?.protocol else {
+        return None;
+    };
+    let host = snapshot.router.find_host(accepted.listener, name);
     let handshake = match &host {
         None => unknown,
         // Never fall back to another host.
         Some(host) => host.host()?.handshake()?,
     };
-    match handshake {
+    let server = match handshake {
         Handshake::Terminate { certificates, client_auth } => {
             let server = termination.server(certificates.as_ref(), client_auth.as_ref())?;
-            Some(Decision::Terminate { server: Arc::new(server), client_auth: client_auth.clone() })
+            return Some(Decision::Http { server: Arc::new(server), client_auth: client_auth.clone() });
         }
-        Handshake::Passthrough(passthrough) => Some(Decision::Passthrough(Arc::clone(passthrough))),
-        Handshake::Refuse => None,
-    }
+        Handshake::Stream { terminate: Some(certificates) } => {
+            Some(Arc::new(termination.stream_server(certificates, hello)))
+        }
+        Handshake::Stream { terminate: None } | Handshake::Passthrough(_) => None,
+        Handshake::Close => return Some(Decision::Close),
+        Handshake::Refuse => return None,
+    };
+    let stream = Stream::route(proxy, &snapshot, accepted, Some(name));
+    Some(stream.map_or(Decision::Close, |stream| Decision::Stream { stream: Box::new(stream), server }))
 }
 
 /// Performs the handshake and serves the connection.
-pub(super) async fn serve(proxy: Arc<Proxy>, stream: TcpStream, accepted: Accepted) {
+pub(super) async fn serve(proxy: Arc<Proxy>, socket: TcpStream, accepted: Accepted) {
     let mut stop = accepted.stop.clone();
     let established = tokio::select! {
         // Boxed, so that the memory is freed after the handshake.
-        established = tokio::time::timeout(TIMEOUT, Box::pin(handshake(&proxy, stream, accepted.listener))) => established,
+        established = tokio::time::timeout(TIMEOUT, Box::pin(handshake(&proxy, socket, &accepted))) => established,
         // No request has arrived, so the connection can close immediately.
         () = stopped(&mut stop) => return,
     };
     match established {
-        Ok(Ok(Established::Terminated { stream, client_auth, server_name })) => {
-            let version = match stream.get_ref().1.alpn_protocol() {
+        Ok(Ok(Established::Http { socket, client_auth, server_name })) => {
+            let version = match socket.get_ref().1.alpn_protocol() {
                 Some(b"h2") => Version::Http2,
                 _ => Version::Http1,
             };
-            serve_tls(proxy, stream, Accepted { client_auth, server_name, ..accepted }, version).await;
+            serve_tls(proxy, socket, Accepted { client_auth, server_name, ..accepted }, version).await;
         }
-        Ok(Ok(Established::Passthrough(passthrough, peeked))) => {
-            Box::pin(passthrough.serve(&proxy, peeked, accepted)).await
+        Ok(Ok(Established::Terminated(stream, socket))) => Box::pin(stream.relay(&proxy, socket, true, accepted)).await,
+        Ok(Ok(Established::Passthrough(stream, socket, taken))) => {
+            let (rest, to_client) = socket.into_split();
+            let client = tokio::io::join(io::Cursor::new(taken).chain(rest), to_client);
+            Box::pin(stream.relay(&proxy, client, false, accepted)).await;
         }
         Ok(Err(error)) => {
             proxy.metrics().handshakes_failed.inc();
@@ -83,24 +112,38 @@ pub(super) async fn serve(proxy: Arc<Proxy>, stream: TcpStream, accepted: Accept
     }
 }
 
-async fn handshake(proxy: &Proxy, mut stream: TcpStream, listener: ListenerName) -> io::Result<Established> {
-    let (hello, taken) = client_hello::read(&mut stream).await?;
-    let name = hello.client_hello().server_name().unwrap_or("").to_owned();
-    let server_name: Box<str> = name.strip_suffix('.').unwrap_or(&name).into();
-    let decision = decide(&proxy.snapshot.load(), listener, &server_name);
+async fn handshake(proxy: &Proxy, mut socket: TcpStream, accepted: &Accepted) -> io::Result<Established> {
+    let (hello, taken) = client_hello::read(&mut socket).await?;
+    let (decision, server_name) = {
+        let hello = hello.client_hello();
+        let name = hello.server_name().unwrap_or("");
+        let name = name.strip_suffix('.').unwrap_or(name);
+        (decide(proxy, accepted, &hello, name), Box::from(name))
+    };
     match decision {
-        Some(Decision::Terminate { server, client_auth }) => {
-            let stream = StartHandshake::from_parts(hello, stream).into_stream(server).await?;
-            let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        Some(Decision::Http { server, client_auth }) => {
+            let socket = StartHandshake::from_parts(hello, socket).into_stream(server).await?;
+            let chain = socket.get_ref().1.peer_certificates().unwrap_or_default();
             let client_auth = client_auth.map(|auth| Box::new(PresentedChain::verify(&auth, chain)));
-            Ok(Established::Terminated { stream: Box::new(stream), client_auth, server_name })
+            Ok(Established::Http { socket: Box::new(socket), client_auth, server_name })
         }
-        Some(Decision::Passthrough(passthrough)) => {
-            Ok(Established::Passthrough(passthrough, PeekedStream { stream, name, taken }))
+        Some(Decision::Stream { mut stream, server }) => {
+            if !stream.prepare(&socket).await {
+                return Err(io::Error::other("the pool has no members"));
+            }
+            let Some(server) = server else { return Ok(Established::Passthrough(stream, socket, taken)) };
+            match StartHandshake::from_parts(hello, socket).into_stream(server).await {
+                Ok(socket) => Ok(Established::Terminated(stream, Box::new(socket))),
+                Err(error) => {
+                    stream.fail(&SendError::new(StatusCode::BAD_REQUEST, format!("TLS handshake failed: {error}")));
+                    Err(error)
+                }
+            }
         }
+        Some(Decision::Close) => Err(io::Error::other("connection refused")),
         None => {
-            stream.write_all(&UNRECOGNIZED_NAME).await?;
-            stream.shutdown().await?;
+            socket.write_all(&UNRECOGNIZED_NAME).await?;
+            socket.shutdown().await?;
             Err(io::Error::other("server name rejected"))
         }
     }

@@ -1,12 +1,13 @@
-//! Opens and closes listeners to match the configuration, and runs their accept loops.
+//! Opens and closes listeners to match the configuration, and runs their accept loops and UDP relays.
 
 mod client_hello;
 mod client_stream;
 mod connection;
 mod handshake;
 mod http2;
-mod passthrough;
 mod proxy_protocol;
+mod stream;
+mod udp;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,6 +26,7 @@ use crate::handler::Proxy;
 use crate::resource::{Fault, Faults};
 use crate::snapshot::{Protocol, Snapshot};
 use connection::Accepted;
+use udp::{FlowBudget, Relay};
 
 /// The source of listening sockets.
 #[derive(Debug)]
@@ -42,6 +44,7 @@ pub struct Listeners {
     sockets: Sockets,
     running: BTreeMap<ListenerName, Running>,
     faults: BTreeMap<ListenerName, Fault>,
+    flow_budget: Arc<FlowBudget>,
 }
 
 #[derive(Debug)]
@@ -53,7 +56,8 @@ struct Running {
 impl Listeners {
     /// Creates an empty set.
     pub fn new(proxy: Arc<Proxy>, sockets: Sockets) -> Listeners {
-        Listeners { proxy, sockets, running: BTreeMap::new(), faults: BTreeMap::new() }
+        let flow_budget = FlowBudget::for_this_process();
+        Listeners { proxy, sockets, running: BTreeMap::new(), faults: BTreeMap::new(), flow_budget }
     }
 
     /// Closes the listeners that are not in `snapshot` and drains their connections.
@@ -88,41 +92,50 @@ impl Listeners {
     }
 
     async fn open(&mut self, name: ListenerName) -> Result<Running, KeeperError> {
-        let transport = match name.transport {
-            Transport::Tcp => process::sockets::Transport::Tcp,
-            Transport::Udp => process::sockets::Transport::Udp,
-        };
+        let transport = keeper_transport(name);
         let bind_error = |error: io::Error| KeeperError::from_bind(transport, name.port, &error);
         let socket = match &mut self.sockets {
             Sockets::Keeper(keeper) => keeper.listen(transport, name.port).await?,
             Sockets::Own => process::sockets::bind(transport, name.port).map_err(bind_error)?,
         };
-        let listener = TcpListener::from_std(StdListener::from(socket)).map_err(bind_error)?;
-        let (stop, stopping) = watch::channel(false);
-        let accepting = tokio::spawn(accept(Arc::clone(&self.proxy), name, listener, stopping));
+        let (proxy, (stop, stopping)) = (Arc::clone(&self.proxy), watch::channel(false));
+        let accepting = match name.transport {
+            Transport::Tcp => {
+                let listener = TcpListener::from_std(StdListener::from(socket)).map_err(bind_error)?;
+                tokio::spawn(accept(proxy, name, listener, stopping))
+            }
+            Transport::Udp => {
+                let relay = Relay::new(proxy, name, socket, Arc::clone(&self.flow_budget)).map_err(bind_error)?;
+                tokio::spawn(relay.run(stopping))
+            }
+        };
         Ok(Running { stop, accepting })
     }
 
     async fn close(&mut self, name: ListenerName) {
         let Some(running) = self.running.remove(&name) else { return };
         running.stop.send_replace(true);
-        // The accept loop exits promptly on the stop signal.
-        if let Err(error) = running.accepting.await {
+        // A UDP relay would delay the reload by waiting for outstanding replies.
+        running.accepting.abort();
+        if let Err(error) = running.accepting.await
+            && error.is_panic()
+        {
             tracing::error!(listener = %name, %error, "accept loop failed");
         }
         tracing::info!(listener = %name, "listener closed");
-        if let Sockets::Keeper(keeper) = &mut self.sockets {
-            let transport = process::sockets::Transport::Tcp;
-            if let Err(error) = keeper.release(transport, name.port).await {
-                tracing::warn!(listener = %name, %error, "failed to release the port to the socket keeper");
-            }
+        if let Sockets::Keeper(keeper) = &mut self.sockets
+            && let Err(error) = keeper.release(keeper_transport(name), name.port).await
+        {
+            tracing::warn!(listener = %name, %error, "failed to release the port to the socket keeper");
         }
     }
 
     /// Stops all accept loops and shuts connections down gracefully.
     pub async fn drain(&mut self) {
-        for (_, running) in std::mem::take(&mut self.running) {
+        for running in self.running.values() {
             running.stop.send_replace(true);
+        }
+        for (_, running) in std::mem::take(&mut self.running) {
             // An error only means that the loop panicked earlier.
             let _ended = running.accepting.await;
         }
@@ -136,6 +149,13 @@ impl Listeners {
     /// Returns the names of the listeners that accept connections, such as `tcp/443`.
     pub fn listening(&self) -> Vec<String> {
         self.running.iter().filter(|(_, r)| !r.accepting.is_finished()).map(|(name, _)| name.to_string()).collect()
+    }
+}
+
+fn keeper_transport(name: ListenerName) -> process::sockets::Transport {
+    match name.transport {
+        Transport::Tcp => process::sockets::Transport::Tcp,
+        Transport::Udp => process::sockets::Transport::Udp,
     }
 }
 
@@ -191,6 +211,7 @@ fn serve(proxy: Arc<Proxy>, stream: TcpStream, accepted: Accepted) {
     match accepted.accepted_by.protocol {
         Protocol::Http => tokio::spawn(connection::serve_plain(proxy, stream, accepted)),
         Protocol::Tls(..) => tokio::spawn(handshake::serve(proxy, stream, accepted)),
+        Protocol::Raw => tokio::spawn(async move { stream::serve_raw(&proxy, stream, accepted).await }),
     };
 }
 

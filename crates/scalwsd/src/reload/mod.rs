@@ -391,6 +391,7 @@ impl Inner {
         // This order ensures that a port accepts connections only while it is in the snapshot.
         self.listeners.close_missing(&snapshot).await;
         proxy.snapshot.store(Arc::clone(&snapshot));
+        proxy.reloads.send_replace(());
         if !draining {
             self.listeners.open_missing(&snapshot).await;
         }

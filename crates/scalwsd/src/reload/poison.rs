@@ -17,6 +17,7 @@ pub fn trigger(body: &FragmentBody) -> Result<(), String> {
         let headers = set.filter(|(name, _)| &**name == TRIGGER).map(|(_, value)| &**value);
         let shares = match &action.action {
             Action::Forward(forward) => forward.shares.as_slice(),
+            Action::Stream(shares) => shares.as_slice(),
             Action::Redirect(_) | Action::RedirectTo { .. } | Action::Respond(_) => &[],
         };
         let services = shares.iter().filter_map(|share| match share {

@@ -20,6 +20,8 @@ pub struct ListenerOptions {
     pub forwarding: ForwardingOptions,
     /// Client timeouts and the request head limit.
     pub clients: ClientLimits,
+    /// The idle timeout of streams and UDP flows, unless it is the default.
+    pub stream_idle_ms: Option<u64>,
     response_headers: Changes,
     hsts: Option<HeaderValue>,
     /// The access log format.
@@ -46,6 +48,7 @@ impl ListenerOptions {
                 request_headers: Changes::compile(&options.request_headers)?,
             },
             clients: options.clients,
+            stream_idle_ms: options.stream_idle_ms,
             response_headers: Changes::compile(&options.response_headers)?,
             hsts: hsts.map_err(|_| "hsts: invalid header value")?,
             access_log: options.access_log,

@@ -2,19 +2,18 @@
 
 mod listener_options;
 pub mod route;
+pub(crate) mod stream;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use config::ListenerName;
 
-use crate::policy::Policy;
 use crate::tls::Termination;
 use crate::tls::certificate::Candidates;
 use crate::tls::client_auth::ClientAuth;
-use crate::upstream::Pool;
 pub use listener_options::ListenerOptions;
-use route::Routes;
+use route::{Route, Routes};
 
 /// The state of a host in the router.
 #[derive(Clone, Debug)]
@@ -65,6 +64,8 @@ pub enum Protocol {
     Http,
     /// TLS, with the listener's settings and the handshake for unknown server names.
     Tls(Box<Termination>, Handshake),
+    /// TCP streams or UDP flows.
+    Raw,
 }
 
 /// One version of the whole configuration.
@@ -86,17 +87,15 @@ pub enum Handshake {
         /// The client certificate requirements.
         client_auth: Option<Arc<ClientAuth>>,
     },
-    /// A member terminates TLS.
-    Passthrough(Arc<Passthrough>),
+    /// The stream is forwarded by the host's routes.
+    Stream {
+        /// The certificates to terminate TLS with, or `None` if a member terminates it.
+        terminate: Option<Arc<Candidates>>,
+    },
+    /// The stream is forwarded by this route, and a member terminates TLS.
+    Passthrough(Arc<Route>),
     /// The handshake fails with `unrecognized_name`.
     Refuse,
-}
-
-/// The destination of a TLS passthrough host.
-#[derive(Debug)]
-pub struct Passthrough {
-    /// The pool whose members terminate TLS.
-    pub pool: Arc<Pool>,
-    /// The policies that the client address must pass.
-    pub policies: Box<[Arc<Policy>]>,
+    /// The connection is closed without an alert.
+    Close,
 }

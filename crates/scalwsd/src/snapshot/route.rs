@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use config::{FragmentBody, Redirect, RouteAction, UrlTemplate};
+use config::{FragmentBody, PoolName, Redirect, RouteAction, UrlTemplate};
 use http::{HeaderMap, Request, StatusCode};
 use router::{Access, Fragment, RequestInfo};
 
 use super::MatchedHost;
-use crate::forward::Forward;
+use crate::forward::{Forward, Shares};
 use crate::policy::{Policies, Policy, SubrequestRouter};
 use crate::protocol::final_status;
 use crate::protocol::headers::Changes;
@@ -63,6 +63,16 @@ pub enum Action {
     Respond(StatusCode),
     /// Returns 503, because a policy is not live.
     Unavailable,
+    /// Forwards a TCP stream or UDP flow. HTTP requests get 421.
+    Stream(Box<StreamAction>),
+}
+
+/// The backends of a stream route.
+#[derive(Debug)]
+pub struct StreamAction {
+    pub(super) shares: Shares,
+    /// The name of each share's pool.
+    pub(super) pools: Box<[Option<PoolName>]>,
 }
 
 /// Returns the route of a match, or `None` if it is not live.
@@ -74,7 +84,7 @@ pub fn of<'t>(found: &router::Found<'t, Routes>) -> Option<&'t Route> {
 /// Returns what the route of a match requires of a request, or `None` if it serves none.
 pub fn access(fragment: &Fragment<Routes>, claim: usize) -> Option<Access> {
     let route = fragment.payload().as_ref()?.get(claim)?;
-    (!matches!(route.action, Action::Respond(_) | Action::Unavailable)).then(|| Access {
+    (!matches!(route.action, Action::Respond(_) | Action::Unavailable | Action::Stream(_))).then(|| Access {
         to_https: route.to_https.is_some(),
         tls_only: route.tls_only,
         rules: route.policies.iter().filter_map(|policy| policy.access_rules.clone()).collect(),
@@ -107,7 +117,11 @@ pub fn build(
     Ok(routes.into())
 }
 
-fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Result<Route, String> {
+/// Builds one route.
+///
+/// # Errors
+/// Fails if the action is invalid.
+pub fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Result<Route, String> {
     let policies = policies.all(&route.policies);
     let action = match &route.action {
         _ if policies.is_none() => Action::Unavailable,
@@ -119,6 +133,10 @@ fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Result<
             Action::Redirect { redirect: Box::new(redirect.clone()), status: final_status(redirect.status)? }
         }
         config::Action::Forward(forward) => Action::Forward(Box::new(Forward::build(forward, pools)?)),
+        config::Action::Stream(shares) => Action::Stream(Box::new(StreamAction {
+            shares: Shares::build(shares, pools)?,
+            pools: shares.iter().map(|share| share.pool().cloned()).collect(),
+        })),
     };
     let to_https = match &route.to_https {
         Some(to) => Some(ToHttps { status: final_status(to.status)?, port: to.port, trim_slash: to.trim_slash }),

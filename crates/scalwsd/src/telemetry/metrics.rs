@@ -11,6 +11,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
+use super::stream_metrics::StreamMetrics;
 use crate::policy::Reason;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -70,12 +71,13 @@ pub struct Metrics {
     pub not_live: Gauge,
     /// Member set updates.
     pub member_updates: Counter,
-    /// Open upgraded (WebSocket) and TLS passthrough connections.
+    /// Open upgraded (WebSocket) connections.
     pub tunnels_active: Gauge,
     /// Response body bytes.
     pub bytes_sent: Counter,
     /// Request body bytes.
     pub bytes_received: Counter,
+    pub(crate) streams: StreamMetrics,
 }
 
 const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
@@ -156,9 +158,10 @@ impl Metrics {
             resources: gauge(r, "resources", "Loaded resources"),
             not_live: gauge(r, "resources_not_live", "Loaded resources that are not live"),
             member_updates: counter(r, "member_updates", "Member set updates"),
-            tunnels_active: gauge(r, "tunnels_active", "Open upgraded (WebSocket) and TLS passthrough connections"),
+            tunnels_active: gauge(r, "tunnels_active", "Open upgraded (WebSocket) connections"),
             bytes_sent: counter(r, "response_bytes", "Response body bytes sent"),
             bytes_received: counter(r, "request_bytes", "Request body bytes received"),
+            streams: StreamMetrics::register(r),
             registry,
         }
     }

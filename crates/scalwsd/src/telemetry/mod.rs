@@ -1,10 +1,12 @@
-//! Records requests in metrics, the access log and trace spans.
+//! Records requests and streams in metrics, the access log and trace spans.
 
 pub mod access_log;
 pub mod collector;
 mod metrics;
 mod request_record;
 mod span;
+mod stream_metrics;
+mod stream_record;
 
 use std::io;
 use std::sync::Arc;
@@ -12,6 +14,8 @@ use std::sync::Arc;
 use access_log::{AccessLog, Destination};
 pub use metrics::Metrics;
 pub use request_record::RequestRecord;
+pub(crate) use stream_metrics::StreamProtocol;
+pub(crate) use stream_record::StreamRecord;
 
 /// The telemetry outputs of the process. Span collectors are configured per listener.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use config::{ListenerBody, TlsVersions};
 use rustls::crypto::CryptoProvider;
-use rustls::server::{NoServerSessionStorage, ProducesTickets};
+use rustls::server::{ClientHello, NoServerSessionStorage, ProducesTickets};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ConfigBuilder, ServerConfig, WantsVerifier};
 
@@ -92,6 +92,17 @@ impl Tls {
 }
 
 impl Termination {
+    /// Returns the configuration for the handshake of a stream.
+    pub(crate) fn stream_server(&self, certificates: &Arc<Candidates>, hello: &ClientHello<'_>) -> ServerConfig {
+        let mut server = self.template.clone();
+        server.cert_resolver = Arc::clone(certificates) as _;
+        // The member's protocol is unknown, so none is negotiated. PostgreSQL clients are the exception: with
+        // `sslnegotiation=direct` they offer nothing else and fail without it.
+        let offered = hello.alpn().into_iter().flatten();
+        server.alpn_protocols = offered.filter(|protocol| *protocol == b"postgresql").map(<[u8]>::to_vec).collect();
+        server
+    }
+
     /// Returns the configuration for one handshake, or `None` if there is no certificate.
     pub(crate) fn server(
         &self,

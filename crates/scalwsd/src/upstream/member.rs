@@ -1,6 +1,7 @@
 //! Tracks the load, passive health and idle connections of one member.
 
-use std::net::SocketAddr;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -101,7 +102,8 @@ impl Member {
         self.usable_from_ms.load(Ordering::Relaxed) > now_ms
     }
 
-    fn record_failure(&self) {
+    /// Starts or extends the backoff.
+    pub(crate) fn record_failure(&self) {
         let failures = self.failures.fetch_add(1, Ordering::Relaxed).min(10);
         let pause = (BACKOFF_MS.0 << failures).min(BACKOFF_MS.1);
         self.usable_from_ms.store(clock::now_ms() + pause, Ordering::Relaxed);
@@ -143,6 +145,16 @@ impl Member {
         let stream = result.map_err(|e| self.refused(&e.to_string()))?;
         stream.set_nodelay(true).map_err(|e| self.refused(&e.to_string()))?;
         Ok(stream)
+    }
+
+    /// Opens a connected, non-blocking UDP socket. A missing route starts the backoff.
+    pub(crate) fn connect_udp(&self) -> io::Result<UdpSocket> {
+        let any: IpAddr =
+            if self.address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+        let socket = UdpSocket::bind((any, 0))?;
+        socket.set_nonblocking(true)?;
+        socket.connect(self.address).inspect_err(|_| self.record_failure())?;
+        Ok(socket)
     }
 
     fn refused(&self, why: &str) -> ConnectError {

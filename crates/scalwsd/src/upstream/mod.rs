@@ -10,6 +10,7 @@ mod member_stream;
 mod retry;
 pub(crate) mod ring;
 mod sender;
+mod stream;
 mod timeouts;
 mod tls;
 
@@ -23,16 +24,15 @@ use http::header::{CONTENT_LENGTH, HOST, TE, TRANSFER_ENCODING};
 use http::uri::Scheme;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version};
 use hyper::body::Body;
-use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use crate::protocol::body::{Account, RequestBody, ResponseBody};
 pub use balancing::Strategy;
 pub use lease::Lease;
-use member::Load;
 use member_sets::Targets;
 use retry::DEFAULT_RETRIES;
 pub use retry::{AttemptObserver, Attempts, UpstreamResponse};
+pub(crate) use stream::STREAM_KEEPALIVE;
 pub use timeouts::Timeouts;
 pub use tls::MemberTls;
 
@@ -136,26 +136,6 @@ impl Pool {
             progress: None,
         };
         attempts.run(&mut request.map(RequestBody::from), &mut ()).await
-    }
-
-    /// Opens a TCP connection to a member. `connect_ms` applies to each attempt; 0 disables it.
-    ///
-    /// # Errors
-    /// Fails if the pool is empty or all attempts fail.
-    pub async fn stream(&self, connect_ms: u64) -> Result<(TcpStream, Load), SendError> {
-        self.targets.resolved().await;
-        let mut tried = Vec::new();
-        loop {
-            let load = self.choose(Strategy::LeastLoaded, &tried).ok_or_else(SendError::no_member)?;
-            match load.member().connect(connect_ms).await {
-                Ok(stream) => {
-                    load.member().record_success();
-                    return Ok((stream, load));
-                }
-                Err(_) if tried.len() < usize::from(DEFAULT_RETRIES) => tried.push(load.member().address),
-                Err(error) => return Err(error.into()),
-            }
-        }
     }
 
     /// Sets the HTTP version and the framing, and converts `Host` to `:authority` for HTTP/2 (RFC 9113 section 8.3.1).

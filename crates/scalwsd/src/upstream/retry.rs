@@ -22,7 +22,7 @@ use crate::clock;
 use crate::protocol::body::{BodyError, Progress, ReceivedBody, RequestBody, Stage};
 use crate::protocol::validate::normalize_framing;
 
-/// The retries for subrequests and TLS passthrough, which have no route setting.
+/// The retries for subrequests and streams, which have no route setting.
 pub(super) const DEFAULT_RETRIES: u8 = 2;
 
 /// The longest backoff, as a multiple of the base interval.

@@ -58,10 +58,10 @@ impl MemberTls {
         keys: &Keys,
     ) -> Result<MemberTls, Fault> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
-        let alpn: &[u8] = match protocol {
-            UpstreamProtocol::Http1 => b"http/1.1",
-            UpstreamProtocol::H2 => b"h2",
-            UpstreamProtocol::Raw => return Err(Fault::unsupported("TLS for raw pools is not implemented")),
+        let alpn = match protocol {
+            UpstreamProtocol::Http1 => vec![b"http/1.1".to_vec()],
+            UpstreamProtocol::H2 => vec![b"h2".to_vec()],
+            UpstreamProtocol::Raw => Vec::new(),
         };
         let name = ServerName::try_from(tls.server_name.clone())
             .map_err(|e| Fault::invalid(format!("tls.serverName: {e}")))?;
@@ -84,7 +84,7 @@ impl MemberTls {
             Some(certificate) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certificate))),
             None => builder.with_no_client_auth(),
         };
-        config.alpn_protocols = vec![alpn.to_vec()];
+        config.alpn_protocols = alpn;
         config.enable_sni = !tls.without_sni;
         // Sessions are cached by server name, which all members share, and resumption skips verification.
         config.resumption = Resumption::disabled();

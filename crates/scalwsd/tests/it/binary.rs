@@ -1,7 +1,7 @@
 //! Tests the `scalwsd` binary: standalone mode, worker supervision, `check` and shutdown.
 
 use std::io::{BufRead, Read, Write};
-use std::net::{Ipv6Addr, TcpListener, TcpStream};
+use std::net::{Ipv6Addr, TcpListener, TcpStream, UdpSocket};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
@@ -56,11 +56,12 @@ fn until<T>(mut condition: impl FnMut() -> Option<T>) -> T {
     value.unwrap()
 }
 
-/// Returns a free port below the ephemeral range.
-fn free_port() -> u16 {
+/// Returns a port below the ephemeral range that is free for TCP and UDP.
+pub(crate) fn free_port() -> u16 {
     until(|| {
         let port = 12_000 + rand::random_range(0..20_000);
-        TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).ok().map(|_| port)
+        let address = (Ipv6Addr::UNSPECIFIED, port);
+        (TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok()).then_some(port)
     })
 }
 
@@ -438,4 +439,42 @@ fn help_shows_examples() {
     assert!(help.contains("Examples:") && help.contains("scalwsd check"), "{help}");
     assert!(!help.lines().any(|line| line.trim_start().starts_with("worker")), "{help}");
     assert!(output.status.signal().is_none());
+}
+
+#[test]
+fn a_udp_flood_starves_neither_http_nor_other_listeners_nor_other_sources() {
+    let (dir, [http, flooded, other]) = (tempfile::tempdir().unwrap(), [(); 3].map(|()| free_port()));
+    let (member, path) = (UdpSocket::bind("127.0.0.1:0").unwrap(), dir.path().join("scalws.yaml"));
+    member.set_read_timeout(Some(LIMIT)).unwrap();
+    let udp = [flooded, other].map(|port| format!("  - {{port: {port}, transport: udp, protocol: raw, pool: p}}\n"));
+    let pools = format!("pools: [{{name: p, members: ['{}']}}]\nhosts:", member.local_addr().unwrap());
+    std::fs::write(&path, file(http, "204").replace("hosts:", &(udp.concat() + &pools))).unwrap();
+    let script = r#"ulimit -n 128 && exec "$0" --config "$1" --access-log off"#;
+    let mut command = Command::new("sh");
+    command.args(["-c", script, env!("CARGO_BIN_EXE_scalwsd")]).arg(&path).stderr(Stdio::null());
+    let _process = Process(command.spawn().unwrap());
+    let is_open = |port: u16| {
+        let sockets = ["udp", "udp6"].map(|name| std::fs::read_to_string(format!("/proc/net/{name}")));
+        sockets.iter().flatten().any(|sockets| sockets.contains(&format!(":{port:04X} 0")))
+    };
+    until(|| (is_open(flooded) && is_open(other)).then_some(()));
+    let bind = |address: [u8; 4]| UdpSocket::bind((std::net::Ipv4Addr::from(address), 0)).unwrap();
+    // Returns the address of the flow's socket, which changes if the flow is evicted.
+    let flow = |client: &UdpSocket, port| {
+        client.send_to(b"?", ("127.0.0.1", port)).unwrap();
+        member.recv_from(&mut [0]).unwrap().1
+    };
+    let client = bind([127, 0, 0, 1]);
+    let before = [flow(&client, flooded), flow(&client, other)];
+    for _ in 0..250 {
+        flow(&bind([127, 0, 0, 2]), flooded);
+    }
+    assert_eq!([flow(&client, flooded), flow(&client, other)], before, "after a flood from one source");
+    for source in 1..=250 {
+        flow(&bind([127, 0, 1, source]), flooded);
+    }
+    assert_eq!(flow(&client, other), before[1], "after a flood from many sources");
+    flow(&bind([127, 0, 0, 3]), other);
+    let connections: Vec<_> = (0..50).map(|_| TcpStream::connect(("127.0.0.1", http)).unwrap()).collect();
+    assert_eq!(status(http, "a.example"), Some(204), "with {} other connections", connections.len());
 }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use config::{
     Action, Body, CertificateBody, CertificateName, Claims, Envelope, ForwardAction, FragmentBody, FragmentName,
@@ -42,6 +43,8 @@ pub(crate) struct Fixture {
 }
 
 const JOURNAL: &str = "j1";
+/// How long a stream outlives its route.
+pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_millis(300);
 
 impl Fixture {
     /// With a listener for HTTP and one for TLS, and nothing else.
@@ -181,12 +184,12 @@ async fn start(volume: PathBuf, log: Destination, buffers: Arc<Buffers>) -> Work
     let rules = AddressRules { allow_loopback: true, own: Vec::new() };
     let source = Source::Volume(Box::new(reader));
     let keys = Keys::Directory(volume.join(KEYS_DIR));
-    let worker = Worker::new(source, keys, Sockets::Keeper(client), rules, telemetry, buffers).unwrap();
+    let worker = Worker::new(source, keys, Sockets::Keeper(client), rules, telemetry, buffers, DRAIN_TIMEOUT).unwrap();
     worker.loader.load_volume(accepted, Some(volume.join(MEMBERS_FILE))).await.unwrap();
     worker
 }
 
-fn put(kind: Kind, name: Name, claims: Option<Claims>, body: &Body) -> Edit {
+pub(crate) fn put(kind: Kind, name: Name, claims: Option<Claims>, body: &Body) -> Edit {
     Edit::Put(Envelope::with_body(ResourceId { kind, name }, Vec::new(), claims, body))
 }
 
@@ -201,7 +204,6 @@ pub(crate) fn listener_with_default(port: u16, certificate: &str) -> Edit {
         protocol: ListenerProtocol::Tls,
         unknown_name: UnknownName::Default,
         default_certificate: Some(certificate_name(certificate)),
-        pool: None,
         options: Default::default(),
     };
     put(Kind::Listener, ListenerName::tcp(port).to_name(), None, &Body::Listener(body))

@@ -28,6 +28,7 @@ mod reload;
 mod retries;
 mod rewriting;
 mod routing;
+mod streams;
 mod telemetry;
 mod tls;
 mod upgrades;

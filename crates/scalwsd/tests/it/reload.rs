@@ -136,6 +136,7 @@ async fn an_empty_volume_is_not_ready() {
         scalwsd::upstream::dns::AddressRules::default(),
         scalwsd::telemetry::Telemetry::new(&Destination::Off).unwrap(),
         scalwsd::protocol::body::Buffers::none(),
+        crate::fixture::DRAIN_TIMEOUT,
     )
     .unwrap();
     worker.loader.load_volume(accepted, Some(dir.path().join("members.jsonl"))).await.unwrap();

@@ -1,10 +1,10 @@
 //! Tests routing and actions, including resources that are not live.
 
-use config::{Action, HostTls, Kind, PathMatch, PolicyName, Redirect, RedirectPath, Share, ToHttps, UpstreamProtocol};
+use config::{Action, Kind, PathMatch, PolicyName, Redirect, RedirectPath, Share, ToHttps, UpstreamProtocol};
 use proxy_api::admin::codes;
 
 use crate::backend::Backend;
-use crate::client::{Tls, connect, get, send};
+use crate::client::{Tls, get, send};
 use crate::fixture::{
     Edit, Fixture, act, claims, forward_to, fragment, fragment_id, fragment_of, host, host_id, pool, pool_id,
     pool_name, raw, terminate,
@@ -181,21 +181,4 @@ async fn redirects_keep_what_they_do_not_change() {
     let mut tls = Tls::default().connect(fixture.https, Some("a.example")).await.unwrap();
     let reply = send(&mut tls, "GET /up HTTP/1.1\r\nHost: a.example\r\n\r\n").await;
     assert_eq!(reply.status, 200, "over TLS nothing is redirected");
-}
-
-#[tokio::test]
-async fn kinds_that_are_not_built_yet_fail_closed() {
-    let mut fixture = Fixture::new().await;
-    let stream = HostTls::Stream { certificates: vec![crate::fixture::certificate_name("p")], pool: pool_name("s") };
-    let edits = [host(fixture.https, "p.example", Some(stream))];
-    let response = fixture.commit(edits).await;
-    let codes: Vec<_> = response.not_live.iter().map(|n| n.code.as_str()).collect();
-    assert_eq!(codes, [codes::UNSUPPORTED]);
-    Tls::default().connect(fixture.https, Some("p.example")).await.unwrap_err();
-    // A connection with another SNI cannot reach the host either.
-    let mut tls = Tls::default().connect(fixture.https, Some("other.example")).await.unwrap();
-    let reply = send(&mut tls, "GET / HTTP/1.1\r\nHost: p.example\r\n\r\n").await;
-    assert_eq!((reply.status, reply.header("connection")), (421, Some("close")));
-    let mut stream = connect(fixture.http).await;
-    assert_eq!(send(&mut stream, "GET / HTTP/1.1\r\nHost: p.example\r\n\r\n").await.status, 404);
 }

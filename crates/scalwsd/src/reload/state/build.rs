@@ -4,8 +4,8 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use config::{
-    Body, HostBody, HostTls, ListenerBody, ListenerName, ListenerProtocol, Loaded, MemberSource, Name, PoolBody,
-    Transport, TypedName, UnknownName,
+    Action, Body, HostBody, HostTls, ListenerBody, ListenerProtocol, Loaded, MemberSource, Name, PoolBody, RouteAction,
+    Share, TypedName, UnknownName,
 };
 use proxy_api::admin::codes;
 use router::Fragment;
@@ -13,7 +13,7 @@ use router::Fragment;
 use super::{Batch, State};
 use crate::protocol::body::{Account, Buffers};
 use crate::resource::{Fault, Keys};
-use crate::snapshot::{Handshake, Host, Listener, ListenerOptions, Passthrough, Protocol, route};
+use crate::snapshot::{Handshake, Host, Listener, ListenerOptions, Protocol, route};
 use crate::tls::Tls;
 use crate::tls::ca_bundle::CaBundle;
 use crate::tls::certificate::{self, Candidates};
@@ -49,7 +49,7 @@ impl Builder {
         };
         let built = match (name, body) {
             (TypedName::Listener(name), Some(Body::Listener(body))) => {
-                let built = self.listener(name, &body, state).map(Arc::new);
+                let built = self.listener(&body, state).map(Arc::new);
                 state.set_listener(name, built.as_ref().ok().cloned());
                 built.map(drop)
             }
@@ -108,13 +108,10 @@ impl Builder {
         fault.map_or(built, Err)
     }
 
-    fn listener(&self, name: ListenerName, body: &ListenerBody, state: &State) -> Result<Listener, Fault> {
-        if name.transport == Transport::Udp {
-            return Err(Fault::unsupported("UDP listeners are not implemented"));
-        }
+    fn listener(&self, body: &ListenerBody, state: &State) -> Result<Listener, Fault> {
         let protocol = match body.protocol {
             ListenerProtocol::Http => Protocol::Http,
-            ListenerProtocol::Raw => return Err(Fault::unsupported("raw listeners are not implemented")),
+            ListenerProtocol::Raw => Protocol::Raw,
             ListenerProtocol::Tls => {
                 let default = match &body.default_certificate {
                     None => Some(self.tls.self_signed().map_err(Fault::invalid)?),
@@ -125,6 +122,7 @@ impl Builder {
                 let unknown = match body.unknown_name {
                     UnknownName::Default => Handshake::Terminate { certificates: None, client_auth: None },
                     UnknownName::Refuse => Handshake::Refuse,
+                    UnknownName::Close => Handshake::Close,
                 };
                 Protocol::Tls(Box::new(termination), unknown)
             }
@@ -142,18 +140,23 @@ impl Builder {
                     && !body.gateway_listener
                     && (client_auth.is_none() || names.is_empty());
                 match candidates(names, state) {
+                    None if *fallback == UnknownName::Close => Handshake::Close,
                     None if !falls_back => Handshake::Refuse,
                     certificates => Handshake::Terminate { certificates, client_auth },
                 }
             }
-            Some(HostTls::Stream { .. }) => {
-                return Err(Fault::unsupported("TLS termination for streams is not implemented"));
-            }
+            Some(HostTls::Stream { terminate }) => match terminate.as_ref().map(|names| candidates(names, state)) {
+                Some(None) => Handshake::Close,
+                certificates => Handshake::Stream { terminate: certificates.flatten() },
+            },
             Some(HostTls::Passthrough { pool, policies }) => {
-                match state.pools.get(&pool.to_name()).cloned().zip(state.policies.all(policies)) {
-                    Some((pool, policies)) => Handshake::Passthrough(Arc::new(Passthrough { pool, policies })),
-                    None => Handshake::Refuse,
+                if !state.pools.contains_key(&pool.to_name()) || state.policies.all(policies).is_none() {
+                    return Ok(Some(Handshake::Refuse));
                 }
+                let action = Action::Stream(vec![Share::Pool { name: pool.clone(), weight: 1 }]);
+                let action = RouteAction { policies: policies.clone(), ..RouteAction::of(action) };
+                let route = route::build_one(&action, &state.pools, &state.policies).map_err(Fault::invalid)?;
+                Handshake::Passthrough(Arc::new(route))
             }
         }))
     }

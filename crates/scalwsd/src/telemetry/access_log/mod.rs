@@ -45,7 +45,7 @@ impl FromStr for Destination {
     }
 }
 
-/// The entry for a request or a passthrough connection. Every format escapes text, which prevents log injection.
+/// The entry for a request, a stream or a UDP flow. Every format escapes text, which prevents log injection.
 #[derive(Debug, Default, Serialize)]
 pub struct Line<'a> {
     /// The start time.
@@ -57,7 +57,7 @@ pub struct Line<'a> {
     pub peer: Option<Client>,
     /// The listener's port.
     pub port: u16,
-    /// `HTTP/1.0`, `HTTP/1.1`, `HTTP/2.0`, or `TLS` for passthrough.
+    /// `HTTP/1.0`, `HTTP/1.1`, `HTTP/2.0`, or `TCP`, `TLS` or `UDP` for a stream.
     pub protocol: &'a str,
     /// Whether the connection used TLS.
     pub tls: bool,

@@ -13,7 +13,7 @@ impl Display for NginxLine<'_> {
         let line @ Line { status, bytes, protocol, .. } = self.0;
         let seconds = line.duration_ms / 1e3;
         let client = line.client.map(|client| client.address.to_string()).unwrap_or_default();
-        // A passthrough connection has only an SNI.
+        // A stream has at most an SNI.
         let target = if line.target.is_empty() { line.host } else { line.target };
         write!(f, "{} - - [{}] ", Field(&client), common_log_time(line.time.0))?;
         write!(f, "\"{} {} {protocol}\" {status} {bytes} ", Field(line.method), Field(target))?;

@@ -1,0 +1,141 @@
+//! Relays a TCP connection to a member: from a raw listener, with TLS passthrough, or after TLS termination.
+
+use std::time::Duration;
+
+use config::AccessLogFormat;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::io::{InspectReader, InspectWriter};
+
+use super::connection::Accepted;
+use crate::handler::Proxy;
+use crate::protocol::http2::enable_keepalive;
+use crate::protocol::pipe::pipe;
+use crate::snapshot::Snapshot;
+use crate::snapshot::stream::{Backend, Refusal};
+use crate::telemetry::{StreamProtocol, StreamRecord};
+use crate::upstream::{STREAM_KEEPALIVE, SendError};
+
+const CONNECT_MS: u64 = 5_000;
+/// Longer than database connection pools keep a connection by default.
+const IDLE_MS: u64 = 3_600_000;
+/// The shortest time between two checks of an open stream, which bounds the cost of frequent reloads.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A connection that has a backend.
+pub(super) struct Stream {
+    record: StreamRecord,
+    backend: Backend,
+    /// The SNI; `None` on a raw listener.
+    server_name: Option<Box<str>>,
+}
+
+/// Serves a connection of a raw listener.
+pub(super) async fn serve_raw(proxy: &Proxy, socket: TcpStream, accepted: Accepted) {
+    let stream = Stream::route(proxy, &proxy.snapshot.load(), &accepted, None);
+    if let Some(mut stream) = stream
+        && stream.prepare(&socket).await
+    {
+        stream.relay(proxy, socket, true, accepted).await;
+    }
+}
+
+impl Stream {
+    /// Selects the backend, or records why there is none.
+    pub(super) fn route(
+        proxy: &Proxy,
+        snapshot: &Snapshot,
+        accepted: &Accepted,
+        server_name: Option<&str>,
+    ) -> Option<Stream> {
+        let Accepted { client, listener, accepted_by, .. } = accepted;
+        let protocol = if server_name.is_some() { StreamProtocol::Tls } else { StreamProtocol::Tcp };
+        let format = accepted_by.options.access_log;
+        let mut record = StreamRecord::new(proxy.telemetry.clone(), protocol, *client, listener.port, format);
+        record.host = server_name.unwrap_or("").into();
+        let backend = snapshot.stream_route(*listener, server_name).and_then(|route| {
+            record.fragment = route.fragment.cloned();
+            if !route.is_logged() {
+                record.format = AccessLogFormat::Off;
+            }
+            route.admit(client.ip())?.pick()
+        });
+        let backend = backend.inspect_err(|refusal| record.set_refused(&(*refusal).into())).ok()?;
+        Some(Stream { record, backend, server_name: server_name.map(Box::from) })
+    }
+
+    /// Enables TCP keepalive. Returns `false` if the pool is empty, so that no TLS handshake is started in vain.
+    pub(super) async fn prepare(&mut self, socket: &TcpStream) -> bool {
+        // This fails only if the client has disconnected, which the first read reports.
+        let _disconnected = enable_keepalive(socket, STREAM_KEEPALIVE);
+        let has_members = self.backend.pool.has_members().await;
+        if !has_members {
+            self.record.set_refused(&Refusal::NO_MEMBER.into());
+        }
+        has_members
+    }
+
+    /// Ends a stream that was not forwarded.
+    pub(super) fn fail(mut self, error: &SendError) {
+        self.record.set_refused(error);
+    }
+
+    /// Connects to a member and relays until both sides close. `is_plaintext` enables the pool's TLS settings.
+    ///
+    /// A stream has no graceful shutdown, so a drain waits for it.
+    pub(super) async fn relay(
+        mut self,
+        proxy: &Proxy,
+        client: impl AsyncRead + AsyncWrite,
+        is_plaintext: bool,
+        accepted: Accepted,
+    ) {
+        // Boxed, so that the memory is freed after the handshake.
+        let connected = Box::pin(self.backend.pool.stream(CONNECT_MS, is_plaintext, &mut self.record)).await;
+        let (member, _load) = match connected {
+            Ok(connected) => connected,
+            Err(error) => return self.fail(&error),
+        };
+        self.record.set_forwarded();
+        let member = InspectReader::new(member, |bytes| self.record.count_sent(bytes.len()));
+        let member = InspectWriter::new(member, |bytes| self.record.count_received(bytes.len()));
+        let idle_ms = accepted.accepted_by.options.stream_idle_ms.unwrap_or(IDLE_MS);
+        let why = tokio::select! {
+            outcome = pipe(client, member, idle_ms) => outcome.why.map(Into::into),
+            refusal = self.revoked(proxy, &accepted) => Some(refusal.why.into()),
+        };
+        self.record.why = why;
+    }
+
+    /// Waits until the client's address is denied, or the configuration has not led to the stream's backend for the
+    /// drain timeout.
+    async fn revoked(&self, proxy: &Proxy, accepted: &Accepted) -> Refusal {
+        let mut reloads = proxy.reloads.subscribe();
+        let mut deadline = None;
+        loop {
+            match self.check(&proxy.snapshot.load_full(), accepted) {
+                Ok(()) => deadline = None,
+                Err(Refusal::DENIED) => return Refusal::DENIED,
+                Err(refusal) => {
+                    let now = Instant::now();
+                    if *deadline.get_or_insert(now + proxy.drain_timeout) <= now {
+                        return refusal;
+                    }
+                }
+            }
+            if let Some(deadline) = deadline {
+                sleep_until(deadline.min(Instant::now() + CHECK_INTERVAL)).await;
+            } else {
+                sleep(CHECK_INTERVAL).await;
+                // The sender lives as long as `proxy`.
+                let _reloaded = reloads.changed().await;
+            }
+        }
+    }
+
+    fn check(&self, snapshot: &Snapshot, accepted: &Accepted) -> Result<(), Refusal> {
+        let route = snapshot.stream_route(accepted.listener, self.server_name.as_deref())?;
+        route.admit(accepted.client.ip())?.current_pool(&self.backend.name).map(drop)
+    }
+}

@@ -1,0 +1,104 @@
+//! Connects a UDP flow to a member, and decides whether it may continue.
+
+use std::io::{self, ErrorKind};
+use std::net::UdpSocket;
+use std::sync::{Arc, Weak};
+
+use config::PoolName;
+use http::StatusCode;
+
+use crate::snapshot::route::Route;
+use crate::snapshot::stream::{Backend, Refusal, StreamRoute};
+use crate::telemetry::StreamRecord;
+use crate::upstream::AttemptObserver;
+use crate::upstream::member::Load;
+
+/// The datagrams between one client socket and one address of a listener.
+#[derive(Debug)]
+pub(super) struct Flow {
+    pub(super) record: StreamRecord,
+    pub(super) state: State,
+}
+
+#[derive(Debug)]
+pub(super) enum State {
+    Forwarded(Upstream),
+    /// The flow drew an invalid share of this route. Drawing again for each datagram would ignore the weights.
+    Refused(Weak<Route>),
+}
+
+#[derive(Debug)]
+pub(super) struct Upstream {
+    /// Connected, so it receives only from the member.
+    pub(super) socket: UdpSocket,
+    pub(super) load: Load,
+    pool: PoolName,
+    /// Whether the client has sent the last datagram.
+    pub(super) awaits_reply: bool,
+}
+
+/// A failed socket operation.
+pub(super) const SOCKET_ERROR: Refusal = Refusal { status: StatusCode::BAD_GATEWAY, why: "failed to reach the member" };
+
+impl Flow {
+    /// Selects a backend and a member. `record` is called only if a flow results.
+    pub(super) fn open(route: StreamRoute<'_>, record: impl FnOnce() -> StreamRecord) -> Result<Flow, Refusal> {
+        // A pool gains members without a reload, so a failure to connect is not remembered.
+        let connected = match route.pick() {
+            Ok(backend) => Ok(Upstream::connect(backend)?),
+            Err(refusal) => Err(refusal),
+        };
+        let mut record = record();
+        let state = match connected {
+            Ok(upstream) => {
+                record.on_attempt(upstream.load.member().address);
+                record.set_forwarded();
+                State::Forwarded(upstream)
+            }
+            Err(refusal) => {
+                record.set_refused(&refusal.into());
+                State::Refused(Arc::downgrade(route.route))
+            }
+        };
+        Ok(Flow { record, state })
+    }
+
+    /// Checks that the route still has the flow's backend, and returns whether that still has the flow's member.
+    pub(super) fn check(&self, route: StreamRoute<'_>) -> Result<bool, Refusal> {
+        match &self.state {
+            State::Forwarded(Upstream { pool, load, .. }) => {
+                let members = route.current_pool(pool)?.targets.load();
+                Ok(members.binary_search_by_key(&load.member().address, |member| member.address).is_ok())
+            }
+            State::Refused(by) => Ok(by.as_ptr() == Arc::as_ptr(route.route)),
+        }
+    }
+
+    /// Ends the flow. A refused flow keeps the reason for its refusal.
+    pub(super) fn end(mut self, why: &'static str) {
+        self.record.why.get_or_insert(why.into());
+    }
+}
+
+impl Upstream {
+    fn connect(Backend { name, pool }: Backend) -> Result<Upstream, Refusal> {
+        if pool.tls.is_some() {
+            return Err(Refusal::unavailable("the pool requires TLS, which UDP cannot carry"));
+        }
+        let load = pool.datagram_member().ok_or(Refusal::NO_MEMBER)?;
+        let socket = load.member().connect_udp().map_err(|_| SOCKET_ERROR)?;
+        Ok(Upstream { socket, load, pool: name, awaits_reply: false })
+    }
+
+    /// Returns whether an error is an ICMP message that the member is gone. If so, new flows avoid the member.
+    pub(super) fn is_unreachable(&self, error: &io::Error) -> bool {
+        let is_gone = matches!(
+            error.kind(),
+            ErrorKind::ConnectionRefused | ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable
+        );
+        if is_gone {
+            self.load.member().record_failure();
+        }
+        is_gone
+    }
+}

@@ -1,0 +1,123 @@
+//! Selects the pool of a TCP stream or UDP flow, and decides whether an open one may continue.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use config::{ListenerName, Name, PoolName};
+use http::StatusCode;
+
+use super::route::{Action, Route, StreamAction};
+use super::{Handshake, Host, Protocol, Snapshot};
+use crate::upstream::{Pool, SendError};
+
+/// The reason a stream is not forwarded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    /// The equivalent HTTP status, for the access log.
+    pub(crate) status: StatusCode,
+    pub(crate) why: &'static str,
+}
+
+impl Refusal {
+    pub(crate) const DENIED: Refusal = Refusal::new(StatusCode::FORBIDDEN, "the client address is not allowed");
+    pub(crate) const NO_MEMBER: Refusal = Refusal::unavailable("the pool has no members");
+    const NO_ROUTE: Refusal = Refusal::new(StatusCode::NOT_FOUND, "no such route");
+    const NOT_LIVE: Refusal = Refusal::unavailable("the route or one of its policies is not live");
+
+    const fn new(status: StatusCode, why: &'static str) -> Refusal {
+        Refusal { status, why }
+    }
+
+    pub(crate) const fn unavailable(why: &'static str) -> Refusal {
+        Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why)
+    }
+}
+
+impl From<Refusal> for SendError {
+    fn from(refusal: Refusal) -> SendError {
+        SendError::new(refusal.status, refusal.why)
+    }
+}
+
+/// A live stream route.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StreamRoute<'a> {
+    pub(crate) route: &'a Arc<Route>,
+    action: &'a StreamAction,
+    /// `None` for a host that has a single pool instead of routes.
+    pub(crate) fragment: Option<&'a Name>,
+}
+
+/// The share that was selected for a stream.
+#[derive(Debug)]
+pub(crate) struct Backend {
+    pub(crate) name: PoolName,
+    pub(crate) pool: Arc<Pool>,
+}
+
+impl Snapshot {
+    /// Returns the route for the streams of a raw listener, or for those of a TLS listener with this `server_name`.
+    pub(crate) fn stream_route(
+        &self,
+        listener: ListenerName,
+        server_name: Option<&str>,
+    ) -> Result<StreamRoute<'_>, Refusal> {
+        let protocol = &self.listeners.get(&listener).ok_or(Refusal::NO_ROUTE)?.protocol;
+        let host = self.router.find_host(listener, server_name.unwrap_or("")).ok_or(Refusal::NO_ROUTE)?;
+        let state = host.host().map(|state| &**state);
+        match (protocol, server_name, state.and_then(Host::handshake)) {
+            _ if matches!(state, Some(Host::NotLive)) => return Err(Refusal::NOT_LIVE),
+            (Protocol::Tls(..), Some(_), Some(Handshake::Passthrough(route))) => return StreamRoute::new(route, None),
+            (Protocol::Tls(..), Some(_), Some(Handshake::Stream { .. })) | (Protocol::Raw, None, _) => {}
+            _ => return Err(Refusal::NO_ROUTE),
+        }
+        let found = host.stream().ok_or(Refusal::NO_ROUTE)?;
+        let routes = found.fragment.payload().as_ref().filter(|_| found.built);
+        let route = routes.and_then(|routes| routes.get(found.claim)).ok_or(Refusal::NOT_LIVE)?;
+        StreamRoute::new(route, Some(found.fragment.name()))
+    }
+}
+
+impl<'a> StreamRoute<'a> {
+    fn new(route: &'a Arc<Route>, fragment: Option<&'a Name>) -> Result<StreamRoute<'a>, Refusal> {
+        match &route.action {
+            Action::Stream(action) => Ok(StreamRoute { route, action, fragment }),
+            Action::Unavailable => Err(Refusal::NOT_LIVE),
+            _ => Err(Refusal::NO_ROUTE),
+        }
+    }
+
+    /// Checks the address lists of the route.
+    pub(crate) fn admit(self, client: IpAddr) -> Result<StreamRoute<'a>, Refusal> {
+        if self.route.policies.iter().all(|policy| policy.admits_address(client)) {
+            Ok(self)
+        } else {
+            Err(Refusal::DENIED)
+        }
+    }
+
+    pub(crate) fn is_logged(self) -> bool {
+        self.route.recording.as_ref().is_none_or(|recording| !recording.unlogged)
+    }
+
+    /// Selects a share at random, by weight.
+    pub(crate) fn pick(self) -> Result<Backend, Refusal> {
+        let share = self.action.shares.pick();
+        let invalid = |status| Refusal::new(status, "the backend is invalid or not live");
+        let pool = self.action.shares.shared_pool(share).map_err(invalid)?;
+        let name = share.and_then(|share| self.action.pools.get(share)?.clone()).ok_or(Refusal::NOT_LIVE)?;
+        Ok(Backend { name, pool: Arc::clone(pool) })
+    }
+
+    /// Returns the current pool for the Service port of `name`, whatever its weight and its settings.
+    pub(crate) fn current_pool(self, name: &PoolName) -> Result<&'a Pool, Refusal> {
+        let is_same = |other: &PoolName| {
+            (&other.namespace, &other.service, other.port) == (&name.namespace, &name.service, name.port)
+        };
+        let shares = self.action.pools.iter().enumerate().filter(|(_, other)| other.as_ref().is_some_and(is_same));
+        shares
+            .filter_map(|(share, _)| self.action.shares.pool(Some(share)).ok())
+            .next()
+            .ok_or(Refusal::unavailable("the route no longer has the backend"))
+    }
+}

@@ -1,0 +1,63 @@
+//! Selects and connects to the member of a TCP stream or UDP flow.
+
+use std::time::Duration;
+
+use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
+
+use super::member::{ConnectError, Load, Member};
+use super::member_stream::MemberStream;
+use super::retry::DEFAULT_RETRIES;
+use super::{AttemptObserver, MemberTls, Pool, SendError, Strategy};
+use crate::protocol::http2::enable_keepalive;
+
+/// The idle time before TCP keepalive probes. They detect a lost peer, and keep the entries of NAT gateways and load
+/// balancers from expiring.
+pub(crate) const STREAM_KEEPALIVE: Duration = Duration::from_secs(60);
+
+type Connection = Either<MemberStream, Box<TlsStream<MemberStream>>>;
+
+impl Pool {
+    /// Connects to a member, and to another if that fails. `connect_ms` applies to each attempt. The pool's TLS
+    /// settings apply only `with_tls`.
+    pub(crate) async fn stream(
+        &self,
+        connect_ms: u64,
+        with_tls: bool,
+        observer: &mut impl AttemptObserver,
+    ) -> Result<(Connection, Load), SendError> {
+        let mut tried = Vec::new();
+        loop {
+            let load = self.choose(Strategy::LeastLoaded, &tried).ok_or_else(SendError::no_member)?;
+            observer.on_attempt(load.member().address);
+            match connect(load.member(), self.tls.as_deref().filter(|_| with_tls), connect_ms).await {
+                Ok(connection) => return Ok((connection, load)),
+                Err(error) => {
+                    observer.on_connect_error();
+                    if tried.len() >= usize::from(DEFAULT_RETRIES) {
+                        return Err(error.into());
+                    }
+                    tried.push(load.member().address);
+                }
+            }
+        }
+    }
+
+    /// Selects the member for a UDP flow.
+    pub(crate) fn datagram_member(&self) -> Option<Load> {
+        self.choose(Strategy::LeastLoaded, &[])
+    }
+}
+
+async fn connect(member: &Member, tls: Option<&MemberTls>, connect_ms: u64) -> Result<Connection, ConnectError> {
+    let address = member.address;
+    let stream = member.connect(connect_ms).await?;
+    member.record_success();
+    let stream = enable_keepalive(&stream, STREAM_KEEPALIVE)
+        .and_then(|()| MemberStream::new(stream, true))
+        .map_err(|error| ConnectError::Refused { address, why: error.to_string() })?;
+    Ok(match tls {
+        None => Either::Left(stream),
+        Some(tls) => Either::Right(Box::new(tls.connect(stream, address, connect_ms).await?)),
+    })
+}
