@@ -71,7 +71,9 @@ spec:
                     self.all(a, isIP(a) ||
                     a.matches('^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?([.][a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*$'))
               extraPorts:
-                description: More ports for the listeners of Gateways. Ingresses are not served on them.
+                description: >-
+                  More ports for the listeners of Gateways. Ingresses are not served on them. A
+                  UDP port may have the number of a port with another protocol.
                 items:
                   description: A port that the listeners of Gateways may use.
                   properties:
@@ -88,10 +90,13 @@ spec:
                       minimum: 1
                       type: integer
                     protocol:
-                      description: The protocol.
+                      description: The protocol. A port with HTTPS or TLS takes listeners of both protocols.
                       enum:
                       - HTTP
                       - HTTPS
+                      - TLS
+                      - TCP
+                      - UDP
                       type: string
                   required:
                   - port
@@ -101,6 +106,7 @@ spec:
                 type: array
                 x-kubernetes-list-map-keys:
                 - port
+                - protocol
                 x-kubernetes-list-type: map
               ingress:
                 description: Settings for all Ingresses of the fleet.
@@ -166,6 +172,18 @@ spec:
                         type: integer
                       sendTimeout:
                         description: How long a client may accept nothing of a response, in seconds.
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      streamIdleTimeout:
+                        description: How long a TCP or TLS stream may carry no data, in seconds.
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      udpIdleTimeout:
+                        description: How long a UDP flow may carry no datagram, in seconds.
                         format: int32
                         maximum: 86400
                         minimum: 1
@@ -889,3 +907,786 @@ spec:
     storage: true
     subresources:
       status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: proxyfleettemplates.scalws.io
+spec:
+  group: scalws.io
+  names:
+    categories:
+    - scalws
+    kind: ProxyFleetTemplate
+    listKind: ProxyFleetTemplateList
+    plural: proxyfleettemplates
+    shortNames:
+    - pft
+    singular: proxyfleettemplate
+  scope: Namespaced
+  versions:
+  - name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          ProxyFleetTemplate gives each Gateway of a GatewayClass its own proxies. It has
+          no effect until a GatewayClass or a Gateway references it in its parameters.
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: >-
+              The proxies of each Gateway of a class. As the parameters of one Gateway, it
+              may set only replicas, resources, service.type and service.externalTrafficPolicy.
+            properties:
+              ingress:
+                description: >-
+                  Settings of the proxies, as in a ProxyFleet. Those that concern only Ingresses
+                  have no effect.
+                properties:
+                  accessLog:
+                    description: The access log format (`log-format-upstream`, `disable-access-log`).
+                    enum:
+                    - Json
+                    - IngressNginx
+                    - None
+                    type: string
+                  annotationsPrefix:
+                    description: The annotation prefix, without the `/` (`--annotations-prefix`).
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    type: string
+                  blockedSources:
+                    description: >-
+                      Clients that get 403 from every Ingress, regardless of its annotations
+                      (`block-cidrs`).
+                    items:
+                      maxLength: 49
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a CIDR such as 10.0.0.0/8, or an IP address
+                        rule: isCIDR(self) || isIP(self)
+                    maxItems: 4096
+                    type: array
+                  clients:
+                    description: Timeouts and limits for clients.
+                    properties:
+                      bodyTimeout:
+                        description: >-
+                          The timeout between two reads of a request body that is being buffered, in
+                          seconds (`client-body-timeout`).
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      headerTimeout:
+                        description: >-
+                          The timeout for reading an HTTP/1 request head, in seconds
+                          (`client-header-timeout`).
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      keepAliveTimeout:
+                        description: >-
+                          How long a connection may wait for its next request, in seconds. Set it above
+                          the idle timeout of the load balancer (`keep-alive`).
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      maxHeaderBytes:
+                        description: >-
+                          The maximum size of the request line and all headers, in bytes
+                          (`large-client-header-buffers`).
+                        format: int32
+                        maximum: 524288
+                        minimum: 1024
+                        type: integer
+                      sendTimeout:
+                        description: How long a client may accept nothing of a response, in seconds.
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      streamIdleTimeout:
+                        description: How long a TCP or TLS stream may carry no data, in seconds.
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      udpIdleTimeout:
+                        description: How long a UDP flow may carry no datagram, in seconds.
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                    type: object
+                  defaultBackend:
+                    description: >-
+                      Serves unmatched requests, and the error pages of Ingresses without their own
+                      default backend.
+                    properties:
+                      port:
+                        description: The Service port. Defaults to the first TCP port.
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                      service:
+                        description: The Service, in the namespace of the ProxyFleet (`--default-backend-service`).
+                        maxLength: 63
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - service
+                    type: object
+                  defaults:
+                    description: Defaults for the annotations of the same name.
+                    properties:
+                      allowlistSourceRange:
+                        description: Allowed clients; an empty list allows all (`whitelist-source-range`).
+                        items:
+                          maxLength: 49
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a CIDR such as 10.0.0.0/8, or an IP address
+                            rule: isCIDR(self) || isIP(self)
+                        maxItems: 4096
+                        type: array
+                      customHttpErrors:
+                        description: >-
+                          Statuses for which the default backend serves an error page
+                          (`custom-http-errors`).
+                        items:
+                          format: int32
+                          maximum: 599
+                          minimum: 400
+                          type: integer
+                        maxItems: 200
+                        type: array
+                      denylistSourceRange:
+                        description: Clients that get 403 (`denylist-source-range`).
+                        items:
+                          maxLength: 49
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a CIDR such as 10.0.0.0/8, or an IP address
+                            rule: isCIDR(self) || isIP(self)
+                        maxItems: 4096
+                        type: array
+                      enableOpentelemetry:
+                        description: Record a span per request (`enable-opentelemetry`).
+                        type: boolean
+                      forceSslRedirect:
+                        description: Redirect to HTTPS even if the host has no TLS (`force-ssl-redirect`).
+                        type: boolean
+                      opentelemetryTrustIncomingSpan:
+                        description: Continue the client's trace (`opentelemetry-trust-incoming-span`).
+                        type: boolean
+                      preserveTrailingSlash:
+                        description: Keep a trailing slash when redirecting to HTTPS (`preserve-trailing-slash`).
+                        type: boolean
+                      proxyBodySize:
+                        description: The maximum request body size in bytes; 0 means unlimited (`proxy-body-size`).
+                        format: int64
+                        maximum: 1125899906842624
+                        minimum: 0
+                        type: integer
+                      proxyBuffering:
+                        description: Buffer the response for a slow client (`proxy-buffering`).
+                        type: boolean
+                      proxyConnectTimeout:
+                        description: The timeout for connecting to the backend, in seconds (`proxy-connect-timeout`).
+                        format: int32
+                        maximum: 75
+                        minimum: 1
+                        type: integer
+                      proxyNextUpstream:
+                        description: The conditions for a retry (`proxy-next-upstream`).
+                        items:
+                          enum:
+                          - error
+                          - timeout
+                          - invalid_header
+                          - non_idempotent
+                          - "off"
+                          - http_403
+                          - http_404
+                          - http_429
+                          - http_500
+                          - http_502
+                          - http_503
+                          - http_504
+                          type: string
+                        maxItems: 12
+                        minItems: 1
+                        type: array
+                      proxyNextUpstreamTimeout:
+                        description: >-
+                          The deadline for starting a retry, in seconds; 0 means unlimited
+                          (`proxy-next-upstream-timeout`).
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 0
+                        type: integer
+                      proxyNextUpstreamTries:
+                        description: The maximum number of attempts (`proxy-next-upstream-tries`).
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 0
+                        type: integer
+                      proxyReadTimeout:
+                        description: >-
+                          The timeout between two reads from the backend, in seconds
+                          (`proxy-read-timeout`).
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 1
+                        type: integer
+                      proxyRequestBuffering:
+                        description: >-
+                          Buffer the request body before selecting an endpoint
+                          (`proxy-request-buffering`).
+                        type: boolean
+                      proxySendTimeout:
+                        description: >-
+                          The timeout between two writes to the backend, in seconds
+                          (`proxy-send-timeout`).
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 1
+                        type: integer
+                      roundRobin:
+                        description: >-
+                          Use round robin instead of the less loaded of two random endpoints
+                          (`load-balance`).
+                        type: boolean
+                      serviceUpstream:
+                        description: Send to the cluster IP of a Service, not to its endpoints (`service-upstream`).
+                        type: boolean
+                      sslRedirect:
+                        description: Redirect to HTTPS if the host has TLS (`ssl-redirect`).
+                        type: boolean
+                    type: object
+                  forwarded:
+                    description: Trusted proxies in front of the fleet.
+                    properties:
+                      addressOnly:
+                        description: Trust only the address, not the scheme, host or port (`enable-real-ip`).
+                        type: boolean
+                      append:
+                        description: >-
+                          Forward a trusted peer's full address list instead of only the client
+                          (`compute-full-forwarded-for`).
+                        type: boolean
+                      header:
+                        description: The header with the address of the client (`forwarded-for-header`).
+                        maxLength: 256
+                        pattern: ^[-A-Za-z0-9_.]+$
+                        type: string
+                      trustedProxies:
+                        description: >-
+                          The only peers whose X-Forwarded headers are trusted (`use-forwarded-headers`,
+                          `proxy-real-ip-cidr`).
+                        items:
+                          maxLength: 49
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a CIDR such as 10.0.0.0/8, or an IP address
+                            rule: isCIDR(self) || isIP(self)
+                        maxItems: 4096
+                        type: array
+                    type: object
+                  globalAuth:
+                    description: External authentication for every Ingress.
+                    properties:
+                      method:
+                        description: GET, HEAD or POST (`global-auth-method`).
+                        enum:
+                        - GET
+                        - HEAD
+                        - POST
+                        type: string
+                      responseHeaders:
+                        description: >-
+                          Headers to copy from the authentication response to the backend
+                          (`global-auth-response-headers`).
+                        items:
+                          maxLength: 256
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a header name, excluding reserved headers such as Host and Connection
+                            rule: >-
+                              self.matches('^[-A-Za-z0-9_.]{1,256}$') &&
+                              !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
+                        maxItems: 64
+                        type: array
+                      signin:
+                        description: The URL to redirect to on 401 (`global-auth-signin`).
+                        maxLength: 4096
+                        pattern: ^[!-~]*$
+                        type: string
+                      signinRedirectParam:
+                        description: >-
+                          The query parameter that carries the original URL
+                          (`global-auth-signin-redirect-param`).
+                        maxLength: 256
+                        pattern: ^[-A-Za-z0-9_.]+$
+                        type: string
+                      url:
+                        description: The URL of the authentication service (`global-auth-url`).
+                        maxLength: 4096
+                        pattern: ^(https?|[$]scheme)://[!-~]+$
+                        type: string
+                    required:
+                    - url
+                    type: object
+                  headers:
+                    description: Header settings for all requests and responses.
+                    properties:
+                      allowUnderscores:
+                        description: >-
+                          Forward headers with underscores in their names
+                          (`enable-underscores-in-headers`).
+                        type: boolean
+                      hide:
+                        description: Headers to remove from every response (`hide-headers`).
+                        items:
+                          maxLength: 256
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a header name, excluding reserved headers such as Host and Connection
+                            rule: >-
+                              self.matches('^[-A-Za-z0-9_.]{1,256}$') &&
+                              !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
+                        maxItems: 64
+                        type: array
+                      request:
+                        additionalProperties:
+                          maxLength: 4096
+                          pattern: ^[!-~]([ -~]*[!-~])?$
+                          type: string
+                        description: >-
+                          Headers to set on every backend request; variables are not expanded
+                          (`proxy-set-headers`).
+                        maxProperties: 32
+                        type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            each key must be a header name, excluding reserved headers such as Host and
+                            Connection
+                          rule: >-
+                            self.all(k, k.matches('^[-A-Za-z0-9_.]{1,256}$') &&
+                            !k.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$'))
+                      response:
+                        additionalProperties:
+                          maxLength: 4096
+                          pattern: ^[!-~]([ -~]*[!-~])?$
+                          type: string
+                        description: Headers to set on every response; variables are not expanded (`add-headers`).
+                        maxProperties: 32
+                        type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            each key must be a header name, excluding reserved headers such as Host and
+                            Connection
+                          rule: >-
+                            self.all(k, k.matches('^[-A-Za-z0-9_.]{1,256}$') &&
+                            !k.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$'))
+                    type: object
+                  hsts:
+                    description: Strict-Transport-Security (RFC 6797 section 6.1).
+                    properties:
+                      enabled:
+                        description: Add Strict-Transport-Security to HTTPS responses (`hsts`).
+                        type: boolean
+                      includeSubdomains:
+                        description: Add the includeSubDomains directive (`hsts-include-subdomains`).
+                        type: boolean
+                      maxAge:
+                        description: The max-age directive, in seconds (`hsts-max-age`).
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 0
+                        type: integer
+                      preload:
+                        description: Add the preload directive (`hsts-preload`).
+                        type: boolean
+                    type: object
+                  limitStatus:
+                    description: >-
+                      The status for requests that exceed a limit (`limit-req-status-code`,
+                      `limit-conn-status-code`).
+                    format: int32
+                    maximum: 599
+                    minimum: 400
+                    type: integer
+                  noAuthPaths:
+                    description: >-
+                      Ingress paths at or below these skip basic and external authentication
+                      (`no-auth-locations`).
+                    items:
+                      maxLength: 1024
+                      pattern: ^/[!-~]*$
+                      type: string
+                    maxItems: 64
+                    type: array
+                  noRedirectPaths:
+                    description: >-
+                      Ingress paths at or below these are never redirected to HTTPS
+                      (`no-tls-redirect-locations`).
+                    items:
+                      maxLength: 1024
+                      pattern: ^/[!-~]*$
+                      type: string
+                    maxItems: 64
+                    type: array
+                  proxyProtocol:
+                    description: >-
+                      Peers that must send a PROXY protocol header; it is not accepted from others
+                      (`use-proxy-protocol`, `proxy-real-ip-cidr`).
+                    items:
+                      maxLength: 49
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a CIDR such as 10.0.0.0/8, or an IP address
+                        rule: isCIDR(self) || isIP(self)
+                    maxItems: 4096
+                    type: array
+                  publicPorts:
+                    description: "The external ports of the fleet: those of its Service, not of its pods."
+                    properties:
+                      http:
+                        description: >-
+                          Used for X-Forwarded-Port. Defaults to 80, or to the port set on the command
+                          line.
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                      https:
+                        description: >-
+                          Used for X-Forwarded-Port and HTTPS redirects. Defaults to 443, or to the port
+                          set on the command line.
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                    type: object
+                  redirectCode:
+                    description: The status of HTTPS and www redirects (`http-redirect-code`).
+                    enum:
+                    - 301
+                    - 302
+                    - 303
+                    - 307
+                    - 308
+                    format: int32
+                    maximum: 65535
+                    minimum: 0
+                    type: integer
+                  tenancy:
+                    description: Permissions and limits of namespaces.
+                    properties:
+                      allowedResponseHeaders:
+                        description: The headers that `custom-headers` may set (`global-allowed-response-headers`).
+                        items:
+                          maxLength: 256
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a header name, excluding reserved headers such as Host and Connection
+                            rule: >-
+                              self.matches('^[-A-Za-z0-9_.]{1,256}$') &&
+                              !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
+                        maxItems: 64
+                        type: array
+                      caps:
+                        description: The default limits per namespace.
+                        properties:
+                          configMapBytes:
+                            description: The maximum total size of referenced ConfigMaps, in bytes.
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
+                          hosts:
+                            description: The maximum number of hosts.
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
+                          pools:
+                            description: The maximum number of upstream pools.
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
+                          routes:
+                            description: The maximum number of paths across all hosts.
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
+                        type: object
+                      crossNamespacePaths:
+                        description: >-
+                          Allow other namespaces to add paths to a host. The owner still controls
+                          certificates, TLS mode and regex mode.
+                        type: boolean
+                      globalAuthOptOut:
+                        description: "Namespaces that may set `enable-global-auth: \"false\"`, and where `auth-url` replaces global authentication."
+                        items:
+                          maxLength: 63
+                          pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                          type: string
+                        maxItems: 4096
+                        type: array
+                      ignoreSnippets:
+                        description: >-
+                          Namespaces where snippets and ModSecurity are ignored with a warning instead of
+                          rejecting the Ingress.
+                        items:
+                          maxLength: 63
+                          pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                          type: string
+                        maxItems: 4096
+                        type: array
+                      namespaceCaps:
+                        additionalProperties:
+                          description: >-
+                            The limits of one namespace; 0 means unlimited. The newest Ingresses that
+                            exceed a limit are rejected.
+                          properties:
+                            configMapBytes:
+                              description: The maximum total size of referenced ConfigMaps, in bytes.
+                              format: int32
+                              maximum: 2147483647
+                              minimum: 0
+                              type: integer
+                            hosts:
+                              description: The maximum number of hosts.
+                              format: int32
+                              maximum: 2147483647
+                              minimum: 0
+                              type: integer
+                            pools:
+                              description: The maximum number of upstream pools.
+                              format: int32
+                              maximum: 2147483647
+                              minimum: 0
+                              type: integer
+                            routes:
+                              description: The maximum number of paths across all hosts.
+                              format: int32
+                              maximum: 2147483647
+                              minimum: 0
+                              type: integer
+                          type: object
+                        description: Limits for individual namespaces, which replace `caps`.
+                        type: object
+                      unverifiedBackends:
+                        description: "Namespaces that may set `proxy-ssl-verify: \"off\"`."
+                        items:
+                          maxLength: 63
+                          pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                          type: string
+                        maxItems: 4096
+                        type: array
+                    type: object
+                  tls:
+                    description: TLS settings for client connections.
+                    properties:
+                      defaultCertificate:
+                        description: >-
+                          The Secret, in the namespace of the ProxyFleet, for hosts without a
+                          certificate. Without it, proxies use a self-signed certificate (`--default-ssl-certificate`).
+                        maxLength: 253
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                      http2:
+                        description: Offer HTTP/2 (`use-http2`).
+                        type: boolean
+                      rejectHandshake:
+                        description: Reject TLS handshakes for unknown server names (`ssl-reject-handshake`).
+                        type: boolean
+                      versions:
+                        description: The allowed TLS versions (`ssl-protocols`).
+                        items:
+                          description: A version of TLS.
+                          enum:
+                          - TLSv1.2
+                          - TLSv1.3
+                          type: string
+                        maxItems: 2
+                        minItems: 1
+                        type: array
+                    type: object
+                  tracing:
+                    description: The OpenTelemetry collector for request spans.
+                    properties:
+                      host:
+                        description: >-
+                          The DNS name or IPv4 address of the collector; tracing is disabled if unset
+                          (`otlp-collector-host`).
+                        maxLength: 253
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                      port:
+                        description: The collector's port for OTLP over plain HTTP, not gRPC.
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                      sampledPerMillion:
+                        description: >-
+                          The sampling rate of new traces, in parts per million (`otel-sampler`,
+                          `otel-sampler-ratio`).
+                        format: int32
+                        maximum: 1000000
+                        minimum: 0
+                        type: integer
+                      serviceName:
+                        description: The service.name of the spans (`otel-service-name`).
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    type: object
+                type: object
+              limits:
+                description: What the owners of Gateways may ask for.
+                properties:
+                  addresses:
+                    description: >-
+                      The networks, in CIDR notation, that spec.addresses of a Gateway must lie in.
+                      Empty allows no static address.
+                    items:
+                      type: string
+                    type: array
+                  annotations:
+                    description: >-
+                      The keys allowed in spec.infrastructure.annotations, written like labels.
+                      Annotations can select cloud identities and load balancer addresses, so the default is
+                      none.
+                    items:
+                      type: string
+                    type: array
+                  gateways:
+                    description: The maximum number of Gateways. The oldest are accepted. Unset means no limit.
+                    format: int32
+                    minimum: 0
+                    type: integer
+                  gatewaysPerNamespace:
+                    description: The maximum number of Gateways in one namespace. Unset means no limit.
+                    format: int32
+                    minimum: 0
+                    type: integer
+                  labels:
+                    description: >-
+                      The keys allowed in spec.infrastructure.labels of a Gateway. A trailing `*`
+                      matches any suffix; `*` alone does not match keys under kubernetes.io or k8s.io.
+                      Labels can select network policies, so the default is none.
+                    items:
+                      type: string
+                    type: array
+                  namespaces:
+                    description: The namespaces whose Gateways get proxies. Empty means all.
+                    items:
+                      type: string
+                    type: array
+                  replicas:
+                    description: >-
+                      The largest number of replicas that a Gateway's parameters may ask for.
+                      Defaults to 10.
+                    format: int32
+                    minimum: 0
+                    type: integer
+                  serviceTypes:
+                    description: The Service types that a Gateway's parameters may choose besides the template's.
+                    items:
+                      description: The type of a Service.
+                      enum:
+                      - LoadBalancer
+                      - NodePort
+                      - ClusterIP
+                      type: string
+                    type: array
+                type: object
+              pod:
+                description: >-
+                  The pod template (core/v1 PodTemplateSpec), which the chart provides. Required
+                  in the template of a class.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              replicas:
+                description: >-
+                  The number of proxies. If unset, the Deployment starts with one and may be
+                  scaled by others.
+                format: int32
+                minimum: 0
+                type: integer
+              resources:
+                description: The resources of the scalwsd container. They replace those in the pod template.
+                properties:
+                  limits:
+                    description: What the container may use at most.
+                    properties:
+                      cpu:
+                        description: Processors, such as 500m.
+                        pattern: ^[0-9]+([.][0-9]+)?(m|k|[KMGT]i|[MGT])?$
+                        x-kubernetes-int-or-string: true
+                      memory:
+                        description: Bytes, such as 256Mi.
+                        pattern: ^[0-9]+([.][0-9]+)?(m|k|[KMGT]i|[MGT])?$
+                        x-kubernetes-int-or-string: true
+                    type: object
+                  requests:
+                    description: What the container is guaranteed.
+                    properties:
+                      cpu:
+                        description: Processors, such as 500m.
+                        pattern: ^[0-9]+([.][0-9]+)?(m|k|[KMGT]i|[MGT])?$
+                        x-kubernetes-int-or-string: true
+                      memory:
+                        description: Bytes, such as 256Mi.
+                        pattern: ^[0-9]+([.][0-9]+)?(m|k|[KMGT]i|[MGT])?$
+                        x-kubernetes-int-or-string: true
+                    type: object
+                type: object
+              service:
+                description: The Service that exposes the proxies.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: Annotations of the Service only.
+                    type: object
+                  externalTrafficPolicy:
+                    description: >-
+                      Local, the default, preserves the client IP address. It has no effect on a
+                      Service of type ClusterIP.
+                    enum:
+                    - Local
+                    - Cluster
+                    type: string
+                  loadBalancerClass:
+                    description: The implementation of the load balancer.
+                    type: string
+                  type:
+                    description: The type of the Service. Defaults to LoadBalancer.
+                    enum:
+                    - LoadBalancer
+                    - NodePort
+                    - ClusterIP
+                    type: string
+                type: object
+            type: object
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true

@@ -180,7 +180,12 @@ impl Report {
         desired: &Fleets,
         now_us: u64,
     ) -> Option<NotApplied> {
-        let no_proxy = || Some(NotApplied::NoProxy(format!("fleet {name} has no ready proxy")));
+        let no_proxy = || {
+            Some(NotApplied::NoProxy(match name.gateway() {
+                Some(_) => format!("waiting for a ready pod of Deployment {}/{}", name.namespace, name.workload_name()),
+                None => format!("fleet {name} has no ready proxy"),
+            }))
+        };
         let Some(fleet) = self.fleets.get(name) else { return no_proxy() };
         if let Some(id) = resources.iter().find(|id| fleet.is_quarantined(id)) {
             return Some(NotApplied::NotLive(format!("{} crashed a proxy and is quarantined", display_name(id))));
@@ -305,7 +310,7 @@ impl Report {
         agents.sort_by_key(|agent| agent.live);
         let resources = self.drafts.get(object).into_iter().flat_map(|draft| &draft.resources);
         let backends = pools(resources.map(|(_, id)| id)).filter_map(|pool| {
-            let backend = BackendRef { namespace: pool.namespace, service: pool.service, port: pool.port };
+            let backend = BackendRef::from(&pool);
             Some(backend_status(&backend, self.backends.get(&backend)?))
         });
         let stale_reason = self.paused.clone().or(watch_error).or_else(|| self.unreadable_dependency(object));

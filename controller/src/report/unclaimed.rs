@@ -14,11 +14,7 @@ impl Report {
     /// Returns the first routes that are served nowhere although their hostnames admit a lowercase name.
     pub(crate) fn refused_routes(&self, name: &str) -> Vec<String> {
         let admits = |id: &&ObjectId| match self.gateway_objects.get(id).map(|object| &**object) {
-            Some(Object::Gateway(object)) => match &object.spec {
-                GatewayObjectSpec::HttpRoute(spec) => status::hostnames_admit(&spec.hostnames, name),
-                GatewayObjectSpec::GrpcRoute(spec) => status::hostnames_admit(&spec.hostnames, name),
-                _ => false,
-            },
+            Some(Object::Gateway(object)) => object.hostnames().is_some_and(|all| status::hostnames_admit(all, name)),
             _ => false,
         };
         let is_refused = |id: &&ObjectId| self.drafts.get(id).is_some_and(|draft| draft.served == Served::Refused);

@@ -9,6 +9,7 @@ mod gateway;
 mod policy;
 mod reference;
 mod route;
+mod stream_route;
 
 use serde::{Deserialize, Deserializer};
 
@@ -17,6 +18,7 @@ pub use gateway::*;
 pub use policy::*;
 pub use reference::*;
 pub use route::*;
+pub use stream_route::*;
 
 /// The API group of all kinds.
 pub const GROUP: &str = "gateway.networking.k8s.io";

@@ -236,12 +236,3 @@ pub struct SessionHeader {
     /// The name.
     pub name: String,
 }
-
-/// The part of a TLSRoute, TCPRoute or UDPRoute that is needed to report that it is not served.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct StreamRouteSpec {
-    /// The Gateways and ListenerSets to attach to.
-    #[serde(default, deserialize_with = "or_default")]
-    pub parent_refs: Vec<ParentReference>,
-}

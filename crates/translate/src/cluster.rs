@@ -1,16 +1,15 @@
 //! The cluster state holds every watched object and the controller's settings.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::ops::Deref;
 use std::sync::Arc;
 
 use config::ObjectRef;
 
 use crate::collections::{SmallSet, Table};
+pub use crate::fleet_name::FleetName;
 use crate::objects::{
-    ConfigMap, EndpointSlice, GatewayObject, GatewayObjectSpec, Ingress, IngressClass, NameParts, Namespace,
-    NamespacedName, Object, ObjectId, ProxyFleet, Secret, Service,
+    ConfigMap, EndpointSlice, GatewayObject, GatewayObjectSpec, Ingress, IngressClass, Namespace, NamespacedName,
+    Object, ObjectId, ProxyFleet, Secret, Service,
 };
 
 /// The `spec.controller` of the IngressClasses that this controller serves.
@@ -21,39 +20,6 @@ pub const BUILTIN_CLASS: &str = "nginx";
 
 /// The GatewayClasses that exist implicitly when there is no API server.
 pub const BUILTIN_GATEWAY_CLASSES: [&str; 2] = ["scalws", "edge"];
-
-/// The namespace and name of a fleet's ProxyFleet.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct FleetName(NamespacedName);
-
-impl FleetName {
-    /// Creates a fleet name.
-    pub fn new(namespace: impl AsRef<str>, name: impl AsRef<str>) -> FleetName {
-        FleetName(NamespacedName::new(namespace, name))
-    }
-
-    pub(crate) fn of(key: &NamespacedName) -> FleetName {
-        FleetName(key.clone())
-    }
-
-    pub(crate) fn key(&self) -> &NamespacedName {
-        &self.0
-    }
-}
-
-impl Deref for FleetName {
-    type Target = NameParts;
-
-    fn deref(&self) -> &NameParts {
-        &self.0
-    }
-}
-
-impl fmt::Display for FleetName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.namespace, self.name)
-    }
-}
 
 /// The listener ports of a fleet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,10 +108,12 @@ pub struct ClusterState {
     config_maps: Objects,
     namespaces: Objects,
     proxy_fleets: Objects,
+    fleet_templates: Objects,
     gateway: Table<ObjectId, Arc<Object>>,
     slices_of: Table<NamespacedName, SmallSet<NamespacedName>>,
     default_classes: BTreeSet<String>,
     gateway_classes: BTreeSet<ObjectId>,
+    gateways: BTreeSet<ObjectId>,
     /// The ReferenceGrants, by [`grant_pairs`].
     grants: Table<NamespacedName, SmallSet<ObjectId>>,
 }
@@ -163,10 +131,12 @@ impl ClusterState {
             config_maps: Objects::default(),
             namespaces: Objects::default(),
             proxy_fleets: Objects::default(),
+            fleet_templates: Objects::default(),
             gateway: Table::default(),
             slices_of: Table::default(),
             default_classes: BTreeSet::new(),
             gateway_classes: BTreeSet::new(),
+            gateways: BTreeSet::new(),
             grants: Table::default(),
         }
     }
@@ -204,6 +174,7 @@ impl ClusterState {
             "ConfigMap" => &mut self.config_maps,
             "Namespace" => &mut self.namespaces,
             "ProxyFleet" => &mut self.proxy_fleets,
+            "ProxyFleetTemplate" => &mut self.fleet_templates,
             _ => return None,
         })
     }
@@ -219,6 +190,7 @@ impl ClusterState {
                 self.default_classes.insert(class.metadata.name().to_owned());
             }
             Object::Gateway(class) if class.kind() == GATEWAY_CLASS => drop(self.gateway_classes.insert(object.id())),
+            Object::Gateway(gateway) if gateway.kind() == "Gateway" => drop(self.gateways.insert(object.id())),
             Object::Gateway(grant) => {
                 for pair in grant_pairs(grant) {
                     self.grants.or_default(&pair).insert(object.id(), ());
@@ -234,6 +206,9 @@ impl ClusterState {
         }
         if kind == GATEWAY_CLASS {
             self.gateway_classes.remove(&ObjectId::new(kind, key.clone()));
+        }
+        if kind == "Gateway" {
+            self.gateways.remove(&ObjectId::new(kind, key.clone()));
         }
         if kind == "ReferenceGrant" {
             let id = ObjectId::new(kind, key.clone());
@@ -256,7 +231,7 @@ impl ClusterState {
         &self.settings
     }
 
-    fn tables(&self) -> [&Objects; 8] {
+    fn tables(&self) -> [&Objects; 9] {
         [
             &self.classes,
             &self.config_maps,
@@ -264,6 +239,7 @@ impl ClusterState {
             &self.ingresses,
             &self.namespaces,
             &self.proxy_fleets,
+            &self.fleet_templates,
             &self.secrets,
             &self.services,
         ]
@@ -302,6 +278,7 @@ impl ClusterState {
             "ConfigMap" => self.config_maps.get(key),
             "Namespace" => self.namespaces.get(key),
             "ProxyFleet" => self.proxy_fleets.get(key),
+            "ProxyFleetTemplate" => self.fleet_templates.get(key),
             _ => self.gateway.get(id),
         }
     }
@@ -325,6 +302,15 @@ impl ClusterState {
 
     pub(crate) fn gateway_class(&self, name: &str) -> Option<&GatewayObject> {
         self.gateway_object(&ObjectId::new(GATEWAY_CLASS, NamespacedName::new("", name)))
+    }
+
+    /// Returns the Gateways of all controllers, sorted.
+    pub(crate) fn gateways(&self) -> impl Iterator<Item = &GatewayObject> {
+        self.gateways.iter().filter_map(|id| self.gateway_object(id))
+    }
+
+    pub(crate) fn fleet_template_object(&self, key: &NamespacedName) -> Option<&Arc<Object>> {
+        self.fleet_templates.get(key)
     }
 
     /// Returns the ReferenceGrants in namespace `to` that mention namespace `from`.

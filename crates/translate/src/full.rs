@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use config::CertificateName;
 
-use crate::cluster::ClusterState;
-use crate::gateway::class;
+use crate::cluster::{ClusterState, FleetName};
+use crate::gateway::{class, placement};
 use crate::ingress::claims::Registration;
 use crate::ingress::{admission, canary, hosts, output, parse};
 use crate::model::{BackendRef, Draft, FleetConfig, HostKey, Served, SharedResources, Translation};
@@ -74,7 +74,7 @@ fn read_references(cluster: &ClusterState, stages: &mut Stages, keys: impl IntoI
 
 fn add_backend(translation: &mut Translation, stages: &Stages, backend: &BackendRef) {
     let service = NamespacedName::new(&backend.namespace, &backend.service);
-    translation.backends.insert(backend.clone(), stages.members(&service, backend.port));
+    translation.backends.insert(backend.clone(), stages.members(&service, backend.transport, backend.port));
 }
 
 fn add_shared(fleet: &mut FleetConfig, stages: &Stages, shared: &SharedResources) {
@@ -86,7 +86,7 @@ fn add_shared(fleet: &mut FleetConfig, stages: &Stages, shared: &SharedResources
             fleet.resources.insert(resource.id.clone(), resource);
         }
         if info.external.is_none() {
-            fleet.members.insert(pool::set_name(pool), stages.members(&service, pool.port));
+            fleet.members.insert(pool::set_name(pool), stages.members(&service, pool::transport(pool), pool.port));
         }
     }
     let Some(extras) = &shared.extras else { return };
@@ -104,8 +104,14 @@ fn add_certificate(fleet: &mut FleetConfig, stages: &Stages, name: &CertificateN
     fleet.secrets.insert(usable.digest.clone(), usable.key.clone());
 }
 
+fn fleet_names(cluster: &ClusterState, stages: &Stages) -> Vec<FleetName> {
+    let of_gateways = stages.gateway.placements.values().filter_map(|placement| placement.fleet.clone().ok());
+    cluster.fleet_names().into_iter().chain(of_gateways).collect()
+}
+
 fn fleets(cluster: &ClusterState, stages: &mut Stages, translation: &mut Translation) {
-    for name in cluster.fleet_names() {
+    stages.gateway.placements = placement::place(cluster);
+    for name in fleet_names(cluster, stages) {
         let unit = Unit::Fleet(name.clone());
         let view = View::new(cluster, stages, &unit);
         let Some(state) = view.read_fleet(&name) else { continue };
@@ -191,7 +197,7 @@ fn assign_aliases(cluster: &ClusterState, stages: &mut Stages) {
 }
 
 fn fleet_outputs(cluster: &ClusterState, stages: &mut Stages, translation: &mut Translation) {
-    for name in cluster.fleet_names() {
+    for name in fleet_names(cluster, stages) {
         read_references(cluster, stages, fleet_reads(&name, stages.fleets.get(&name)));
         let (output, draft) = View::new(cluster, stages, &Unit::FleetOutput(name.clone())).fleet_output(&name);
         translation.drafts.extend(draft.map(|draft| (ObjectId::new("ProxyFleet", name.key().clone()), draft)));

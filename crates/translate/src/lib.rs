@@ -4,8 +4,8 @@
 //! I/O, clock or randomness. Each module imports only those listed before it:
 //!
 //! - [`collections`]: maps with a deterministic order.
-//! - [`objects`]: Kubernetes types, their validation, and the ProxyFleet CRD.
-//! - `cluster`: the input, all objects and the settings.
+//! - [`objects`]: Kubernetes types, their validation, and our CRDs.
+//! - `fleet_name` and `cluster`: the input, all objects and the settings.
 //! - `model`: host claims, findings, drafts and the output.
 //! - `references`: Services and Secrets as pools, certificates and policies.
 //! - `tenancy`: host ownership and namespace caps, across both inputs.
@@ -19,6 +19,7 @@ mod cluster;
 pub mod collections;
 mod engine;
 mod fleet;
+mod fleet_name;
 mod full;
 mod gateway;
 mod ingress;
@@ -37,8 +38,8 @@ pub use fleet::{Addresses, default_backend_fragment};
 pub use full::translate;
 pub use ingress::annotations;
 pub use model::{
-    BackendRef, Condition, Delta, Draft, Finding, FleetConfig, FleetDelta, GatewayDraft, GatewayStatus, ListenerDraft,
-    Members, ParentDraft, Served, Severity, Translation, reasons,
+    BackendRef, Condition, Delta, Draft, Finding, FleetConfig, FleetDelta, GatewayDraft, GatewayPort, GatewayService,
+    GatewayStatus, Infrastructure, ListenerDraft, Members, ParentDraft, Served, Severity, Translation, reasons,
 };
 pub use objects::{DecodeError, NamespacedName, Object, ObjectId, SecretBytes};
 pub use references::pool::set_name;

@@ -59,7 +59,7 @@ const fn gateway(name: &'static str, plural: &'static str, versions: &'static [&
 }
 
 /// All kinds that translation reads. The versions of the Gateway API are those that its releases have served.
-pub static KINDS: [Kind; 18] = [
+pub static KINDS: [Kind; 19] = [
     ingress("Ingress", "ingresses", true),
     ingress("IngressClass", "ingressclasses", false),
     core("Service", "services", true),
@@ -68,6 +68,7 @@ pub static KINDS: [Kind; 18] = [
     core("ConfigMap", "configmaps", true),
     core("Namespace", "namespaces", false),
     fleet("ProxyFleet", "proxyfleets"),
+    Kind { family: Family::Gateway, ..fleet("ProxyFleetTemplate", "proxyfleettemplates") },
     Kind { namespaced: false, ..gateway("GatewayClass", "gatewayclasses", &["v1", "v1beta1"]) },
     gateway("Gateway", "gateways", &["v1", "v1beta1"]),
     gateway("ListenerSet", "listenersets", &["v1"]),
@@ -82,6 +83,15 @@ pub static KINDS: [Kind; 18] = [
 
 /// Pods are watched to authorize agents. Translation does not read them.
 pub(crate) static POD: Kind = core("Pod", "pods", true);
+
+/// The kinds that the controller creates for a Gateway's own fleet, in the order of creation.
+pub(crate) static OWNED_KINDS: [Kind; 5] = [
+    core("ConfigMap", "configmaps", true),
+    core("ServiceAccount", "serviceaccounts", true),
+    core("Service", "services", true),
+    Kind { group: "apps", ..core("Deployment", "deployments", true) },
+    Kind { group: "policy", ..core("PodDisruptionBudget", "poddisruptionbudgets", true) },
+];
 
 #[cfg(test)]
 mod tests {

@@ -1,4 +1,6 @@
-//! `scalwsctl crds` prints the ProxyFleet CRD.
+//! `scalwsctl crds` prints the CRDs of ProxyFleet and ProxyFleetTemplate.
+
+use translate::objects::{fleet_definition, fleet_template_definition};
 
 use crate::exit_code::{FAILED, SUCCESS};
 use crate::output::{print_error, print_out};
@@ -7,9 +9,10 @@ const HEAD: &str = "# Written from the types of the controller (`scalwsctl crds`
 
 /// Runs the command and returns its exit code.
 pub(super) fn run() -> u8 {
-    match serde_saphyr::to_string(&translate::objects::fleet_definition()) {
-        Ok(text) => {
-            print_out(&format!("{HEAD}\n{}", text.trim_end()));
+    let definitions = [fleet_definition(), fleet_template_definition()];
+    match definitions.iter().map(serde_saphyr::to_string).collect::<Result<Vec<_>, _>>() {
+        Ok(texts) => {
+            print_out(&format!("{HEAD}\n{}", texts.join("---\n").trim_end()));
             SUCCESS
         }
         Err(error) => {

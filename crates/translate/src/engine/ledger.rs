@@ -19,6 +19,8 @@ pub(crate) struct Ledger {
     fleets: BTreeMap<FleetName, FleetLedger>,
     /// Fleets that were removed in this step.
     ended: BTreeSet<FleetName>,
+    /// Fleets that were written to in this step.
+    written: BTreeSet<FleetName>,
     drafts: Table<ObjectId, Arc<Draft>>,
     backends: Table<BackendRef, Members>,
     drafts_before: Before<ObjectId, Arc<Draft>>,
@@ -83,20 +85,25 @@ impl Ledger {
         }
     }
 
+    fn for_writing(&mut self, fleet: &FleetName) -> Option<&mut FleetLedger> {
+        self.written.insert(fleet.clone());
+        self.fleets.get_mut(fleet)
+    }
+
     pub(crate) fn resource(&mut self, fleet: &FleetName, id: &ResourceId, value: Option<Resource>) {
-        if let Some(fleet) = self.fleets.get_mut(fleet) {
+        if let Some(fleet) = self.for_writing(fleet) {
             write(&mut fleet.resources, &mut fleet.resources_before, id, value);
         }
     }
 
     pub(crate) fn secret(&mut self, fleet: &FleetName, digest: &SecretDigest, value: Option<SecretBytes>) {
-        if let Some(fleet) = self.fleets.get_mut(fleet) {
+        if let Some(fleet) = self.for_writing(fleet) {
             write(&mut fleet.secrets, &mut fleet.secrets_before, digest, value);
         }
     }
 
     pub(crate) fn members(&mut self, fleet: &FleetName, set: &MemberSetName, value: Option<Members>) {
-        if let Some(fleet) = self.fleets.get_mut(fleet) {
+        if let Some(fleet) = self.for_writing(fleet) {
             write(&mut fleet.members, &mut fleet.members_before, set, value);
         }
     }
@@ -124,7 +131,8 @@ impl Ledger {
     /// Finishes the step and returns its net changes.
     pub(crate) fn finish(&mut self) -> Delta {
         let ended = std::mem::take(&mut self.ended).into_iter().map(|name| (name, FleetDelta::ended()));
-        let fleets = self.fleets.iter_mut().map(|(name, fleet)| (name.clone(), fleet.finish()));
+        let written = std::mem::take(&mut self.written).into_iter();
+        let fleets = written.filter_map(|name| self.fleets.get_mut(&name).map(|fleet| (name, fleet.finish())));
         Delta {
             fleets: fleets.filter(|(_, delta)| !delta.is_empty()).chain(ended).collect(),
             drafts: changed(&mut self.drafts_before, &self.drafts).into_iter().collect(),

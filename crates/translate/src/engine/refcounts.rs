@@ -145,7 +145,7 @@ impl RefCounts {
         for backend in std::mem::take(&mut self.stale_backends) {
             let service = NamespacedName::new(&backend.namespace, &backend.service);
             let wanted = is_referenced(&self.backends, &service, &backend);
-            ledger.backend(&backend, wanted.then(|| stages.members(&service, backend.port)));
+            ledger.backend(&backend, wanted.then(|| stages.members(&service, backend.transport, backend.port)));
         }
     }
 
@@ -159,9 +159,14 @@ impl RefCounts {
             ledger.resource(fleet, &id, info.filter(|_| named).map(|info| pool::plain(pool, info)));
         }
         // All pool variants of a port share one member set.
-        let in_use = named || all(&self.pools, &service).any(|(other, of)| other.port == pool.port && of == fleet);
+        let has_port = |other: &PoolName| other.port == pool.port && pool::transport(other) == pool::transport(pool);
+        let in_use = named || all(&self.pools, &service).any(|(other, of)| has_port(other) && of == fleet);
         let set = info.filter(|info| in_use && info.external.is_none());
-        ledger.members(fleet, &pool::set_name(pool), set.map(|_| stages.members(&service, pool.port)));
+        ledger.members(
+            fleet,
+            &pool::set_name(pool),
+            set.map(|_| stages.members(&service, pool::transport(pool), pool.port)),
+        );
     }
 
     fn flush_certificate(&mut self, key: &(CertificateName, FleetName), stages: &Stages, ledger: &mut Ledger) {

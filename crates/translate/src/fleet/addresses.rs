@@ -10,14 +10,23 @@ use crate::objects::{NamespacedName, ProxyFleet, Service};
 pub type Addresses = Result<Vec<String>, String>;
 
 impl ClusterState {
-    /// Returns the addresses of every ProxyFleet. They depend only on ProxyFleets and Services.
+    /// Returns the addresses of every ProxyFleet and of every Gateway's own fleet.
     pub fn addresses(&self) -> BTreeMap<FleetName, Addresses> {
         let of = |name| self.fleet_addresses(&name).map(|addresses| (name, addresses));
-        self.fleet_names().into_iter().filter_map(of).collect()
+        self.fleet_names().into_iter().chain(self.fleets_of_gateways()).filter_map(of).collect()
     }
 
-    pub(crate) fn fleet_addresses(&self, name: &FleetName) -> Option<Addresses> {
-        self.proxy_fleet(name).map(|fleet| self.addresses_of(fleet))
+    /// Returns the addresses of one fleet, or `None` if it has neither a ProxyFleet nor a Gateway.
+    pub fn fleet_addresses(&self, name: &FleetName) -> Option<Addresses> {
+        if !name.is_of_gateway() {
+            return self.proxy_fleet(name).map(|fleet| self.addresses_of(fleet));
+        }
+        let service = NamespacedName::new(&name.namespace, name.workload_name());
+        Some(match self.service(&service).map(of_service) {
+            Some(addresses) if !addresses.is_empty() => Ok(addresses),
+            Some(_) => Err(format!("Service {service} has no address yet; see its Events")),
+            None => Err(format!("Service {service} has not been created yet")),
+        })
     }
 
     /// Returns the names of the ProxyFleet and the Service that the addresses of a fleet come from.

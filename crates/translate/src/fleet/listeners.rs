@@ -4,41 +4,54 @@ use std::collections::BTreeMap;
 
 use config::{
     AccessLogFormat, Body, CertificateName, ClientLimits, Envelope, Forwarded, HeaderChanges, Kind, ListenerBody,
-    ListenerName, ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, Traces, UnknownName,
+    ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, Traces, UnknownName,
 };
 
-use crate::gateway::fleet::Port;
+use crate::gateway::fleet::{FleetPorts, Port};
 use crate::ingress::rules::Rules;
 use crate::objects::{AccessLog, ClientSettings, FleetProtocol, ForwardedSettings, Hsts, IngressSettings, TlsVersion};
 
-/// Returns one listener per port. `ports` starts with the two that also serve Ingresses.
+/// Returns one listener per port, first the offered and then the `requested` ones.
 pub(super) fn listeners(
-    ports: impl Iterator<Item = Port>,
+    ports: &FleetPorts,
+    requested: &[Port],
     rules: &Rules,
     default_certificate: Option<CertificateName>,
     traces: Option<Traces>,
 ) -> Vec<Resource> {
-    let tls = &rules.settings.tls;
+    let (tls, clients) = (&rules.settings.tls, rules.settings.clients);
     let options = options(&rules.settings, traces);
     let plain = ListenerBody { options: options.clone(), ..ListenerBody::of(ListenerProtocol::Http) };
+    let raw = |proxy_protocol, idle_seconds: u32| {
+        let (access_log, stream_idle_ms) = (options.access_log, Some(u64::from(idle_seconds) * 1000));
+        let options = ListenerOptions { proxy_protocol, access_log, stream_idle_ms, ..ListenerOptions::default() };
+        ListenerBody { options, ..ListenerBody::of(ListenerProtocol::Raw) }
+    };
+    let tcp = raw(options.proxy_protocol.clone(), clients.stream_idle_timeout);
+    let udp = raw(Default::default(), clients.udp_idle_timeout);
+    let (tls_versions, stream_idle_ms) = (versions(&tls.versions), tcp.options.stream_idle_ms);
     let secure = ListenerBody {
         unknown_name: UnknownName::Refuse,
-        options: ListenerOptions { tls_versions: versions(&tls.versions), http1_only: !tls.http2, ..options },
+        options: ListenerOptions { tls_versions, http1_only: !tls.http2, stream_idle_ms, ..options },
         ..ListenerBody::of(ListenerProtocol::Tls)
     };
     let for_ingresses =
         ListenerBody { unknown_name: unknown_name(&rules.settings), default_certificate, ..secure.clone() };
-    let listener = |(at, Port { public, container, protocol })| {
+    let listener = |port @ Port { public, container, protocol }| {
         let mut body = match protocol {
             FleetProtocol::Http => plain.clone(),
-            FleetProtocol::Https if at < 2 => for_ingresses.clone(),
+            FleetProtocol::Https if Some(port) == ports.ingress_https() => for_ingresses.clone(),
             FleetProtocol::Https => secure.clone(),
+            // A TLS listener refuses a connection by closing it (GEP-2643).
+            FleetProtocol::Tls => ListenerBody { unknown_name: UnknownName::Close, ..secure.clone() },
+            FleetProtocol::Tcp => tcp.clone(),
+            FleetProtocol::Udp => udp.clone(),
         };
         body.options.public_port = (public != container).then_some(public);
-        let id = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(container).to_name() };
+        let id = ResourceId { kind: Kind::Listener, name: port.listener().to_name() };
         Envelope::with_body(id, Vec::new(), None, &Body::Listener(body))
     };
-    ports.enumerate().map(listener).collect()
+    ports.offered.iter().chain(requested).copied().map(listener).collect()
 }
 
 pub(super) fn unknown_name(settings: &IngressSettings) -> UnknownName {

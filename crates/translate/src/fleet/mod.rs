@@ -16,12 +16,15 @@ pub(crate) use unmatched::Unmatched;
 pub use unmatched::default_backend_fragment;
 
 use crate::cluster::{BUILTIN_CLASS, ClusterState, FleetName, FleetSettings, Settings};
-use crate::gateway;
+use crate::gateway::class::Target;
 use crate::gateway::fleet::{FleetPorts, GatewayFleet};
+use crate::gateway::{self, placement};
 use crate::ingress::class;
 use crate::ingress::rules::{FleetView, Rules};
 use crate::model::{Condition, Draft, Finding, Served, reasons};
-use crate::objects::{FleetListener, FleetProtocol, GatewayObject, GatewayObjectSpec, Object, ProxyFleet, Workload};
+use crate::objects::{
+    FleetListener, FleetProtocol, FleetTemplate, Object, ObjectId, ProxyFleet, Workload, WorkloadKind,
+};
 
 /// The ports of a ProxyFleet without `spec.listeners`.
 const DEFAULT: FleetSettings = FleetSettings { http_port: 80, https_port: 443 };
@@ -62,6 +65,11 @@ impl FleetState {
 /// There must be one HTTP and one HTTPS listener, on different ports. The CRD enforces this, but an older CRD or a
 /// manifest directory does not.
 pub(crate) fn settings(fleet: &ProxyFleet) -> Result<FleetSettings, Finding> {
+    if FleetName::is_gateway_workload(&fleet.spec.workload.name) {
+        let message =
+            "names of the form gw-NAME-HASH are reserved for the proxies of one Gateway; use another workload";
+        return Err(Finding::warning(reasons::REJECTED, "spec.workload.name", message));
+    }
     let Some(listeners) = &fleet.spec.listeners else { return Ok(DEFAULT) };
     let refuse = |message: String| Err(Finding::warning(reasons::REJECTED, "spec.listeners", message));
     let ports = |protocol| {
@@ -73,6 +81,7 @@ pub(crate) fn settings(fleet: &ProxyFleet) -> Result<FleetSettings, Finding> {
             refuse(format!("both listeners have port {http}; listener ports must be unique"))
         }
         (&[0], _) | (_, &[0]) => refuse("port 0 is invalid; use a port between 1 and 65535".to_owned()),
+        ([_], [_]) if listeners.len() > 2 => refuse("only HTTP and HTTPS are allowed; use extraPorts".to_owned()),
         (&[http_port], &[https_port]) => Ok(FleetSettings { http_port, https_port }),
         (http, https) => refuse(format!(
             "exactly one HTTP and one HTTPS listener are required, found {} and {}; omit the field to use ports 80 \
@@ -88,8 +97,12 @@ pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetSta
     let (global, object) = (cluster.settings(), cluster.proxy_fleet(name));
     let flags = global.fleets.get(name).copied();
     let usable = |ports, public| {
-        let rules = Rules::new(global, name, object, public);
-        let gateway = gateway_fleet(global, object, ports, &rules);
+        let mut settings = object.map(|object| (*object.spec.ingress).clone()).unwrap_or_default();
+        settings.tenancy.cross_namespace_paths |= global.cross_namespace_paths && *name == global.default_fleet;
+        let (bad, extra) = object.map_or((&[][..], &[][..]), |it| (&it.bad_settings, &it.spec.extra_ports));
+        let rules = Rules::new(&ObjectId::new("ProxyFleet", name.key().clone()), settings, bad, public);
+        let public = FleetSettings { http_port: rules.http_port, https_port: rules.https_port };
+        let gateway = gateway_fleet(FleetPorts::new(ports, public, extra, global.opens_ports), &rules);
         FleetState::Usable(ports, Arc::new(rules), Arc::new(gateway))
     };
     match (object.map(settings), flags) {
@@ -103,16 +116,24 @@ pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetSta
     }
 }
 
+/// Returns the state of a Gateway's own fleet. It serves no Ingress, so it has no default backend or certificate.
+pub(crate) fn of_template(template: &FleetTemplate) -> FleetState {
+    let mut settings = template.spec.ingress.clone().unwrap_or_default();
+    (settings.default_backend, settings.tls.default_certificate) = (None, None);
+    let origin = ObjectId::new("ProxyFleetTemplate", template.metadata.key.clone());
+    let rules = Rules::new(&origin, settings, &template.bad_settings, DEFAULT);
+    let gateway = gateway_fleet(FleetPorts::on_request(), &rules);
+    FleetState::Usable(DEFAULT, Arc::new(rules), Arc::new(gateway))
+}
+
 /// Routes are bound by the same access control as Ingresses, or tenants could avoid it by writing a route.
-fn gateway_fleet(global: &Settings, object: Option<&ProxyFleet>, own: FleetSettings, rules: &Rules) -> GatewayFleet {
-    let public = FleetSettings { http_port: rules.http_port, https_port: rules.https_port };
-    let extra = object.map_or(&[][..], |object| &object.spec.extra_ports);
+fn gateway_fleet(ports: FleetPorts, rules: &Rules) -> GatewayFleet {
     // Any route that a listener admits could take that path and admit every request.
     let on_request_host = rules.global_auth.as_ref().filter(|auth| auth.host.is_none()).map(|_| {
         "the fleet's globalAuth.url uses $host, which cannot be enforced on routes; contact the fleet owner".to_owned()
     });
     GatewayFleet {
-        ports: FleetPorts::new(own, public, extra, global.opens_ports),
+        ports,
         tenancy: rules.settings.tenancy.clone(),
         address_policies: rules.policies.address_lists(),
         global_auth: rules.policies.auth().cloned(),
@@ -125,8 +146,8 @@ fn gateway_fleet(global: &Settings, object: Option<&ProxyFleet>, own: FleetSetti
 fn is_in_class_parameters(cluster: &ClusterState, name: &FleetName) -> bool {
     let has_parameters = |class: &&Object| match class {
         Object::IngressClass(class) => class.spec.parameters.is_some(),
-        Object::Gateway(GatewayObject { spec: GatewayObjectSpec::GatewayClass(class), .. }) => {
-            class.parameters_ref.is_some()
+        Object::Gateway(class) => {
+            matches!(gateway::class::parameters(cluster.settings(), class), Some(Ok(Target::Fleet(_))))
         }
         _ => false,
     };
@@ -169,7 +190,10 @@ fn draft(
     }
     let accepted = match declared {
         Ok(_) => Condition::new("Accepted", true, "Accepted", "the fleet is accepted"),
-        Err(finding) => Condition::new("Accepted", false, "InvalidListeners", finding.message),
+        Err(Finding { field, message, .. }) => {
+            let reason = if field == "spec.listeners" { "InvalidListeners" } else { "InvalidWorkload" };
+            Condition::new("Accepted", false, reason, message)
+        }
     };
     let named = if consented {
         Condition::new("Consented", true, "NamedByClass", "a class references the fleet")
@@ -193,24 +217,39 @@ pub(crate) fn named_by(settings: &Settings, object: &Object) -> Option<FleetName
         Object::IngressClass(class) if class.spec.controller == settings.ingress_controller => {
             class::fleet_of(settings, class).ok()
         }
-        Object::Gateway(class) => gateway::class::fleet_of(settings, class)?.ok(),
+        Object::Gateway(class) if class.kind() == "GatewayClass" => {
+            match gateway::class::select(settings, "", Some(class))? {
+                Ok(Target::Fleet(fleet)) => Some(fleet),
+                _ => None,
+            }
+        }
         _ => None,
     }
 }
 
 impl ClusterState {
-    /// Returns every valid fleet with the workload of its pods, which is `None` for a fleet without a ProxyFleet.
+    /// Returns every valid fleet with the workload of its pods, which is `None` for a fleet that only the settings name.
     pub fn fleets(&self) -> BTreeMap<FleetName, Option<Workload>> {
         let declared = self.fleet_names().into_iter().filter_map(|name| {
             let object = self.proxy_fleet(&name);
             let state = state(self, &name)?;
             matches!(state, FleetState::Usable(..)).then(|| (name, object.map(|object| object.spec.workload.clone())))
         });
-        declared.collect()
+        let deployment =
+            |name: &FleetName| Some(Workload { kind: WorkloadKind::Deployment, name: name.workload_name() });
+        declared.chain(self.fleets_of_gateways().map(|name| (name.clone(), deployment(&name)))).collect()
     }
 
-    /// Returns the fleets that classes refer to, whether or not they exist.
+    /// Returns the fleets that classes refer to, whether or not they exist, and those that they give to Gateways.
     pub fn fleets_named_by_classes(&self) -> BTreeSet<FleetName> {
+        self.shared_fleets_of_classes().into_iter().chain(self.fleets_of_gateways()).collect()
+    }
+
+    fn fleets_of_gateways(&self) -> impl Iterator<Item = FleetName> {
+        placement::place(self).into_values().filter_map(|placement| placement.fleet.ok())
+    }
+
+    pub(crate) fn shared_fleets_of_classes(&self) -> BTreeSet<FleetName> {
         let settings = self.settings();
         let mut names: BTreeSet<FleetName> = self.classes().filter_map(|class| named_by(settings, class)).collect();
         if settings.builtin_classes && self.class(BUILTIN_CLASS).is_none() {

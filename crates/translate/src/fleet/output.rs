@@ -1,9 +1,9 @@
 //! The last stage of a fleet resolves its default certificate and default backend.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use config::{Action, CertificateName, ForwardAction, Resource, RouteAction, Share, Traces};
+use config::{Action, CertificateName, ForwardAction, ListenerName, Resource, RouteAction, Share, Traces};
 
 use super::listeners::{listeners, unknown_name};
 use super::{Unmatched, draft};
@@ -30,9 +30,9 @@ pub(crate) struct FleetOutput {
 pub(crate) struct PortUse<'a> {
     pub(crate) declared: &'a FleetPorts,
     /// The ports that are opened because listeners ask for them.
-    pub(crate) requested: BTreeMap<u16, FleetProtocol>,
+    pub(crate) requested: Vec<Port>,
     /// The ports on which a listener owns the catch-all host.
-    pub(crate) catch_all: Vec<u16>,
+    pub(crate) catch_all: Vec<ListenerName>,
 }
 
 pub(crate) fn default_certificate(name: &FleetName, rules: &Rules) -> Option<NamespacedName> {
@@ -59,9 +59,10 @@ pub(crate) fn output(
     let (certificate, route) = if consented { (builder.certificate(), builder.route()) } else { (None, None) };
     builder.findings.extend(port_use.declared.findings.iter().cloned());
     let offered = &port_use.declared.offered;
-    let requested =
-        port_use.requested.iter().map(|(&port, &protocol)| Port { public: port, container: port, protocol });
-    let listeners = listeners(offered.iter().copied().chain(requested), rules, certificate, builder.traces());
+    // A fleet without resources is not published, so its proxies would keep an older configuration.
+    let idle = [Port { public: ports.http_port, container: ports.http_port, protocol: FleetProtocol::Http }];
+    let requested = if offered.is_empty() && port_use.requested.is_empty() { &idle[..] } else { &port_use.requested };
+    let listeners = listeners(port_use.declared, requested, rules, certificate, builder.traces());
     let Builder { shared, backend, findings, .. } = builder;
     let ports = port_use.catch_all.into_iter().fold(HostPorts::of(*ports), HostPorts::without);
     let unmatched = Unmatched { ports, handshake: unknown_name(&rules.settings), route };
@@ -123,7 +124,7 @@ impl Builder<'_> {
         });
         let (info, port) = found.ok()?;
         let name = pool::of_service(&mut self.shared, service, info, port, &pool::PoolOptions::default());
-        self.backend = Some(BackendRef { namespace: name.namespace.clone(), service: name.service.clone(), port });
+        self.backend = Some(BackendRef::from(&name));
         let mut route = RouteAction::of(Action::Forward(ForwardAction::to(vec![Share::Pool { name, weight: 1 }])));
         for policy in policies::of_route(&self.rules.policies, &self.rules.plain.access, None, false) {
             self.shared.extend(&policy.shared);

@@ -1,14 +1,14 @@
 //! GatewayClasses select the Gateways of this controller and the fleet that serves them.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use gateway_types::ObjectReference;
 
 use super::fleet::GatewayFleet;
 use super::problem::{DraftParts, Problem, condition};
 use crate::cluster::{BUILTIN_GATEWAY_CLASSES, FleetName, Settings};
-use crate::model::{Draft, GatewayStatus, reasons};
-use crate::objects::{FLEET_GROUP, GatewayObject, GatewayObjectSpec};
+use crate::model::{Draft, Finding, GatewayStatus, reasons};
+use crate::objects::{FLEET_GROUP, FleetTemplate, GatewayObject, GatewayObjectSpec, NamespacedName};
 
 /// The value of `status.supportedFeatures`, sorted. The conformance suite selects its tests by it.
 const SUPPORTED_FEATURES: &[&str] = &[
@@ -24,6 +24,7 @@ const SUPPORTED_FEATURES: &[&str] = &[
     "GatewayFrontendClientCertificateValidationInsecureFallback",
     "GatewayHTTPListenerIsolation",
     "GatewayHTTPSListenerDetectMisdirectedRequests",
+    "GatewayInfrastructure",
     "GatewayPort8080",
     "GatewayRouteHostnameIntersectionPrecedence",
     "GatewayStaticAddresses",
@@ -56,52 +57,95 @@ const SUPPORTED_FEATURES: &[&str] = &[
     "HTTPRouteSchemeRedirect",
     "ListenerSet",
     "ReferenceGrant",
+    "TCPRoute",
+    "TLSRoute",
+    "TLSRouteModeMixed",
+    "TLSRouteModeTerminate",
+    "UDPRoute",
 ];
 
-/// Read access to GatewayClasses and fleets.
+/// The features of a class whose Gateways share a fleet, so that no object is created for them.
+static SHARED_FEATURES: LazyLock<Vec<&str>> =
+    LazyLock::new(|| SUPPORTED_FEATURES.iter().copied().filter(|name| *name != "GatewayInfrastructure").collect());
+
+/// Read access to GatewayClasses and what they refer to.
 pub(crate) trait GatewayClassView {
     fn controller_settings(&self) -> &Settings;
     fn gateway_class(&self, name: &str) -> Option<&GatewayObject>;
+    fn fleet_template(&self, name: &NamespacedName) -> Option<&FleetTemplate>;
     /// Returns `None` if the fleet is missing or rejected.
     fn gateway_fleet(&self, name: &FleetName) -> Option<&GatewayFleet>;
 }
 
-/// Returns the fleet that a GatewayClass refers to, or `None` if it does not belong to this controller.
-pub(crate) fn fleet_of(settings: &Settings, class: &GatewayObject) -> Option<Result<FleetName, Problem>> {
+/// What serves the Gateways of a class.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Target {
+    /// They share this fleet.
+    Fleet(FleetName),
+    /// Each gets its own fleet from this ProxyFleetTemplate.
+    Template(NamespacedName),
+}
+
+/// Returns what the parameters of a GatewayClass name, or `None` if it has none or does not belong to this controller.
+pub(crate) fn parameters(settings: &Settings, class: &GatewayObject) -> Option<Result<Target, Problem>> {
     let GatewayObjectSpec::GatewayClass(spec) = &class.spec else { return None };
-    let invalid = |field: &str, message| Err(Problem::new("InvalidParameters", field, message));
-    Some(match &spec.parameters_ref {
-        _ if spec.controller_name != settings.gateway_controller => return None,
-        None => Ok(settings.default_fleet.clone()),
-        Some(ObjectReference { group: Some(group), kind: Some(kind), name, namespace: Some(namespace) })
-            if group == FLEET_GROUP && kind == "ProxyFleet" =>
-        {
-            Ok(FleetName::new(namespace, name))
+    let reference = spec.parameters_ref.as_ref().filter(|_| spec.controller_name == settings.gateway_controller)?;
+    let ObjectReference { group, kind, name, namespace } = reference;
+    let key = namespace.as_ref().map(|namespace| NamespacedName::new(namespace, name));
+    // No object has `_` in its name, but the fleet of a Gateway does.
+    let key = key.filter(|_| group.as_deref() == Some(FLEET_GROUP) && !name.contains('_'));
+    Some(match (kind.as_deref(), key) {
+        (Some("ProxyFleet"), Some(key)) => Ok(Target::Fleet(FleetName::of(&key))),
+        (Some("ProxyFleetTemplate"), Some(key)) => Ok(Target::Template(key)),
+        _ => {
+            let message = format!("must name a ProxyFleet or ProxyFleetTemplate of {FLEET_GROUP} and its namespace");
+            Err(invalid_parameters(message))
         }
-        _ => invalid("spec.parametersRef", format!("must name a ProxyFleet of {FLEET_GROUP} and its namespace")),
     })
 }
 
-/// As [`fleet_of`], for the class `name`, which may be built in.
+fn invalid_parameters(message: String) -> Problem {
+    Problem::new("InvalidParameters", "spec.parametersRef", message)
+}
+
+/// Returns the target of the class `name`, which may be built in, or `None` if it does not belong to this controller.
+/// Without a cluster there are no pods to create, so a template stands for the default fleet.
 pub(crate) fn select(
     settings: &Settings,
     name: &str,
     class: Option<&GatewayObject>,
-) -> Option<Result<FleetName, Problem>> {
-    match class {
-        Some(class) => fleet_of(settings, class),
-        None => (settings.builtin_classes && BUILTIN_GATEWAY_CLASSES.contains(&name))
-            .then(|| Ok(settings.default_fleet.clone())),
-    }
+) -> Option<Result<Target, Problem>> {
+    let is_ours = match class.map(|class| &class.spec) {
+        Some(GatewayObjectSpec::GatewayClass(spec)) => spec.controller_name == settings.gateway_controller,
+        _ => settings.builtin_classes && BUILTIN_GATEWAY_CLASSES.contains(&name),
+    };
+    let named = class.and_then(|class| parameters(settings, class));
+    let named = named.filter(|target| !(settings.opens_ports && matches!(target, Ok(Target::Template(_)))));
+    is_ours.then(|| named.unwrap_or_else(|| Ok(Target::Fleet(settings.default_fleet.clone()))))
 }
 
-/// As [`select`], but the fleet must also be usable.
-pub(crate) fn resolve(view: &dyn GatewayClassView, name: &str) -> Option<Result<FleetName, Problem>> {
+/// Returns why a template cannot be that of a class.
+pub(crate) fn template_problem(template: &FleetTemplate) -> Option<Problem> {
+    let message = || format!("ProxyFleetTemplate {} has no spec.pod; install it with the chart", template.metadata.key);
+    template.spec.pod.is_none().then(|| invalid_parameters(message()))
+}
+
+/// As [`select`], but the target must also be usable.
+pub(crate) fn resolve(view: &dyn GatewayClassView, name: &str) -> Option<Result<Target, Problem>> {
     let selected = select(view.controller_settings(), name, view.gateway_class(name))?;
-    Some(selected.and_then(|fleet| {
-        let message = || format!("ProxyFleet {fleet} does not exist or is rejected; create it or see its Events");
-        let usable = view.gateway_fleet(&fleet).map(|_| fleet.clone());
-        usable.ok_or_else(|| Problem::new("InvalidParameters", "spec.parametersRef", message()))
+    Some(selected.and_then(|target| {
+        let problem = match &target {
+            Target::Fleet(fleet) => view.gateway_fleet(fleet).is_none().then(|| {
+                invalid_parameters(format!(
+                    "ProxyFleet {fleet} does not exist or is rejected; create it or see its Events"
+                ))
+            }),
+            Target::Template(key) => match view.fleet_template(key) {
+                Some(template) => template_problem(template),
+                None => Some(invalid_parameters(format!("ProxyFleetTemplate {key} does not exist; create it"))),
+            },
+        };
+        problem.map_or(Ok(target), Err)
     }))
 }
 
@@ -111,19 +155,47 @@ pub(crate) fn unknown_field(view: &dyn GatewayClassView, name: &str) -> Option<P
     Some(Problem { reason: "InvalidParameters", ..Problem::unknown_field(field) })
 }
 
+/// A template has no status, so its invalid settings are reported on the class.
+fn template_findings(template: &FleetTemplate) -> Vec<Finding> {
+    let settings = template.bad_settings.iter().map(|bad| {
+        let effect = if bad.guards { "every route of the class returns 503" } else { "the setting is ignored" };
+        format!("{}: {}; {effect}", bad.field, bad.why)
+    });
+    let networks = template.spec.limits.iter().flat_map(|limits| &limits.addresses);
+    let networks = networks.filter_map(|text| text.parse::<config::Network>().err());
+    let all = settings.chain(networks.map(|why| format!("spec.limits.addresses: {why}; it allows no address")));
+    let problem = |why| invalid_parameters(format!("ProxyFleetTemplate {}: {why}", template.metadata.key));
+    all.map(|why| problem(why).finding(reasons::SETTING_INVALID)).collect()
+}
+
 /// Returns the status of a GatewayClass of this controller.
 pub(crate) fn draft(view: &dyn GatewayClassView, name: &str) -> Option<Arc<Draft>> {
-    let generation = view.gateway_class(name)?.metadata.generation;
-    let fleet = resolve(view, name)?;
+    let class = view.gateway_class(name)?;
+    let target = resolve(view, name)?;
     let unknown = unknown_field(view, name);
-    let problem = unknown.as_ref().or(fleet.as_ref().err());
+    let problem = unknown.as_ref().or(target.as_ref().err());
+    let mut findings: Vec<_> = problem.iter().map(|problem| problem.finding(reasons::REJECTED)).collect();
+    let (mut fleets, mut supported_features) = (Vec::new(), &**SHARED_FEATURES);
+    match (&target, parameters(view.controller_settings(), class)) {
+        (Ok(Target::Template(key)), _) => {
+            findings.extend(view.fleet_template(key).into_iter().flat_map(template_findings));
+            supported_features = SUPPORTED_FEATURES;
+        }
+        (Ok(Target::Fleet(fleet)), named) => {
+            let message = format!("ignored: without a cluster, all Gateways share fleet {fleet} and its settings");
+            let is_template = matches!(named, Some(Ok(Target::Template(_))));
+            findings.extend(is_template.then(|| Finding::note(reasons::FIELD_IGNORED, "spec.parametersRef", message)));
+            fleets.push(fleet.clone());
+        }
+        (Err(_), _) => {}
+    }
     let parts = DraftParts {
-        generation,
-        findings: problem.iter().map(|problem| problem.finding(reasons::REJECTED)).collect(),
+        generation: class.metadata.generation,
+        findings,
         conditions: vec![condition("Accepted", problem)],
         is_refused: problem.is_some(),
-        fleets: fleet.iter().cloned().collect(),
-        status: GatewayStatus::Class { supported_features: SUPPORTED_FEATURES },
+        fleets,
+        status: GatewayStatus::Class { supported_features },
     };
     Some(parts.finish())
 }

@@ -1,9 +1,16 @@
 //! A fleet offers ports to Gateways, and imposes its access control and caps on their routes.
 
+use config::{ListenerName, Transport};
+
 use crate::cluster::FleetSettings;
 use crate::model::{Finding, reasons};
 use crate::objects::{ExtraPort, FleetProtocol, Tenancy};
 use crate::references::policy::Policy;
+
+/// The TCP port on which the agent serves metrics, in the same pod as the proxy.
+const AGENT_PORT: u16 = 9446;
+/// The container port that stands for [`AGENT_PORT`] in a Gateway's own fleet.
+const AGENT_PORT_SUBSTITUTE: u16 = 65446;
 
 /// The settings of a fleet that apply to the Gateway API.
 #[derive(Debug, PartialEq, Eq)]
@@ -29,12 +36,36 @@ pub(crate) struct Port {
     pub(crate) protocol: FleetProtocol,
 }
 
+impl Port {
+    /// Returns the name of the proxy's listener, which identifies the port within a fleet.
+    pub(crate) fn listener(self) -> ListenerName {
+        ListenerName { transport: self.protocol.transport(), port: self.container }
+    }
+}
+
+/// A listener's request to open a port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PortRequest {
+    pub(crate) port: Port,
+    /// Whether another listener of the same object asks for the port with an incompatible protocol.
+    pub(crate) is_ambiguous: bool,
+}
+
+/// Whether a fleet opens the ports that listeners ask for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Opening {
+    Never,
+    /// See [`crate::Settings::opens_ports`].
+    Locally,
+    /// In the Service of a Gateway's own fleet.
+    InService,
+}
+
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct FleetPorts {
-    /// The HTTP port, the HTTPS port, and then the extra ports.
+    /// The HTTP port, the HTTPS port, and then the extra ports. Empty for a Gateway's own fleet.
     pub(crate) offered: Vec<Port>,
-    /// See [`crate::Settings::opens_ports`].
-    opens_ports: bool,
+    opening: Opening,
     /// Reports the extra ports that are ignored.
     pub(crate) findings: Vec<Finding>,
 }
@@ -48,7 +79,8 @@ impl FleetPorts {
         let mut findings = Vec::new();
         for (at, ExtraPort { port: public, container_port, protocol }) in extra.iter().cloned().enumerate() {
             let container = container_port.unwrap_or(public);
-            let is_taken = offered.iter().any(|other| other.public == public || other.container == container);
+            let mut others = offered.iter().filter(|other| other.protocol.transport() == protocol.transport());
+            let is_taken = others.any(|other| other.public == public || other.container == container);
             if is_taken || public == 0 || container == 0 {
                 let message = format!(
                     "port {public} (container port {container}) is 0 or already in use, so it is ignored; use another"
@@ -58,22 +90,47 @@ impl FleetPorts {
                 offered.push(Port { public, container, protocol });
             }
         }
-        FleetPorts { offered, opens_ports, findings }
+        FleetPorts { offered, opening: if opens_ports { Opening::Locally } else { Opening::Never }, findings }
     }
 
-    /// Returns the declared port that a listener means by `port`.
-    pub(crate) fn find(&self, port: u16) -> Option<Port> {
-        let local = || match port {
-            80 => self.offered.first(),
-            443 => self.offered.get(1),
-            _ => self.offered.iter().find(|offered| offered.container == port),
+    /// Returns the ports of a Gateway's own fleet, which has only those that listeners ask for.
+    pub(crate) fn on_request() -> FleetPorts {
+        FleetPorts { offered: Vec::new(), opening: Opening::InService, findings: Vec::new() }
+    }
+
+    /// Returns the HTTPS port that also serves Ingresses.
+    pub(crate) fn ingress_https(&self) -> Option<Port> {
+        self.offered.get(1).copied()
+    }
+
+    /// Returns the offered port that a listener means by `port`.
+    pub(crate) fn find(&self, transport: Transport, port: u16) -> Option<Port> {
+        let offered = || self.offered.iter().filter(|offered| offered.protocol.transport() == transport);
+        let local = || match (transport, port) {
+            (Transport::Tcp, 80) => self.offered.first(),
+            (Transport::Tcp, 443) => self.offered.get(1),
+            _ => offered().find(|offered| offered.container == port),
         };
-        let public = self.offered.iter().find(|offered| offered.public == port);
-        public.or_else(|| local().filter(|_| self.opens_ports)).copied()
+        let public = offered().find(|offered| offered.public == port);
+        public.or_else(|| local().filter(|_| self.opening == Opening::Locally)).copied()
     }
 
-    /// Returns whether `port` is opened when a listener asks for it.
-    pub(crate) fn opens(&self, port: u16) -> bool {
-        self.opens_ports && port != 0 && self.find(port).is_none()
+    /// Returns the port that is opened when a listener asks for one that is not offered. The error says why none is.
+    pub(crate) fn open(&self, protocol: FleetProtocol, public: u16) -> Result<Port, String> {
+        let container = match (self.opening, protocol.transport(), public) {
+            (Opening::Never, ..) => {
+                let offered = self.offered.iter().map(|port| format!("{} {}", port.protocol.as_str(), port.public));
+                return Err(format!(
+                    "the fleet does not offer port {public} (available: {}); its owner can add it to extraPorts",
+                    offered.collect::<Vec<_>>().join(", ")
+                ));
+            }
+            (.., 0) | (Opening::InService, Transport::Tcp, AGENT_PORT_SUBSTITUTE) => {
+                return Err(format!("port {public} is reserved; use another"));
+            }
+            (Opening::InService, Transport::Tcp, AGENT_PORT) => AGENT_PORT_SUBSTITUTE,
+            _ => public,
+        };
+        Ok(Port { public, container, protocol })
     }
 }

@@ -1,11 +1,11 @@
 //! The listeners that share a hostname and port become one host resource.
 
 use config::limits::CERTIFICATES_MAX;
-use config::{Body, Envelope, HostBody, HostTls, Resource, UnknownName};
+use config::{Body, Envelope, HostBody, HostTls, ListenerName, Resource, UnknownName};
 
 use crate::collections::SmallMap;
 use crate::model::{HostKey, SharedResources};
-use crate::tenancy::port_claims::PortClaims;
+use crate::tenancy::port_claims::{ListenerMode, PortClaims};
 use crate::tenancy::port_owner::{Decision, PortOwner};
 
 /// The host resources of one hostname, one per port that listeners own.
@@ -18,8 +18,8 @@ pub(crate) struct ListenerHosts {
 /// Builds the hosts of `key`. Returns `None` if listeners own it on no port.
 pub(crate) fn build(
     key: &HostKey,
-    claims: &SmallMap<u16, PortClaims>,
-    owners: &SmallMap<u16, PortOwner>,
+    claims: &SmallMap<ListenerName, PortClaims>,
+    owners: &SmallMap<ListenerName, PortOwner>,
 ) -> Option<ListenerHosts> {
     let mut hosts = ListenerHosts::default();
     for (port, owner) in owners.iter().filter(|(_, owner)| owner.is_listener()) {
@@ -44,8 +44,15 @@ pub(crate) fn build(
         certificates.iter().for_each(|name| hosts.shared.certificate(name.clone()));
         client_auth.iter().for_each(|(_, ca_bundle)| hosts.shared.file(ca_bundle));
         let client_auth = client_auth.map(|(auth, _)| auth.clone());
-        let tls = HostTls::Terminate { certificates, fallback: UnknownName::Refuse, client_auth };
-        let tls = claims.listeners.values().any(|listener| listener.is_https).then_some(tls);
+        let first = claims.listeners.iter().find(|((claim, _), _)| *claim == owner.claim);
+        let tls = first.and_then(|(_, listener)| match listener.mode {
+            ListenerMode::Https => {
+                Some(HostTls::Terminate { certificates, fallback: UnknownName::Refuse, client_auth })
+            }
+            ListenerMode::TlsTerminate => Some(HostTls::Stream { terminate: Some(certificates) }),
+            ListenerMode::TlsPassthrough => Some(HostTls::Stream { terminate: None }),
+            ListenerMode::Http | ListenerMode::Tcp | ListenerMode::Udp => None,
+        });
         let body = HostBody { owner: owner.claim.namespace().to_owned(), tls, gateway_listener: true };
         hosts.resources.push(Envelope::with_body(key.resource_id(*port), origin, None, &Body::Host(body)));
     }

@@ -1,6 +1,6 @@
 //! Gateway API objects are translated in these steps. This input never imports `ingress`.
 //!
-//! 1. [`class`] finds the [`fleet`] of a Gateway.
+//! 1. [`class`] finds the [`fleet`] of a Gateway; [`placement`] and [`infrastructure`] describe one of its own.
 //! 2. [`parent`] reads the listeners of a Gateway or ListenerSet.
 //! 3. [`route`] attaches a route to the listeners that admit it.
 //! 4. [`parent::resolve`] and [`backend_tls`] read certificates and CAs, as far as a [`grant`] allows.
@@ -13,7 +13,9 @@ pub(crate) mod class;
 pub(crate) mod fleet;
 pub(crate) mod grant;
 pub(crate) mod host;
+pub(crate) mod infrastructure;
 pub(crate) mod parent;
+pub(crate) mod placement;
 mod problem;
 pub(crate) mod route;
 mod selector;

@@ -94,6 +94,10 @@ pub(crate) fn fleet_of(settings: &Settings, class: &IngressClass) -> Result<Flee
             "the parameters of IngressClass {} do not reference a ProxyFleet of {FLEET_GROUP} with scope Namespace",
             class.metadata.name()
         )),
+        // The fleet of a Gateway has `_` in its name.
+        Some(p) if p.name.contains('_') => {
+            Err(format!("the parameters of IngressClass {} have an invalid name", class.metadata.name()))
+        }
         Some(p) => Ok(FleetName::new(&p.namespace, &p.name)),
     }
 }

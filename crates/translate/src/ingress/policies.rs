@@ -3,7 +3,6 @@
 use config::{ExternalAuth, ObjectRef, PolicyBody, Satisfy};
 
 use super::annotations::{Access, External};
-use crate::cluster::FleetName;
 use crate::model::SharedResources;
 use crate::objects::IngressSettings;
 use crate::references::policy::Policy;
@@ -28,19 +27,17 @@ impl FleetPolicies {
         self.auth.as_ref()
     }
 
-    pub(crate) fn new(fleet: &FleetName, settings: &IngressSettings, auth: Option<&External>) -> FleetPolicies {
-        let (namespace, name) = (fleet.namespace.to_string(), fleet.name.to_string());
-        let origin = ObjectRef { kind: "ProxyFleet".to_owned(), namespace, name };
+    pub(crate) fn new(origin: &ObjectRef, settings: &IngressSettings, auth: Option<&External>) -> FleetPolicies {
         let make = |variant, body, shared| {
-            let made = Policy::new(&origin, variant, body, shared);
-            made.unwrap_or_else(|why| Some(Policy::disabled(&origin, variant, &why)))
+            let made = Policy::new(origin, variant, body, shared);
+            made.unwrap_or_else(|why| Some(Policy::disabled(origin, variant, &why)))
         };
         let lists = |variant, deny: &[_], allow: &[_]| {
             let (deny, allow) = (deny.to_vec(), (!allow.is_empty()).then(|| allow.to_vec()));
             make(variant, PolicyBody { deny, allow, ..PolicyBody::default() }, SharedResources::default())
         };
         let mut shared = SharedResources::default();
-        let external = auth.map(|auth| external(&mut shared, &fleet.namespace, auth, false));
+        let external = auth.map(|auth| external(&mut shared, &origin.namespace, auth, false));
         let auth = make("fleet-auth", PolicyBody { external, ..PolicyBody::default() }, shared);
         FleetPolicies {
             blocked: lists("fleet-blocked", &settings.blocked_sources, &[]),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::annotations::{self, Annotations, AuthService, External, Rejection};
 use super::policies::FleetPolicies;
-use crate::cluster::{FleetName, FleetSettings, Settings};
-use crate::objects::{BadSetting, IngressSettings, NamespacedName, ProxyFleet, StringMap};
+use crate::cluster::{FleetName, FleetSettings};
+use crate::objects::{BadSetting, IngressSettings, NamespacedName, ObjectId, StringMap};
 use crate::references::ReferenceView;
 
 /// Read access to fleets.
@@ -38,16 +38,14 @@ pub(crate) struct Rules {
 }
 
 impl Rules {
-    /// Compiles the settings. `public` is the default for `publicPorts`.
+    /// Compiles the settings of `origin`, a ProxyFleet or a template. `public` is the default for `publicPorts`.
     pub(crate) fn new(
-        global: &Settings,
-        name: &FleetName,
-        object: Option<&ProxyFleet>,
+        origin: &ObjectId,
+        settings: IngressSettings,
+        bad: &[BadSetting],
         public: FleetSettings,
     ) -> Rules {
-        let mut settings = object.map(|object| (*object.spec.ingress).clone()).unwrap_or_default();
-        settings.tenancy.cross_namespace_paths |= global.cross_namespace_paths && *name == global.default_fleet;
-        let mut bad = object.map(|object| object.bad_settings.to_vec()).unwrap_or_default();
+        let (kind, name, mut bad) = (origin.kind(), origin.key(), bad.to_vec());
         let global_auth = settings.global_auth.as_ref().map(External::global).transpose().unwrap_or_else(|why| {
             bad.insert(0, BadSetting { field: "spec.ingress.globalAuth".to_owned(), why, guards: true });
             None
@@ -55,7 +53,7 @@ impl Rules {
         let closed = bad.iter().find(|setting| setting.guards).map(|setting| Rejection {
             annotation: String::new(),
             why: format!(
-                "access control setting {} of ProxyFleet {name} is invalid; contact the fleet owner",
+                "access control setting {} of {kind} {name} is invalid; contact the fleet owner",
                 setting.field
             ),
         });
@@ -69,7 +67,7 @@ impl Rules {
             http_port: settings.public_ports.http.unwrap_or(public.http_port),
             https_port: settings.public_ports.https.unwrap_or(public.https_port),
             default_backend,
-            policies: FleetPolicies::new(name, &settings, global_auth.as_ref()),
+            policies: FleetPolicies::new(&origin.reference(), &settings, global_auth.as_ref()),
             global_auth: global_auth.as_ref().and_then(External::service),
             bad,
             closed,

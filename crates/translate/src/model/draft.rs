@@ -1,11 +1,12 @@
 //! A draft is the status of an object before any proxy has acknowledged it.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use config::{Domain, ResourceId};
 use gateway_types::ParentReference;
 
-use super::Finding;
+use super::{Finding, Infrastructure};
 use crate::cluster::FleetName;
 use crate::objects::NamespacedName;
 
@@ -91,6 +92,8 @@ pub enum GatewayStatus {
         attached_listener_sets: u32,
         /// Those addresses of the fleet that `spec.addresses` asks for. If empty, it has all of them.
         addresses: Vec<String>,
+        /// What to create for its own fleet. `None` if it shares a fleet or is refused.
+        infrastructure: Option<Arc<Infrastructure>>,
     },
     /// A ListenerSet.
     ListenerSet {

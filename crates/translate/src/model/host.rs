@@ -78,8 +78,8 @@ impl HostKey {
         if self.domain.is_wildcard() { 2 * labels + u16::from(text.starts_with("*.")) } else { u16::MAX }
     }
 
-    pub(crate) fn resource_id(&self, port: u16) -> ResourceId {
-        let name = HostName { listener: ListenerName::tcp(port), domain: self.domain.clone() };
+    pub(crate) fn resource_id(&self, listener: ListenerName) -> ResourceId {
+        let name = HostName { listener, domain: self.domain.clone() };
         ResourceId { kind: Kind::Host, name: name.to_name() }
     }
 
@@ -104,16 +104,16 @@ impl HostPorts {
         HostPorts { http: Some(fleet.http_port), https: Some(fleet.https_port) }
     }
 
-    pub(crate) fn has(self, port: u16) -> bool {
-        [self.http, self.https].contains(&Some(port))
+    pub(crate) fn has(self, port: ListenerName) -> bool {
+        self.http.into_iter().chain(self.https).any(|own| ListenerName::tcp(own) == port)
     }
 
     pub(crate) fn is_empty(self) -> bool {
         self.http.or(self.https).is_none()
     }
 
-    pub(crate) fn without(self, port: u16) -> HostPorts {
-        let [http, https] = [self.http, self.https].map(|own| own.filter(|own| *own != port));
+    pub(crate) fn without(self, port: ListenerName) -> HostPorts {
+        let [http, https] = [self.http, self.https].map(|own| own.filter(|own| ListenerName::tcp(*own) != port));
         HostPorts { http, https }
     }
 
@@ -127,7 +127,7 @@ impl HostPorts {
 
     /// Returns the IDs of a host's resources.
     pub(crate) fn ids(self, key: &HostKey) -> Vec<ResourceId> {
-        self.http.into_iter().chain(self.https).map(|port| key.resource_id(port)).collect()
+        self.http.into_iter().chain(self.https).map(|port| key.resource_id(ListenerName::tcp(port))).collect()
     }
 
     /// Returns the resources of a host. `tls` applies to the HTTPS port.
@@ -135,7 +135,7 @@ impl HostPorts {
         let ports = self.http.map(|port| (port, None)).into_iter().chain(self.https.map(|port| (port, Some(tls))));
         let resource = |(port, tls)| {
             let body = HostBody { owner: owner.to_owned(), tls, gateway_listener: false };
-            Envelope::with_body(key.resource_id(port), origin.to_vec(), None, &Body::Host(body))
+            Envelope::with_body(key.resource_id(ListenerName::tcp(port)), origin.to_vec(), None, &Body::Host(body))
         };
         ports.map(resource).collect()
     }

@@ -3,6 +3,7 @@
 mod draft;
 mod finding;
 mod host;
+mod infrastructure;
 mod shared;
 mod translation;
 
@@ -10,5 +11,6 @@ pub use draft::{Condition, Draft, GatewayDraft, GatewayStatus, ListenerDraft, Pa
 pub(crate) use finding::shorten;
 pub use finding::{Finding, Severity, reasons};
 pub(crate) use host::{Claimant, HostClaim, HostKey, HostPorts};
+pub use infrastructure::{GatewayPort, GatewayService, Infrastructure};
 pub(crate) use shared::{SecretFile, SharedResources};
 pub use translation::{BackendRef, Delta, FleetConfig, FleetDelta, Members, Translation};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use config::{MemberSetName, Resource, ResourceId, SecretDigest};
+use config::{MemberSetName, Resource, ResourceId, SecretDigest, Transport};
 
 use super::Draft;
 use crate::cluster::FleetName;
@@ -43,17 +43,20 @@ pub struct BackendRef {
     pub service: String,
     /// The Service's port.
     pub port: u16,
+    /// The protocol of the port. A Service may have one number for both.
+    pub transport: Transport,
 }
 
 impl BackendRef {
-    pub(crate) fn new(service: &NamespacedName, port: u16) -> BackendRef {
-        BackendRef { namespace: service.namespace.to_string(), service: service.name.to_string(), port }
+    pub(crate) fn new(service: &NamespacedName, transport: Transport, port: u16) -> BackendRef {
+        BackendRef { namespace: service.namespace.to_string(), service: service.name.to_string(), port, transport }
     }
 }
 
 impl std::fmt::Display for BackendRef {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}/{}:{}", self.namespace, self.service, self.port)
+        let suffix = if self.transport == Transport::Udp { "/UDP" } else { "" };
+        write!(f, "{}/{}:{}{suffix}", self.namespace, self.service, self.port)
     }
 }
 

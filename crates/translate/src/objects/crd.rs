@@ -1,14 +1,19 @@
-//! The ProxyFleet CustomResourceDefinition is generated from the Rust types.
+//! The CustomResourceDefinitions are generated from the Rust types.
 
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
+use super::FleetTemplateSpec;
 use super::proxy_fleet::{GROUP, ProxyFleetSpec, ProxyFleetStatus, VERSION};
 
 /// The description in `kubectl explain proxyfleet`.
 const DESCRIPTION: &str = "ProxyFleet declares a set of proxy pods that share one configuration. It serves no routes \
                            until an IngressClass or GatewayClass references it in its parameters.";
+
+/// The description in `kubectl explain proxyfleettemplate`.
+const TEMPLATE_DESCRIPTION: &str = "ProxyFleetTemplate gives each Gateway of a GatewayClass its own proxies. It has no \
+                                    effect until a GatewayClass or a Gateway references it in its parameters.";
 
 /// The columns of `kubectl get proxyfleets`: name, type, path.
 const COLUMNS: [(&str, &str, &str); 7] = [
@@ -23,39 +28,50 @@ const COLUMNS: [(&str, &str, &str); 7] = [
 
 /// Returns the CustomResourceDefinition of ProxyFleet.
 pub fn fleet_definition() -> Value {
-    let (spec, status) = (schema::<ProxyFleetSpec>(), schema::<ProxyFleetStatus>());
+    let mut definition = definition("ProxyFleet", "pf", DESCRIPTION, schema::<ProxyFleetSpec>());
+    let version = &mut definition["spec"]["versions"][0];
+    version["subresources"] = json!({ "status": {} });
     let columns = COLUMNS.map(|(name, kind, path)| json!({ "name": name, "type": kind, "jsonPath": path }));
+    version["additionalPrinterColumns"] = json!(columns);
+    version["schema"]["openAPIV3Schema"]["properties"]["status"] = schema::<ProxyFleetStatus>();
+    definition
+}
+
+/// Returns the CustomResourceDefinition of ProxyFleetTemplate.
+pub fn fleet_template_definition() -> Value {
+    definition("ProxyFleetTemplate", "pft", TEMPLATE_DESCRIPTION, schema::<FleetTemplateSpec>())
+}
+
+fn definition(kind: &str, short_name: &str, description: &str, spec: Value) -> Value {
+    let singular = kind.to_ascii_lowercase();
     json!({
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
-        "metadata": { "name": format!("proxyfleets.{GROUP}") },
+        "metadata": { "name": format!("{singular}s.{GROUP}") },
         "spec": {
             "group": GROUP,
             "scope": "Namespaced",
             "names": {
-                "kind": "ProxyFleet",
-                "listKind": "ProxyFleetList",
-                "plural": "proxyfleets",
-                "singular": "proxyfleet",
-                "shortNames": ["pf"],
+                "kind": kind,
+                "listKind": format!("{kind}List"),
+                "plural": format!("{singular}s"),
+                "singular": singular,
+                "shortNames": [short_name],
                 "categories": ["scalws"],
             },
             "versions": [{
                 "name": VERSION,
                 "served": true,
                 "storage": true,
-                "subresources": { "status": {} },
-                "additionalPrinterColumns": columns,
                 "schema": { "openAPIV3Schema": {
                     "type": "object",
-                    "description": DESCRIPTION,
+                    "description": description,
                     "required": ["spec"],
                     "properties": {
                         "apiVersion": { "type": "string" },
                         "kind": { "type": "string" },
                         "metadata": { "type": "object" },
                         "spec": spec,
-                        "status": status,
                     },
                 } },
             }],
@@ -120,7 +136,7 @@ mod tests {
                 out.push(format!("{at}: {field}"));
             }
         }
-        if !fields.get("type").is_some_and(Value::is_string) {
+        if !fields.get("type").is_some_and(Value::is_string) && !fields.contains_key("x-kubernetes-int-or-string") {
             out.push(format!("{at}: no type"));
         }
         if !fields.contains_key("description")
@@ -146,6 +162,7 @@ mod tests {
         let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
         let mut found = Vec::new();
         faults(schema, "", &mut found);
+        faults(&fleet_template_definition()["spec"]["versions"][0]["schema"]["openAPIV3Schema"], "", &mut found);
         assert!(found.is_empty(), "{found:#?}\n{schema:#}");
         let spec = &schema["properties"]["spec"];
         assert_eq!(spec["required"], json!(["workload"]));

@@ -10,7 +10,9 @@ use zeroize::Zeroize;
 
 use super::gateway::RawObject;
 use super::validate::{self, Fault};
-use super::{GatewayObjectSpec, NamespacedName, Object, ObjectMeta, ProxyFleet, Secret, SecretBytes};
+use super::{
+    BadSetting, FleetTemplate, GatewayObjectSpec, NamespacedName, Object, ObjectMeta, ProxyFleet, Secret, SecretBytes,
+};
 
 /// An error from [`Object::from_value`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,7 +42,7 @@ pub enum DecodeError {
 /// A supported kind, its API versions (preferred first), and whether it is namespaced.
 type KnownKind = (&'static str, &'static [&'static str], bool);
 
-const KINDS: [KnownKind; 18] = [
+const KINDS: [KnownKind; 19] = [
     ("Ingress", &["networking.k8s.io/v1"], true),
     ("IngressClass", &["networking.k8s.io/v1"], false),
     ("Service", &["v1"], true),
@@ -49,6 +51,7 @@ const KINDS: [KnownKind; 18] = [
     ("ConfigMap", &["v1"], true),
     ("Namespace", &["v1"], false),
     ("ProxyFleet", &["scalws.io/v1alpha1"], true),
+    ("ProxyFleetTemplate", &["scalws.io/v1alpha1"], true),
     ("GatewayClass", GATEWAY_VERSIONS, false),
     ("Gateway", GATEWAY_VERSIONS, true),
     ("ListenerSet", GATEWAY_VERSIONS, true),
@@ -123,7 +126,14 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
         "Secret" => secret(value).map(Object::Secret),
         "ConfigMap" => typed(value).map(Object::ConfigMap),
         "Namespace" => typed(value).map(Object::Namespace),
-        "ProxyFleet" => proxy_fleet(value).map(Object::ProxyFleet),
+        "ProxyFleet" => {
+            let bad_settings = bad_settings(&mut value);
+            typed(value).map(|fleet| Object::ProxyFleet(ProxyFleet { bad_settings, ..fleet }))
+        }
+        "ProxyFleetTemplate" => {
+            let bad_settings = bad_settings(&mut value);
+            typed(value).map(|template| Object::FleetTemplate(FleetTemplate { bad_settings, ..template }))
+        }
         "GatewayClass" => gateway(value, GatewayObjectSpec::GatewayClass),
         "Gateway" => gateway(value, GatewayObjectSpec::Gateway),
         "ListenerSet" => gateway(value, GatewayObjectSpec::ListenerSet),
@@ -142,7 +152,8 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
         Object::Service(o) => validate::service(o),
         Object::EndpointSlice(o) => validate::endpoint_slice(o),
         Object::ProxyFleet(o) => validate::proxy_fleet(o),
-        Object::Secret(_) | Object::ConfigMap(_) | Object::Namespace(_) | Object::Gateway(_) => Ok(()),
+        Object::Secret(_) | Object::ConfigMap(_) | Object::Namespace(_) => Ok(()),
+        Object::FleetTemplate(_) | Object::Gateway(_) => Ok(()),
     }
     .map_err(|f| fail(&object, f))?;
     Ok(decoded)
@@ -179,10 +190,10 @@ fn typed<T: DeserializeOwned>(value: Value) -> Result<T, Fault> {
 }
 
 /// Tolerates invalid settings, because failing would remove the fleet or keep an older, more permissive version.
-fn proxy_fleet(mut value: Value) -> Result<ProxyFleet, Fault> {
+fn bad_settings(value: &mut Value) -> Box<[BadSetting]> {
     let mut bad = value.pointer_mut("/spec/ingress").map(super::remove_bad_settings).unwrap_or_default();
     bad.extend(super::settings_check::misplaced_settings(&value["spec"]));
-    Ok(ProxyFleet { bad_settings: bad.into(), ..typed(value)? })
+    bad.into()
 }
 
 fn gateway<S: DeserializeOwned>(value: Value, wrap: fn(S) -> GatewayObjectSpec) -> Result<Object, Fault> {

@@ -2,7 +2,7 @@
 
 use gateway_types::{
     BackendTlsPolicySpec, GatewayClassSpec, GatewaySpec, GrpcRouteSpec, HttpRouteSpec, ListenerSetSpec,
-    ParentReference, ReferenceGrantSpec, StreamRouteSpec,
+    ParentReference, ReferenceGrantSpec, StreamRouteSpec, StreamRule, TlsRouteSpec,
 };
 use serde::{Deserialize, Deserializer};
 use serde_ignored::Path;
@@ -35,7 +35,7 @@ pub enum GatewayObjectSpec {
     /// The spec of a GRPCRoute.
     GrpcRoute(GrpcRouteSpec),
     /// The spec of a TLSRoute.
-    TlsRoute(StreamRouteSpec),
+    TlsRoute(TlsRouteSpec),
     /// The spec of a TCPRoute.
     TcpRoute(StreamRouteSpec),
     /// The spec of a UDPRoute.
@@ -68,9 +68,27 @@ impl GatewayObject {
         match &self.spec {
             GatewayObjectSpec::HttpRoute(spec) => Some(&spec.parent_refs),
             GatewayObjectSpec::GrpcRoute(spec) => Some(&spec.parent_refs),
-            GatewayObjectSpec::TlsRoute(spec)
-            | GatewayObjectSpec::TcpRoute(spec)
-            | GatewayObjectSpec::UdpRoute(spec) => Some(&spec.parent_refs),
+            GatewayObjectSpec::TlsRoute(spec) => Some(&spec.parent_refs),
+            GatewayObjectSpec::TcpRoute(spec) | GatewayObjectSpec::UdpRoute(spec) => Some(&spec.parent_refs),
+            _ => None,
+        }
+    }
+
+    /// Returns the `hostnames` of a route, and `None` for kinds without that field.
+    pub fn hostnames(&self) -> Option<&[String]> {
+        match &self.spec {
+            GatewayObjectSpec::HttpRoute(spec) => Some(&spec.hostnames),
+            GatewayObjectSpec::GrpcRoute(spec) => Some(&spec.hostnames),
+            GatewayObjectSpec::TlsRoute(spec) => Some(&spec.hostnames),
+            _ => None,
+        }
+    }
+
+    /// Returns the rules of a TLSRoute, TCPRoute or UDPRoute, and `None` for other kinds.
+    pub fn stream_rules(&self) -> Option<&[StreamRule]> {
+        match &self.spec {
+            GatewayObjectSpec::TlsRoute(spec) => Some(&spec.rules),
+            GatewayObjectSpec::TcpRoute(spec) | GatewayObjectSpec::UdpRoute(spec) => Some(&spec.rules),
             _ => None,
         }
     }

@@ -143,6 +143,12 @@ pub struct ClientSettings {
     /// How long a client may accept nothing of a response, in seconds.
     #[schemars(range(min = 1, max = 86_400))]
     pub send_timeout: u32,
+    /// How long a TCP or TLS stream may carry no data, in seconds.
+    #[schemars(range(min = 1, max = 86_400))]
+    pub stream_idle_timeout: u32,
+    /// How long a UDP flow may carry no datagram, in seconds.
+    #[schemars(range(min = 1, max = 86_400))]
+    pub udp_idle_timeout: u32,
     /// The maximum size of the request line and all headers, in bytes (`large-client-header-buffers`).
     #[schemars(range(min = 1024, max = 524_288))]
     pub max_header_bytes: u32,
@@ -155,6 +161,8 @@ impl Default for ClientSettings {
             header_timeout: 60,
             body_timeout: 60,
             send_timeout: 60,
+            stream_idle_timeout: 3_600,
+            udp_idle_timeout: 60,
             max_header_bytes: 64 << 10,
         }
     }

@@ -2,6 +2,7 @@
 
 mod crd;
 mod decode;
+mod fleet_template;
 mod gateway;
 mod ingress;
 mod ingress_settings;
@@ -20,8 +21,12 @@ use std::sync::Arc;
 
 use config::ObjectRef;
 
-pub use crd::{fleet_definition, settings_schema};
+pub use crd::{fleet_definition, fleet_template_definition, settings_schema};
 pub use decode::DecodeError;
+pub use fleet_template::{
+    FleetTemplate, FleetTemplateSpec, Quantities, Resources, ServiceSettings, ServiceType, TemplateLimits,
+    TrafficPolicy,
+};
 pub use gateway::{GatewayObject, GatewayObjectSpec};
 pub use ingress::{
     Backend, ClassParameters, HttpPath, HttpRule, Ingress, IngressClass, IngressClassSpec, IngressSpec, IngressTls,
@@ -64,6 +69,8 @@ pub enum Object {
     Namespace(Namespace),
     /// `scalws.io/v1alpha1` ProxyFleet.
     ProxyFleet(ProxyFleet),
+    /// `scalws.io/v1alpha1` ProxyFleetTemplate.
+    FleetTemplate(FleetTemplate),
     /// Any kind of `gateway.networking.k8s.io`.
     Gateway(GatewayObject),
 }
@@ -89,6 +96,7 @@ impl Object {
             Object::ConfigMap(_) => "ConfigMap",
             Object::Namespace(_) => "Namespace",
             Object::ProxyFleet(_) => "ProxyFleet",
+            Object::FleetTemplate(_) => "ProxyFleetTemplate",
             Object::Gateway(o) => o.kind(),
         }
     }
@@ -104,6 +112,7 @@ impl Object {
             Object::ConfigMap(o) => &o.metadata,
             Object::Namespace(o) => &o.metadata,
             Object::ProxyFleet(o) => &o.metadata,
+            Object::FleetTemplate(o) => &o.metadata,
             Object::Gateway(o) => &o.metadata,
         }
     }

@@ -1,5 +1,6 @@
 //! Defines the ProxyFleet resource (`scalws.io/v1alpha1`), from which the CRD schema is generated.
 
+use config::Transport;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -46,9 +47,13 @@ pub struct ProxyFleetSpec {
         ]),
     )]
     pub listeners: Option<Vec<FleetListener>>,
-    /// More ports for the listeners of Gateways. Ingresses are not served on them.
+    /// More ports for the listeners of Gateways. Ingresses are not served on them. A UDP port may have the number of
+    /// a port with another protocol.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["port"]))]
+    #[schemars(
+        length(max = 64),
+        extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["port", "protocol"]),
+    )]
     pub extra_ports: Vec<ExtraPort>,
     /// The Service that exposes the proxies, in the namespace of the ProxyFleet. Its addresses are published in the
     /// status of the fleet's Ingresses.
@@ -130,6 +135,7 @@ pub struct FleetListener {
     #[schemars(range(min = 1, max = 65535), extend("format" = "int32"))]
     pub port: u16,
     /// The protocol.
+    #[schemars(extend("enum" = ["HTTP", "HTTPS"]))]
     pub protocol: FleetProtocol,
 }
 
@@ -144,7 +150,7 @@ pub struct ExtraPort {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u16", range(min = 1, max = 65535), extend("format" = "int32"))]
     pub container_port: Option<u16>,
-    /// The protocol.
+    /// The protocol. A port with HTTPS or TLS takes listeners of both protocols.
     pub protocol: FleetProtocol,
 }
 
@@ -155,6 +161,41 @@ pub struct ExtraPort {
 pub enum FleetProtocol {
     Http,
     Https,
+    Tls,
+    Tcp,
+    Udp,
+}
+
+impl FleetProtocol {
+    /// Every protocol.
+    pub const ALL: [FleetProtocol; 5] =
+        [FleetProtocol::Http, FleetProtocol::Https, FleetProtocol::Tls, FleetProtocol::Tcp, FleetProtocol::Udp];
+
+    /// Returns the protocol as written in manifests.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            FleetProtocol::Http => "HTTP",
+            FleetProtocol::Https => "HTTPS",
+            FleetProtocol::Tls => "TLS",
+            FleetProtocol::Tcp => "TCP",
+            FleetProtocol::Udp => "UDP",
+        }
+    }
+
+    /// Returns the protocol of the socket and of the Service's port.
+    pub fn transport(self) -> Transport {
+        if self == FleetProtocol::Udp { Transport::Udp } else { Transport::Tcp }
+    }
+
+    /// Returns whether connections start with a TLS handshake.
+    pub fn uses_tls(self) -> bool {
+        matches!(self, FleetProtocol::Https | FleetProtocol::Tls)
+    }
+
+    /// Returns whether one port can serve both protocols. The SNI selects between HTTPS and TLS.
+    pub(crate) fn is_compatible(self, other: FleetProtocol) -> bool {
+        self == other || (self.uses_tls() && other.uses_tls())
+    }
 }
 
 /// The observed state of the fleet, written by the leader.

@@ -1,5 +1,6 @@
 //! These types model Service (`v1`) and EndpointSlice (`discovery.k8s.io/v1`).
 
+use config::Transport;
 use serde::Deserialize;
 
 use super::meta::{NamespacedName, ObjectMeta, or_default};
@@ -95,7 +96,20 @@ pub struct ServicePort {
 impl ServicePort {
     /// Returns whether the protocol is TCP.
     pub fn is_tcp(&self) -> bool {
-        self.protocol.is_empty() || self.protocol == "TCP"
+        self.transport() == Some(Transport::Tcp)
+    }
+
+    /// Returns the protocol, or `None` for SCTP.
+    pub fn transport(&self) -> Option<Transport> {
+        transport(&self.protocol)
+    }
+}
+
+fn transport(protocol: &str) -> Option<Transport> {
+    match protocol {
+        "" | "TCP" => Some(Transport::Tcp),
+        "UDP" => Some(Transport::Udp),
+        _ => None,
     }
 }
 
@@ -196,8 +210,8 @@ pub struct EndpointPort {
 }
 
 impl EndpointPort {
-    /// Returns whether the protocol is TCP.
-    pub fn is_tcp(&self) -> bool {
-        self.protocol.is_empty() || self.protocol == "TCP"
+    /// Returns the protocol, or `None` for SCTP.
+    pub fn transport(&self) -> Option<Transport> {
+        transport(&self.protocol)
     }
 }

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use config::Transport;
+
 use super::address;
 use crate::collections::SmallMap;
 use crate::model::{Finding, Members, reasons};
@@ -11,13 +13,16 @@ use crate::objects::{
     AddressType, EndpointConditions, EndpointSlice, IntOrString, NamespacedName, PortRef, Service, ServicePort,
 };
 
+/// Identifies a port within a Service.
+type PortKey = (Transport, u16);
+
 /// A Service, split into the part that rarely changes and its endpoints.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct BackendState {
     /// `None` if the Service does not exist.
     pub(crate) info: Option<Arc<ServiceInfo>>,
     /// By Service port.
-    pub(crate) members: SmallMap<u16, Members>,
+    pub(crate) members: SmallMap<PortKey, Members>,
 }
 
 /// The part of a Service that routes depend on.
@@ -29,9 +34,9 @@ pub(crate) struct ServiceInfo {
     pub(crate) cluster_ip: Option<IpAddr>,
     pub(crate) ports: Vec<ServicePort>,
     /// The forbidden endpoints of each port, with the reason.
-    pub(crate) excluded: BTreeMap<u16, BTreeMap<String, &'static str>>,
+    pub(crate) excluded: BTreeMap<PortKey, BTreeMap<String, &'static str>>,
     /// Ports that appear in no EndpointSlice, although the Service has endpoints.
-    pub(crate) mismatched: BTreeSet<u16>,
+    pub(crate) mismatched: BTreeSet<PortKey>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,20 +74,21 @@ impl ServiceInfo {
     pub(crate) fn endpoint_findings(
         &self,
         name: &NamespacedName,
-        port: u16,
+        key @ (transport, port): PortKey,
         field: impl Fn() -> String,
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
-        if let Some(excluded) = self.excluded.get(&port) {
+        if let Some(excluded) = self.excluded.get(&key) {
             let listed: Vec<String> =
                 excluded.iter().take(3).map(|(address, why)| format!("{address} ({why})")).collect();
             let more = if excluded.len() > 3 { format!(" and {} more", excluded.len() - 3) } else { String::new() };
             let message = format!("endpoints of Service {name} are excluded: {}{more}", listed.join(", "));
             findings.push(Finding::warning(reasons::ENDPOINT_REFUSED, field(), message));
         }
-        if self.mismatched.contains(&port) {
+        if self.mismatched.contains(&key) {
             let message = format!(
-                "port {port} of Service {name} has no endpoints: no EndpointSlice has a TCP port with the same name"
+                "port {port} of Service {name} has no endpoints: no EndpointSlice has a {} port with the same name",
+                transport.as_str().to_ascii_uppercase()
             );
             findings.push(Finding::warning(reasons::ENDPOINT_PORT_MISMATCH, field(), message));
         }
@@ -135,15 +141,16 @@ pub(crate) fn read<'a>(
         let allowed = |ip: &IpAddr| address::refused(*ip, allow_loopback).is_none();
         info.cluster_ip = spec.cluster_ip.parse().ok().filter(allowed);
         let slices: Vec<&EndpointSlice> = slices.filter(|slice| slice.address_type != AddressType::FQDN).collect();
-        for port in spec.ports.iter().filter(|port| port.is_tcp()) {
+        for port in &spec.ports {
+            let Some(key) = port.transport().map(|transport| (transport, port.port)) else { continue };
             let gathered = gather(&slices, port, allow_loopback);
             if !gathered.excluded.is_empty() {
-                info.excluded.insert(port.port, gathered.excluded);
+                info.excluded.insert(key, gathered.excluded);
             }
             if gathered.mismatched {
-                info.mismatched.insert(port.port);
+                info.mismatched.insert(key);
             }
-            members.insert(port.port, gathered.members);
+            members.insert(key, gathered.members);
         }
     }
     BackendState { info: Some(Arc::new(info)), members }
@@ -217,11 +224,11 @@ fn numbers(slice: &EndpointSlice, port: &ServicePort) -> BTreeSet<u16> {
         // Hand-written slices of a headless Service may have no ports; use the numeric target port.
         return target().into_iter().collect();
     }
-    let tcp: Vec<_> = slice.ports.iter().filter(|p| p.is_tcp()).collect();
-    let mut same: Vec<_> = tcp.iter().filter(|p| p.name == port.name).collect();
-    if same.is_empty() && port.name.is_empty() && tcp.len() == 1 {
+    let all: Vec<_> = slice.ports.iter().filter(|p| p.transport() == port.transport()).collect();
+    let mut same: Vec<_> = all.iter().filter(|p| p.name == port.name).collect();
+    if same.is_empty() && port.name.is_empty() && all.len() == 1 {
         // An unnamed Service port matches the only port of the slice.
-        same.extend(tcp.iter());
+        same.extend(all.iter());
     }
     // An unset number means all ports.
     same.into_iter().filter_map(|p| p.port.or_else(target)).collect()

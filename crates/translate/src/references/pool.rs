@@ -8,16 +8,20 @@ use config::{
 };
 
 use super::backend::ServiceInfo;
-use crate::model::{SecretFile, SharedResources};
+use crate::model::{BackendRef, SecretFile, SharedResources};
 use crate::objects::NamespacedName;
 
 /// The variant prefix of a pool that connects to the cluster IP.
 const CLUSTER_IP: &str = "ip";
+/// The variant of a pool for a UDP port, which has no other options.
+const UDP: &str = "udp";
 
 /// How the proxy connects to a Service. The default gives the plain pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PoolOptions<'a> {
     pub(crate) protocol: UpstreamProtocol,
+    /// Whether the port is a UDP port. The protocol must then be `Raw`, without other options.
+    pub(crate) udp: bool,
     /// Whether to connect to the cluster IP, if the Service has one.
     pub(crate) cluster_ip: bool,
     /// Lacks the CA bundle.
@@ -32,7 +36,7 @@ impl PoolOptions<'_> {
         let protocol = match self.protocol {
             UpstreamProtocol::Http1 => None,
             UpstreamProtocol::H2 => Some("h2"),
-            UpstreamProtocol::Raw => Some("raw"),
+            UpstreamProtocol::Raw => Some(if self.udp { UDP } else { "raw" }),
         };
         let tls = self.tls.as_ref().map(|tls| {
             let text = serde_json::to_vec(&(tls, self.ca_bundle.map(|(secret, _)| secret)));
@@ -51,7 +55,18 @@ pub fn set_name(pool: &PoolName) -> MemberSetName {
         namespace: pool.namespace.clone(),
         service: [&pool.service, ending].concat(),
         port: pool.port,
-        transport: Transport::Tcp,
+        transport: transport(pool),
+    }
+}
+
+pub(crate) fn transport(pool: &PoolName) -> Transport {
+    if pool.variant == UDP { Transport::Udp } else { Transport::Tcp }
+}
+
+impl From<&PoolName> for BackendRef {
+    fn from(pool: &PoolName) -> BackendRef {
+        let PoolName { namespace, service, port, .. } = pool.clone();
+        BackendRef { namespace, service, port, transport: transport(pool) }
     }
 }
 

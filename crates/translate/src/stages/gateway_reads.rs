@@ -3,14 +3,19 @@
 use super::{Key, Stages};
 use crate::cluster::ClusterState;
 use crate::gateway::backend_tls::{self, CaSource};
+use crate::gateway::class::{self, Target};
 use crate::gateway::parent::{self, Parent};
-use crate::gateway::{class, route};
+use crate::gateway::{infrastructure, route};
 use crate::objects::{GatewayObjectSpec, NamespacedName, ObjectId};
 
-/// Returns the keys of a GatewayClass and its fleet.
+/// Returns the keys of a GatewayClass and its fleet or template.
 pub(super) fn class(cluster: &ClusterState, name: &str) -> Vec<Key> {
-    let fleet = class::select(cluster.settings(), name, cluster.gateway_class(name)).and_then(Result::ok);
-    [Key::GatewayClass(name.into())].into_iter().chain(fleet.map(Key::Fleet)).collect()
+    let target = class::select(cluster.settings(), name, cluster.gateway_class(name)).and_then(Result::ok);
+    let target = target.map(|target| match target {
+        Target::Fleet(fleet) => Key::Fleet(fleet),
+        Target::Template(template) => Key::FleetTemplate(template),
+    });
+    [Key::GatewayClass(name.into())].into_iter().chain(target).collect()
 }
 
 pub(super) fn parent(cluster: &ClusterState, stages: &Stages, id: &ObjectId) -> Vec<Key> {
@@ -21,6 +26,12 @@ pub(super) fn parent(cluster: &ClusterState, stages: &Stages, id: &ObjectId) -> 
             if let Some(Key::Fleet(fleet)) = keys.last().cloned().filter(|_| !spec.addresses.is_empty()) {
                 keys.extend(cluster.address_sources(&fleet).map(Key::Addresses));
             }
+            keys.push(Key::Placement(id.key().clone()));
+            let placement = stages.gateway.placements.get(id.key());
+            keys.extend(placement.and_then(|placement| placement.fleet.clone().ok()).map(Key::Fleet));
+            let parameters = spec.infrastructure.iter().filter_map(|asked| asked.parameters_ref.as_ref());
+            let parameters = parameters.filter_map(|to| infrastructure::parameters_name(&id.key().namespace, to));
+            keys.extend(parameters.map(Key::FleetTemplate));
         }
         Some(GatewayObjectSpec::ListenerSet(spec)) => {
             let namespace = &id.key().namespace;
@@ -63,7 +74,8 @@ pub(super) fn listeners(parent: &Parent) -> Vec<Key> {
 
 pub(super) fn parent_status(stages: &Stages, id: &ObjectId) -> Vec<Key> {
     let entries = stages.gateway.resolved.get(id).into_iter().flat_map(|resolved| resolved.entries());
-    entries.map(|entry| Key::PortOwners(entry.host.clone())).chain([Key::Attached(id.clone())]).collect()
+    let ports = stages.gateway.parents.get(id).and_then(|parent| parent.fleet.clone()).map(Key::Ports);
+    entries.map(|entry| Key::PortOwners(entry.host.clone())).chain([Key::Attached(id.clone())]).chain(ports).collect()
 }
 
 pub(super) fn route_output(route: &route::Route) -> Vec<Key> {

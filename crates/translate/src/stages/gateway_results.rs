@@ -1,27 +1,32 @@
 //! The results of the Gateway API's units, and the indexes that are built from them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
+
+use config::ListenerName;
 
 use crate::cluster::FleetName;
 use crate::collections::{SmallMap, Table};
 use crate::gateway::backend_tls::{TlsPolicies, TlsPolicy};
+use crate::gateway::fleet::PortRequest;
 use crate::gateway::host::ListenerHosts;
 use crate::gateway::parent::Parent;
 use crate::gateway::parent::resolve::Resolved;
+use crate::gateway::placement::Placements;
 use crate::gateway::route::Route;
 use crate::gateway::route::output::RouteOutput;
 use crate::model::HostKey;
-use crate::objects::{FleetProtocol, NamespacedName, ObjectId};
+use crate::objects::{NamespacedName, ObjectId};
 use crate::tenancy::caps::Tenant;
 use crate::tenancy::port_claims::{Claim, PortClaimIndex};
 use crate::tenancy::port_owner::PortOwner;
 
 /// The listeners that ask for a port, oldest first.
-type PortRequests = SmallMap<(Claim, usize), FleetProtocol>;
+type PortRequests = SmallMap<(Claim, usize), PortRequest>;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GatewayStages {
+    pub(crate) placements: Placements,
     pub(crate) parents: Table<ObjectId, Arc<Parent>>,
     pub(crate) resolved: Table<ObjectId, Arc<Resolved>>,
     pub(crate) routes: Table<ObjectId, Arc<Route>>,
@@ -29,13 +34,13 @@ pub(crate) struct GatewayStages {
     pub(crate) policies: Table<NamespacedName, Arc<TlsPolicy>>,
     /// By Service.
     pub(crate) policies_of: Table<NamespacedName, TlsPolicies>,
-    port_requests: Table<FleetName, SmallMap<u16, PortRequests>>,
+    port_requests: Table<FleetName, SmallMap<ListenerName, PortRequests>>,
     /// The routes of namespaces with caps, by [`Route::age`].
     pub(crate) admission: Table<Tenant, SmallMap<(i64, ObjectId), Arc<Route>>>,
     pub(crate) exceeded_caps: Table<ObjectId, SmallMap<FleetName, String>>,
     pub(crate) claims: PortClaimIndex,
     /// Only hosts that the Gateway API claims have an entry.
-    pub(crate) owners: Table<HostKey, SmallMap<u16, PortOwner>>,
+    pub(crate) owners: Table<HostKey, SmallMap<ListenerName, PortOwner>>,
     pub(crate) hosts: Table<HostKey, ListenerHosts>,
     /// The number of accepted routes, by parent and listener.
     pub(crate) attached_routes: Table<ObjectId, SmallMap<usize, u32>>,
@@ -46,19 +51,25 @@ pub(crate) struct GatewayStages {
 }
 
 impl GatewayStages {
-    /// Returns the ports that are opened on request, each with the protocol of its oldest listener.
-    pub(crate) fn requested_ports(&self, fleet: &FleetName) -> BTreeMap<u16, FleetProtocol> {
-        let ports = self.port_requests.get(fleet).into_iter().flat_map(SmallMap::iter);
-        ports.filter_map(|(port, requests)| Some((*port, *requests.first()?.1))).collect()
+    /// Returns the oldest request for each port that is opened on request, sorted by transport and container port.
+    pub(crate) fn requested_ports(&self, fleet: &FleetName) -> Vec<PortRequest> {
+        let ports = self.port_requests.get(fleet).into_iter().flat_map(SmallMap::values);
+        ports.filter_map(|requests| Some(*requests.first()?.1)).collect()
+    }
+
+    /// Returns the oldest request for a port.
+    pub(crate) fn port_request(&self, fleet: &FleetName, port: ListenerName) -> Option<PortRequest> {
+        Some(*self.port_requests.get(fleet)?.get(&port)?.first()?.1)
     }
 
     /// Adds or removes the port requests of a parent.
     pub(crate) fn index_ports(&mut self, parent: &Parent, add: bool) {
         let Some(fleet) = &parent.fleet else { return };
-        for (port, index, protocol) in parent.requested_ports() {
+        for (index, request) in parent.requested_ports() {
+            let port = request.port.listener();
             let (ports, key) = (self.port_requests.or_default(fleet), (parent.claim.clone(), index));
             if add {
-                ports.or_default(port).insert(key, protocol);
+                ports.or_default(port).insert(key, request);
             } else {
                 ports.remove_nested(&port, &key);
             }

@@ -2,21 +2,24 @@
 
 use std::sync::Arc;
 
+use config::ListenerName;
+
 use super::{Key, View};
 use crate::cluster::{FleetName, Settings};
 use crate::collections::SmallMap;
 use crate::gateway::backend_tls::{self, TlsPolicies, TlsPolicy, TlsPolicyView};
 use crate::gateway::class::GatewayClassView;
-use crate::gateway::fleet::GatewayFleet;
+use crate::gateway::fleet::{GatewayFleet, Port, PortRequest};
 use crate::gateway::grant::GrantView;
 use crate::gateway::parent::resolve::{self, PortView, Resolved};
 use crate::gateway::parent::status::{self, AttachedView, OwnerView};
 use crate::gateway::parent::{self, Parent, ParentView};
+use crate::gateway::placement::Placement;
 use crate::gateway::route::backend::ClientCertificate;
 use crate::gateway::route::output::{self, RouteOutput, RouteView};
 use crate::gateway::route::{self, Route};
 use crate::model::{Draft, HostKey};
-use crate::objects::{FleetProtocol, GatewayObject, NamespacedName, ObjectId, StringMap};
+use crate::objects::{FleetTemplate, GatewayObject, NamespacedName, Object, ObjectId, StringMap};
 use crate::tenancy::port_owner::PortOwner;
 
 /// Each function returns `None` if its object is missing or does not belong to this controller.
@@ -71,6 +74,14 @@ impl GatewayClassView for View<'_> {
         self.cluster.gateway_class(name)
     }
 
+    fn fleet_template(&self, name: &NamespacedName) -> Option<&FleetTemplate> {
+        self.reads(|| Key::FleetTemplate(name.clone()));
+        match &**self.cluster.fleet_template_object(name)? {
+            Object::FleetTemplate(template) => Some(template),
+            _ => None,
+        }
+    }
+
     fn gateway_fleet(&self, name: &FleetName) -> Option<&GatewayFleet> {
         self.fleet_state(name)?.gateway()
     }
@@ -80,6 +91,11 @@ impl ParentView for View<'_> {
     fn parent(&self, id: &ObjectId) -> Option<&Parent> {
         self.reads(|| Key::Parent(id.clone()));
         self.stages.gateway.parents.get(id).map(Arc::as_ref)
+    }
+
+    fn placement(&self, gateway: &NamespacedName) -> Option<&Placement> {
+        self.reads(|| Key::Placement(gateway.clone()));
+        self.stages.gateway.placements.get(gateway)
     }
 
     fn namespace_labels(&self, name: &str) -> Option<StringMap> {
@@ -103,9 +119,9 @@ impl GrantView for View<'_> {
 }
 
 impl PortView for View<'_> {
-    fn requested_protocol(&self, fleet: &FleetName, port: u16) -> Option<FleetProtocol> {
+    fn port_request(&self, fleet: &FleetName, port: ListenerName) -> Option<PortRequest> {
         self.reads(|| Key::Ports(fleet.clone()));
-        self.stages.gateway.requested_ports(fleet).get(&port).copied()
+        self.stages.gateway.port_request(fleet, port)
     }
 }
 
@@ -117,7 +133,7 @@ impl TlsPolicyView for View<'_> {
 }
 
 impl OwnerView for View<'_> {
-    fn port_owner(&self, host: &HostKey, port: u16) -> Option<&PortOwner> {
+    fn port_owner(&self, host: &HostKey, port: ListenerName) -> Option<&PortOwner> {
         self.reads(|| Key::PortOwners(host.clone()));
         self.stages.gateway.owners.get(host)?.get(&port)
     }
@@ -127,6 +143,11 @@ impl AttachedView for View<'_> {
     fn attached_routes(&self, parent: &ObjectId, listener: usize) -> u32 {
         self.reads(|| Key::Attached(parent.clone()));
         self.stages.gateway.attached_routes.get(parent).and_then(|counts| counts.get(&listener)).map_or(0, |n| *n)
+    }
+
+    fn requested_ports(&self, fleet: &FleetName) -> Vec<Port> {
+        self.reads(|| Key::Ports(fleet.clone()));
+        self.stages.gateway.requested_ports(fleet).iter().map(|request| request.port).collect()
     }
 
     fn attached_listener_sets(&self, gateway: &ObjectId) -> u32 {

@@ -12,6 +12,9 @@ use crate::tenancy::caps::Tenant;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Key {
     ProxyFleet(FleetName),
+    FleetTemplate(NamespacedName),
+    /// The own fleet of a Gateway.
+    Placement(NamespacedName),
     /// Whether a class names a fleet.
     Consent(FleetName),
     /// The ports and rules of a fleet.

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use config::Transport;
+
 use super::Key;
 use super::gateway_results::GatewayStages;
 use crate::cluster::FleetName;
@@ -61,8 +63,8 @@ pub(crate) struct IngressStages {
 
 impl Stages {
     /// Returns the members of a Service port; empty if the port does not exist.
-    pub(crate) fn members(&self, service: &NamespacedName, port: u16) -> Members {
-        let known = self.backends.get(service).and_then(|state| state.members.get(&port));
+    pub(crate) fn members(&self, service: &NamespacedName, transport: Transport, port: u16) -> Members {
+        let known = self.backends.get(service).and_then(|state| state.members.get(&(transport, port)));
         known.cloned().unwrap_or_else(|| Members::from([]))
     }
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use config::ListenerName;
+
 use super::{Key, View};
 use crate::collections::SmallMap;
 use crate::gateway::host::{self, ListenerHosts};
@@ -32,7 +34,7 @@ pub(crate) struct Admitted {
 pub(crate) struct DecidedHost {
     pub(crate) ingress: Option<HostState>,
     /// `None` unless the Gateway API claims the host.
-    pub(crate) owners: Option<SmallMap<u16, PortOwner>>,
+    pub(crate) owners: Option<SmallMap<ListenerName, PortOwner>>,
     pub(crate) listeners: Option<ListenerHosts>,
 }
 
@@ -73,7 +75,8 @@ impl View<'_> {
             return DecidedHost { ingress, ..DecidedHost::default() };
         };
         self.reads(|| Key::Claims(key.clone()));
-        let (claims, ingress_ports) = (self.stages.gateway.claims.get(key), [fleet.https_port, fleet.http_port]);
+        let claims = self.stages.gateway.claims.get(key);
+        let ingress_ports = [fleet.https_port, fleet.http_port].map(ListenerName::tcp);
         let (wildcards, none) = (key.wildcards(), PortClaims::default());
         let parent = key.parent();
         let one_label = parent
@@ -81,7 +84,8 @@ impl View<'_> {
             .and_then(|parent| Some((&parent.domain, self.host(parent).filter(|state| state.first.is_some())?)));
         let one_label = one_label
             .map(|(domain, state)| (domain, state.ports, PortOwner::of_ingress(Claim::of_ingress(&state.owner))));
-        let contest = |port: u16, ingress: Option<Claim>| {
+        let has_one_gateway = key.fleet.is_of_gateway();
+        let contest = |port: ListenerName, ingress: Option<Claim>| {
             let one_label =
                 one_label.iter().filter(|(_, ports, _)| ports.has(port)).map(|(domain, _, owner)| (*domain, owner));
             let wider =
@@ -91,7 +95,8 @@ impl View<'_> {
                 ingress,
                 claims: claims.and_then(|claims| claims.get(&port)).unwrap_or(&none),
                 wildcards: one_label.chain(wider).collect(),
-                shares_hosts: rules.settings.tenancy.cross_namespace_paths,
+                shares_hosts: rules.settings.tenancy.cross_namespace_paths || has_one_gateway,
+                has_one_gateway,
                 is_auth_host: rules.global_auth.as_ref().is_some_and(|auth| auth.host.as_ref() == Some(&key.domain)),
             }
         };

@@ -16,6 +16,8 @@ use crate::tenancy::caps::Tenant;
 /// A unit of work. Units run in variant order and read only the results of earlier units.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Unit {
+    /// Gives Gateways their own fleets. It reads all Gateways, GatewayClasses and templates, and the fleets' Services.
+    Placements,
     /// Computes the ports and rules of a fleet.
     Fleet(FleetName),
     /// Parses a Gateway or, after all of them, a ListenerSet.
@@ -79,7 +81,7 @@ impl Key {
             Key::Class(_) | Key::DefaultClass | Key::Backend(_) | Key::Certificate(_) => true,
             Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) | Key::AuthUsers(_) => true,
             Key::GatewayClass(_) | Key::Namespace(_) | Key::Grants(_) | Key::Addresses(_) | Key::Parent(_) => true,
-            Key::Ports(_) | Key::ClientCertificate(_) | Key::TlsPolicies(_) => true,
+            Key::ClientCertificate(_) | Key::TlsPolicies(_) | Key::FleetTemplate(_) | Key::Ports(_) => true,
             // The later units of a route are found through its first.
             Key::Fleet(_) => matches!(reader, Unit::Parent(_) | Unit::Route(_) | Unit::ClassStatus(_)),
             Key::Host(_) => matches!(reader, Unit::Host(..) | Unit::Alias(_)),
@@ -129,7 +131,9 @@ impl Unit {
     pub(crate) fn declared_reads(&self, cluster: &ClusterState, stages: &Stages) -> Vec<Key> {
         let mut keys = Vec::new();
         match self {
+            Unit::Placements => {}
             Unit::Fleet(name) => {
+                keys.extend(name.gateway().map(Key::Placement));
                 keys.push(Key::ProxyFleet(name.clone()));
                 keys.push(Key::Consent(name.clone()));
             }

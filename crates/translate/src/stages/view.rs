@@ -8,6 +8,7 @@ use super::{Key, Stages, Unit};
 use crate::cluster::{ClusterState, FleetName, FleetSettings, Settings};
 use crate::collections::{SmallMap, SmallSet};
 use crate::fleet::{self, FleetOutput, FleetState, PortUse};
+use crate::gateway::parent::ParentView;
 use crate::ingress::canary::{Candidate, Decisions};
 use crate::ingress::class::ClassView;
 use crate::ingress::hosts::{AliasClaim, AliasState, AuthUsers, HostRequests, HostState, HostView};
@@ -63,7 +64,10 @@ impl<'a> View<'a> {
     pub(crate) fn read_fleet(&self, name: &FleetName) -> Option<FleetState> {
         self.reads(|| Key::ProxyFleet(name.clone()));
         self.reads(|| Key::Consent(name.clone()));
-        fleet::state(self.cluster, name)
+        match name.gateway() {
+            Some(gateway) => Some(fleet::of_template(self.placement(&gateway)?.template_of(name)?)),
+            None => fleet::state(self.cluster, name),
+        }
     }
 
     pub(crate) fn fleet_output(&self, name: &FleetName) -> (Option<FleetOutput>, Option<Arc<Draft>>) {
@@ -73,10 +77,10 @@ impl<'a> View<'a> {
         let owners = self.stages.gateway.owners.get(&HostKey::any(name)).into_iter().flat_map(SmallMap::iter);
         let port_use = self.fleet_state(name).and_then(FleetState::gateway).map(|gateway| PortUse {
             declared: &gateway.ports,
-            requested: self.stages.gateway.requested_ports(name),
+            requested: self.stages.gateway.requested_ports(name).iter().map(|request| request.port).collect(),
             catch_all: owners.filter(|(_, owner)| owner.is_listener()).map(|(port, _)| *port).collect(),
         });
-        let consented = self.cluster.fleets_named_by_classes().contains(name);
+        let consented = self.cluster.shared_fleets_of_classes().contains(name);
         fleet::output(self, name, self.proxy_fleet(name), consented, port_use)
     }
 

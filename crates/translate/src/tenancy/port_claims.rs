@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use config::{CertificateName, ClientAuth, Domain};
+use config::{CertificateName, ClientAuth, Domain, ListenerName};
 use gateway_types::FrontendValidation;
 
-use crate::collections::{SmallMap, SmallSet, Table};
+use crate::collections::{SmallMap, Table};
 use crate::model::{Claimant, HostKey, SecretFile};
 use crate::objects::{NamespacedName, ObjectId};
 
@@ -68,10 +68,50 @@ impl ListenerId {
     }
 }
 
+/// The protocol and TLS mode of a listener. Listeners share a host only if these are equal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ListenerMode {
+    Http,
+    Https,
+    TlsTerminate,
+    TlsPassthrough,
+    Tcp,
+    Udp,
+}
+
+impl ListenerMode {
+    pub(crate) fn route_kinds(self) -> &'static [&'static str] {
+        match self {
+            ListenerMode::Http | ListenerMode::Https => &["HTTPRoute", "GRPCRoute"],
+            ListenerMode::TlsTerminate | ListenerMode::TlsPassthrough => &["TLSRoute"],
+            ListenerMode::Tcp => &["TCPRoute"],
+            ListenerMode::Udp => &["UDPRoute"],
+        }
+    }
+
+    /// Returns whether the proxy forwards connections or datagrams without reading HTTP.
+    pub(crate) fn is_stream(self) -> bool {
+        !matches!(self, ListenerMode::Http | ListenerMode::Https)
+    }
+
+    /// Returns whether traffic names a host. Otherwise the listener claims the catch-all host, and so the whole port.
+    pub(crate) fn has_hostname(self) -> bool {
+        !matches!(self, ListenerMode::Tcp | ListenerMode::Udp)
+    }
+
+    pub(crate) fn terminates_tls(self) -> bool {
+        matches!(self, ListenerMode::Https | ListenerMode::TlsTerminate)
+    }
+
+    pub(crate) fn uses_tls(self) -> bool {
+        self.terminates_tls() || self == ListenerMode::TlsPassthrough
+    }
+}
+
 /// What a listener brings to its host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ListenerClaim {
-    pub(crate) is_https: bool,
+    pub(crate) mode: ListenerMode,
     /// Whether the listener may serve requests. An invalid listener keeps its claim.
     pub(crate) is_valid: bool,
     /// The client certificate settings as declared, with explicit namespaces. Listeners share a host only if these are
@@ -86,14 +126,14 @@ pub(crate) struct ListenerClaim {
 pub(crate) struct PortClaims {
     /// The listeners that have exactly this hostname.
     pub(crate) listeners: SmallMap<(Claim, ListenerId), ListenerClaim>,
-    /// The routes that serve exactly this hostname, by their listener and its hostname.
-    pub(crate) routes: SmallMap<(ListenerId, Domain), SmallSet<Claim>>,
+    /// The routes that serve exactly this hostname, by their listener and its hostname. See [`ClaimedBy::Route`].
+    pub(crate) routes: SmallMap<(ListenerId, Domain), SmallMap<Claim, Option<u32>>>,
 }
 
 impl PortClaims {
     /// Returns the objects with a claim, possibly more than once.
     pub(crate) fn claims(&self) -> impl Iterator<Item = &Claim> {
-        self.listeners.keys().map(|(claim, _)| claim).chain(self.routes.values().flat_map(SmallSet::keys))
+        self.listeners.keys().map(|(claim, _)| claim).chain(self.routes.values().flat_map(SmallMap::keys))
     }
 }
 
@@ -102,7 +142,7 @@ impl PortClaims {
 pub(crate) struct PortEntry {
     pub(crate) host: HostKey,
     /// The port that the proxies listen on.
-    pub(crate) port: u16,
+    pub(crate) port: ListenerName,
     pub(crate) claim: Claim,
     pub(crate) listener: ListenerId,
     pub(crate) claimed_by: ClaimedBy,
@@ -111,16 +151,20 @@ pub(crate) struct PortEntry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ClaimedBy {
     Listener(Box<ListenerClaim>),
-    /// A route, on a listener with this hostname.
-    Route(Domain),
+    Route {
+        /// The hostname of the listener.
+        host: Domain,
+        /// For a stream route, the precedence of its own hostname. Only the highest gets connections.
+        precedence: Option<u32>,
+    },
 }
 
 /// The claims for all hosts, by port.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct PortClaimIndex(Table<HostKey, SmallMap<u16, PortClaims>>);
+pub(crate) struct PortClaimIndex(Table<HostKey, SmallMap<ListenerName, PortClaims>>);
 
 impl PortClaimIndex {
-    pub(crate) fn get(&self, host: &HostKey) -> Option<&SmallMap<u16, PortClaims>> {
+    pub(crate) fn get(&self, host: &HostKey) -> Option<&SmallMap<ListenerName, PortClaims>> {
         self.0.get(host)
     }
 
@@ -138,7 +182,9 @@ impl PortClaimIndex {
         let claims = self.0.or_default(&host).or_default(port);
         match claimed_by {
             ClaimedBy::Listener(value) => drop(claims.listeners.insert((claim, listener), *value)),
-            ClaimedBy::Route(domain) => drop(claims.routes.or_default((listener, domain)).insert(claim, ())),
+            ClaimedBy::Route { host, precedence } => {
+                claims.routes.or_default((listener, host)).insert(claim, precedence);
+            }
         }
     }
 
@@ -147,7 +193,7 @@ impl PortClaimIndex {
         let Some(claims) = self.0.get_mut(&host).and_then(|ports| ports.get_mut(&port)) else { return };
         match claimed_by {
             ClaimedBy::Listener(_) => drop(claims.listeners.remove(&(claim, listener))),
-            ClaimedBy::Route(domain) => claims.routes.remove_nested(&(listener, domain), &claim),
+            ClaimedBy::Route { host, .. } => claims.routes.remove_nested(&(listener, host), &claim),
         }
         if claims.listeners.is_empty() && claims.routes.is_empty() {
             self.0.remove_nested(&host, &port);

@@ -2,6 +2,7 @@
 //!
 //! [`super::owner`] first decides among Ingresses. Its winner competes here with listeners and routes.
 
+use std::cmp::Reverse;
 use std::fmt;
 
 use config::Domain;
@@ -23,6 +24,8 @@ pub(crate) struct PortOwner {
     pub(crate) first_route: Option<ObjectId>,
     /// Whether only the namespace of `first_route` is served. Otherwise the listener delegates the host.
     pub(crate) is_exclusive: bool,
+    /// The one stream route that gets the connections: that with the most specific hostname, and then the oldest.
+    pub(crate) stream_route: Option<ObjectId>,
 }
 
 /// Whether a listener serves a host.
@@ -66,7 +69,8 @@ impl fmt::Display for Conflict {
 impl PortOwner {
     /// Returns the owner of a wildcard that only Ingresses claim.
     pub(crate) fn of_ingress(claim: Claim) -> PortOwner {
-        PortOwner { claim, covered_by: None, listeners: SmallMap::default(), first_route: None, is_exclusive: false }
+        let listeners = SmallMap::default();
+        PortOwner { claim, covered_by: None, listeners, first_route: None, is_exclusive: false, stream_route: None }
     }
 
     pub(crate) fn conflict(&self) -> Conflict {
@@ -106,6 +110,8 @@ pub(crate) struct Contest<'a> {
     pub(crate) wildcards: Vec<(&'a Domain, &'a PortOwner)>,
     /// `crossNamespacePaths`, which lets the listeners and routes of several namespaces share a host.
     pub(crate) shares_hosts: bool,
+    /// Whether the fleet belongs to one Gateway. Namespaces then own no hosts: its listeners admit every claim.
+    pub(crate) has_one_gateway: bool,
     /// Whether the fleet's `globalAuth.url` names the host. A route that took its path could admit every request.
     pub(crate) is_auth_host: bool,
 }
@@ -156,7 +162,9 @@ impl Contest<'_> {
     fn inherited(&self, (listener, host): &(ListenerId, Domain)) -> Option<Decision> {
         let at = self.wildcards.iter().position(|(wildcard, _)| *wildcard == host)?;
         let decision = self.wildcards[at].1.listeners.get(listener)?;
-        let isolates = |owner: &PortOwner| owner.is_listener() && owner.claim.namespace() == listener.namespace();
+        let isolates = |owner: &PortOwner| {
+            owner.is_listener() && (self.has_one_gateway || owner.claim.namespace() == listener.namespace())
+        };
         let between = self.wildcards[..at].iter().find(|(_, owner)| isolates(owner));
         let isolated = between.filter(|_| decision.holds_host());
         Some(isolated.map_or_else(|| decision.clone(), |(wildcard, _)| Decision::Isolated((*wildcard).clone())))
@@ -165,7 +173,7 @@ impl Contest<'_> {
     /// Returns the wildcard below `top` that keeps `claim` from the host: an older one that is not its own.
     fn cover(&self, claim: &Claim, is_own: impl Fn(&PortOwner) -> bool, top: &Domain) -> Option<(&Domain, &PortOwner)> {
         let below = self.wildcards.iter().take_while(|(wildcard, _)| *wildcard != top);
-        let covering = below.filter(|(_, owner)| owner.covers());
+        let covering = below.filter(|(_, owner)| owner.covers() && !self.has_one_gateway);
         let mut foreign = covering.take_while(|(_, owner)| !is_own(owner));
         foreign.find(|(_, owner)| owner.claim < *claim).copied()
     }
@@ -187,7 +195,8 @@ impl Contest<'_> {
 
     /// Returns a listener for this hostname that replaces a winning route, because it has the same owner.
     fn successor(&self, route: &Claim, listener: &ListenerId) -> Option<&Claim> {
-        let same_owner = |namespace| [route.namespace(), listener.namespace()].contains(&namespace);
+        let same_owner =
+            |namespace| self.has_one_gateway || [route.namespace(), listener.namespace()].contains(&namespace);
         let mut own = self.claims.listeners.keys().filter(|(claim, _)| same_owner(claim.namespace()));
         own.find(|(claim, id)| self.listener_cover(claim, id).is_none()).map(|(claim, _)| claim)
     }
@@ -196,9 +205,12 @@ impl Contest<'_> {
     fn decide_listeners(&self, owner: &mut PortOwner, first: Option<&ListenerClaim>) {
         let mut merged: Vec<&ListenerId> = Vec::new();
         for ((claim, id), listener) in self.claims.listeners.iter() {
-            let same_owner = self.shares_hosts || claim.namespace() == owner.claim.namespace();
+            // A stream has no paths that namespaces could share.
+            let same_owner =
+                (self.shares_hosts && !listener.mode.is_stream()) || claim.namespace() == owner.claim.namespace();
+            let first = first.filter(|first| same_owner && owner.is_listener() && first.mode == listener.mode);
             let sibling = merged.iter().find(|other| other.gateway == id.gateway);
-            let decision = match (first.filter(|_| same_owner && owner.is_listener()), sibling) {
+            let decision = match (first, sibling) {
                 (None, _) => Decision::Lost(owner.conflict()),
                 (_, Some(sibling)) => Decision::Lost(Conflict { winner: sibling.parent.clone(), wildcard: None }),
                 (Some(first), _) if first.validation != listener.validation => {
@@ -217,15 +229,19 @@ impl Contest<'_> {
     /// Decides which routes share the host. `best` is the hostname of the listener of the best route.
     fn decide_routes(&self, owner: &mut PortOwner, best: Option<&Domain>) {
         let holds = |listener| owner.listeners.get(listener).is_some_and(Decision::holds_host);
-        let held = self.claims.routes.iter().filter(|((listener, _), _)| holds(listener));
-        let Some((oldest, host)) = held.filter_map(|((_, host), claims)| Some((claims.keys().next()?, host))).min()
-        else {
-            return;
-        };
+        let held = || self.claims.routes.iter().filter(|((listener, _), _)| holds(listener));
+        let oldest = held().filter_map(|((_, host), claims)| Some((claims.keys().next()?, host))).min();
+        let Some((oldest, host)) = oldest else { return };
         let route = best.filter(|_| owner.claim.kind == ClaimKind::Route);
         // A route that passes a wildcard only because it is in the same namespace must not open the host to others.
         let is_covered = route.is_some_and(|host| self.cover(&owner.claim, |_| false, host).is_some());
-        owner.first_route = Some(if route.is_some() { &owner.claim } else { oldest }.source.clone());
-        owner.is_exclusive = is_covered || self.is_auth_host || (host.is_any() && !self.shares_hosts);
+        let first = if route.is_some() { &owner.claim } else { oldest };
+        let is_exclusive = is_covered || self.is_auth_host || (host.is_any() && !self.shares_hosts);
+        // The routes of one listener are all streams or all not, so this does not scan HTTPRoutes.
+        let streams =
+            held().flat_map(|(_, claims)| claims.iter().map_while(|(claim, rank)| Some((Reverse((*rank)?), claim))));
+        let stream = streams.filter(|(_, claim)| !is_exclusive || claim.namespace() == first.namespace()).min();
+        owner.stream_route = stream.map(|(_, claim)| claim.source.clone());
+        (owner.first_route, owner.is_exclusive) = (Some(first.source.clone()), is_exclusive);
     }
 }

@@ -7,6 +7,7 @@ mod equality;
 mod expansion;
 mod fail_closed;
 mod fleets;
+mod gateway_fleets;
 mod mixed;
 mod scale;
 mod stories;

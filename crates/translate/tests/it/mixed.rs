@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use config::ListenerName;
 use serde_json::{Value, json};
 use testkit::Rng;
-use translate::{Change, ClusterState, Engine, Settings, Translation, translate};
+use translate::{Change, ClusterState, Engine, FleetName, ObjectId, Settings, Translation, translate};
 
 use crate::fail_closed::{self, REQUEST_PATHS, requests};
 use crate::support::gateway_api::{self, NAMESPACES, manifest};
@@ -13,6 +14,7 @@ use crate::support::proxy::{INTRUDER, Outcome, Proxy, Request, Response};
 use crate::support::{assert_consistent, object, shared_hosts};
 
 const INGRESS_HOSTS: [&str; 6] = ["h.x.io", "g.x.io", "www.h.x.io", "*.x.io", "*.h.x.io", ""];
+const ROUTE_KINDS: [&str; 5] = ["HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute"];
 
 /// The objects of a cluster, by `Kind/namespace/name`.
 struct Cluster(BTreeMap<String, Value>);
@@ -23,6 +25,9 @@ impl Cluster {
         for mut value in ["a", "b", "c", INTRUDER].into_iter().flat_map(fail_closed::referenced) {
             if value["kind"] == "ConfigMap" {
                 value["data"] = json!({"ca.crt": ca(&value)});
+            } else if value["kind"] == "Service" {
+                value["spec"]["ports"] =
+                    json!([{"name": "tcp", "port": 80}, {"name": "udp", "port": 80, "protocol": "UDP"}]);
             }
             cluster.put(value);
         }
@@ -31,7 +36,7 @@ impl Cluster {
         let kinds = [
             ("Gateway", 1 + rng.index(3)),
             ("ListenerSet", rng.index(2)),
-            ("Route", 2 + rng.index(5)),
+            ("Route", 3 + rng.index(6)),
             ("Ingress", rng.index(3)),
         ];
         for (kind, i) in kinds.into_iter().flat_map(|(kind, count)| (0..count).map(move |i| (kind, i))) {
@@ -85,7 +90,7 @@ impl Cluster {
                 self.put(value)
             }
             3..=5 => {
-                let mut value = self.pick(rng, &["Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "Ingress"])?;
+                let mut value = self.pick(rng, &[&["Gateway", "ListenerSet", "Ingress"], &ROUTE_KINDS[..]].concat())?;
                 if value["kind"] == "Ingress" {
                     fail_closed::refuse(rng, &mut value);
                 } else {
@@ -114,20 +119,32 @@ impl Cluster {
     /// Makes any change.
     fn change(&mut self, rng: &mut Rng) -> Option<Change> {
         let (namespace, name, created) = (*rng.pick(&NAMESPACES), format!("n{}", rng.index(4)), rng.index(5));
-        let value = match rng.index(24) {
+        let value = match rng.index(27) {
             0..=4 => return self.disturb(rng),
             5..=7 => {
                 let kinds = [
                     "Gateway",
                     "ListenerSet",
                     "HTTPRoute",
+                    "TLSRoute",
+                    "TCPRoute",
+                    "UDPRoute",
                     "Ingress",
                     "BackendTLSPolicy",
                     "GatewayClass",
                     "Namespace",
                     "ProxyFleet",
+                    "ProxyFleetTemplate",
                 ];
                 return Some(self.delete(self.pick(rng, &kinds)?));
+            }
+            8 if rng.one_in(2) => {
+                let ports = json!([{"name": "tcp", "port": 8080}, {"name": "udp", "port": 53 + rng.index(2), "protocol": "UDP"}]);
+                json!({
+                    "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+                    "metadata": {"namespace": namespace, "name": "o0", "labels": {"kubernetes.io/service-name": "o0"}},
+                    "endpoints": [{"addresses": [format!("10.0.0.{created}")]}], "ports": ports,
+                })
             }
             8 => rng.pick(&fail_closed::referenced(namespace)).clone(),
             9 => gateway_api::grant(namespace),
@@ -150,6 +167,26 @@ impl Cluster {
             15 => {
                 let spec = json!({"ports": [{"port": 80}], "clusterIP": rng.pick(&["192.0.2.1", "192.0.2.2"])});
                 json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "scalws", "name": "edge"}, "spec": spec})
+            }
+            16 => gateway_api::template_class(if rng.one_in(2) { "scalws" } else { "other" }),
+            17 => template(rng),
+            18 => {
+                let mut gateway = self.pick(rng, &["Gateway"])?;
+                if rng.one_in(2) {
+                    let fleet = FleetName::of_gateway(object(gateway).key(), "");
+                    let mut service = manifest(
+                        "Service",
+                        &fleet.namespace,
+                        &fleet.workload_name(),
+                        created,
+                        json!({"ports": [{"port": 80}]}),
+                    );
+                    service["apiVersion"] = json!("v1");
+                    service
+                } else {
+                    gateway["metadata"]["uid"] = json!(rng.pick(&["", "other"]));
+                    gateway
+                }
             }
             _ => {
                 let kind = *rng.pick(&[
@@ -174,7 +211,7 @@ impl Cluster {
     }
 
     fn describe(&self) -> String {
-        let kinds = ["Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "Ingress", "ProxyFleet"];
+        let kinds = [&["Gateway", "ListenerSet", "Ingress", "ProxyFleet"], &ROUTE_KINDS[..]].concat();
         let lines = self
             .of_kinds(&kinds)
             .into_iter()
@@ -197,12 +234,17 @@ fn fleet(rng: &mut Rng) -> Value {
         (
             "/spec",
             "extraPorts",
-            json!([{"port": 9000, "containerPort": 9001, "protocol": rng.pick(&["HTTP", "HTTPS"])}]),
+            json!([
+                {"port": 9000, "containerPort": 9001, "protocol": rng.pick(&["HTTP", "HTTPS", "TLS", "TCP"])},
+                {"port": 9000, "protocol": "UDP"},
+            ]),
         ),
         ("/spec", "serviceName", json!("edge")),
         ("/spec", "listeners", json!([listener(8080, "HTTP"), listener(*rng.pick(&[8443, 8443, 8080]), "HTTPS")])),
         ("/spec/ingress", "defaultBackend", json!({"service": "edge"})),
         ("/spec/ingress", "blockedSources", json!([rng.pick(&["10.0.0.0/8", "10.0.0.0/8", "invalid"])])),
+        ("/spec/ingress", "globalAuth", json!({"url": "http://h.x.io/p"})),
+        ("/spec/ingress/tenancy", "globalAuthOptOut", json!(["a"])),
         ("/spec/ingress/tenancy", "caps", json!({"routes": 3})),
     ];
     for (at, field, value) in options.into_iter().filter(|_| rng.one_in(3)) {
@@ -211,12 +253,47 @@ fn fleet(rng: &mut Rng) -> Value {
     fleet
 }
 
+fn template(rng: &mut Rng) -> Value {
+    let limits =
+        json!({"gateways": 1 + rng.index(4), "gatewaysPerNamespace": 1 + rng.index(3), "addresses": ["192.0.2.0/24"]});
+    gateway_api::fleet_template(&json!({"limits": limits, "ingress": fleet(rng)["spec"]["ingress"]}))
+}
+
+/// Asserts that the fleet of a Gateway has fragments only of routes that name it or one of its ListenerSets. Returns
+/// their number.
+fn assert_fleets_are_separate(cluster: &Cluster, translation: &Translation) -> usize {
+    let mut fragments = 0;
+    for (gateway, fleet) in translation.fleets.iter().filter_map(|(name, fleet)| Some((name.gateway()?, fleet))) {
+        let target = |from: &Value, to: &Value| {
+            let namespace = to["namespace"].as_str().or(from["metadata"]["namespace"].as_str()).unwrap();
+            format!("{}/{namespace}/{}", to["kind"].as_str().unwrap_or("Gateway"), to["name"].as_str().unwrap())
+        };
+        for id in fleet.resources.keys().filter(|id| id.kind == config::Kind::Fragment) {
+            let config::TypedName::Fragment(name) = config::TypedName::of(id).unwrap() else { unreachable!() };
+            let route = &cluster.0[&ObjectId::from(&name.source).to_string()];
+            let mut parents = route["spec"]["parentRefs"].as_array().unwrap().iter().map(|to| target(route, to));
+            let leads_there = |parent: String| {
+                let set = cluster.0.get(&parent).filter(|set| set["kind"] == "ListenerSet");
+                set.map_or(parent, |set| target(set, &set["spec"]["parentRef"])) == format!("Gateway/{gateway}")
+            };
+            assert!(parents.any(leads_there), "{id} is in the fleet of {gateway}");
+            fragments += 1;
+        }
+    }
+    fragments
+}
+
 #[test]
 fn the_engine_matches_the_full_translation() {
+    let mut in_own_fleets = 0;
     for seed in 0..testkit::scaled(40, 1_500) {
         let mut rng = Rng::new(seed);
         let mut cluster = Cluster::random(&mut rng);
-        let is_local = rng.one_in(2);
+        let is_local = rng.one_in(3);
+        if rng.one_in(2) {
+            cluster.put(gateway_api::template_class("scalws"));
+            cluster.put(template(&mut rng));
+        }
         let settings = Settings { opens_ports: is_local, fleets_are_fixed: is_local, ..Settings::local(80, 443) };
         let (mut engine, mut state) = (Engine::new(settings.clone()), ClusterState::new(settings));
         let (mut follower, mut step) = (Translation::default(), cluster.changes());
@@ -229,9 +306,11 @@ fn the_engine_matches_the_full_translation() {
             assert!(whole == follower, "seed {seed}, step {number}: {ids:?}\n{difference:?}\n{}", cluster.describe());
             assert!(whole == engine.translation(), "seed {seed}, step {number}: the engine's state differs");
             assert_consistent(&whole);
+            in_own_fleets += assert_fleets_are_separate(&cluster, &whole);
             step = (0..=rng.index(3)).filter_map(|_| cluster.change(&mut rng)).collect();
         }
     }
+    assert!(in_own_fleets > 100, "only {in_own_fleets} fragments were in the fleets of Gateways");
 }
 
 /// Returns how a response breaks the guarantee, given the response before the cluster was disturbed.
@@ -252,8 +331,8 @@ fn violation(before: &Response, after: &Response, shares_hosts: bool) -> Option<
 
 #[test]
 fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
-    let (mut denied, mut forwarded) = (0, 0);
-    for seed in 0..testkit::scaled(120, 4_000) {
+    let (mut denied, mut forwarded, mut streams) = (0, 0, BTreeMap::<String, usize>::new());
+    for seed in 0..testkit::scaled(150, 4_000) {
         let mut rng = Rng::new(seed);
         let mut cluster = Cluster::random(&mut rng);
         let shares_hosts =
@@ -266,12 +345,23 @@ fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
             before.iter().filter(|(_, one)| one.route.as_ref().is_some_and(|(source, _)| source.kind == "HTTPRoute"));
         denied += of_routes.clone().filter(|(_, one)| one.outcome == Outcome::Denied).count();
         forwarded += of_routes.filter(|(_, one)| matches!(one.outcome, Outcome::Forwarded(_))).count();
+        let ports = [ListenerName::tcp(9000), ListenerName::udp(9000)].map(|port| (port, proxy.connect(port)));
+        for one in before.iter().map(|(_, one)| one).chain(ports.iter().map(|(_, one)| one)) {
+            let route = one.route.as_ref().filter(|_| matches!(one.outcome, Outcome::Forwarded(_)));
+            route.iter().for_each(|(source, _)| *streams.entry(source.kind.clone()).or_default() += 1);
+        }
         let mut changes = Vec::new();
         for _ in 0..5 {
             let Some(change) = cluster.disturb(&mut rng) else { continue };
             changes.push(change.object_id());
             engine.apply(vec![change]);
             let proxy = Proxy::new(&engine.translation());
+            for (port, before) in &ports {
+                // Not even crossNamespacePaths shares a TCP or UDP port.
+                let after = proxy.connect(*port);
+                let Some(kind) = violation(before, &after, false) else { continue };
+                panic!("seed {seed}: {kind} after {changes:?}\n{port}\n{before:?}\n{after:?}\n{}", cluster.describe());
+            }
             for (request, before) in &before {
                 let after = proxy.send(*request);
                 let Some(kind) = violation(before, &after, shares_hosts) else { continue };
@@ -284,4 +374,5 @@ fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
         }
     }
     assert!(denied > 1_000 && forwarded > 1_000, "routes denied only {denied} and forwarded {forwarded} requests");
+    assert!(ROUTE_KINDS[2..].iter().all(|kind| streams.get(*kind) > Some(&10)), "too few streams: {streams:?}");
 }

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use base64::Engine as _;
-use config::{Action, Body, HostTls, MemberSource, PathMatch, Share, State, TypedName};
+use config::{Action, Body, HostTls, ListenerName, MemberSource, PathMatch, Share, State, Transport, TypedName};
 use serde_json::{Map, Value, json};
 use translate::{Change, ClusterState, Condition, Engine, GatewayStatus, Object, Severity, Translation, translate};
 
@@ -179,6 +179,13 @@ fn route(path: &PathMatch, action: Option<&config::RouteAction>) -> String {
     let target = match &action.action {
         Action::Respond(status) => status.to_string(),
         Action::Redirect(_) | Action::RedirectTo { .. } => "redirect".to_owned(),
+        Action::Stream(shares) => {
+            let share = |share: &Share| match share {
+                Share::Pool { name, weight } => format!("{name}={weight}"),
+                Share::Status { weight, .. } => format!("refused={weight}"),
+            };
+            return format!("stream -> [{}]", shares.iter().map(share).collect::<Vec<_>>().join(" "));
+        }
         Action::Forward(forward) => match &forward.shares[..] {
             [Share::Pool { name, .. }] => format!("{}/{}:{}", name.namespace, name.service, name.port),
             other => format!("{other:?}"),
@@ -186,6 +193,10 @@ fn route(path: &PathMatch, action: Option<&config::RouteAction>) -> String {
     };
     let https = action.to_https.as_ref().map_or(String::new(), |to| format!(" ({} to https)", to.status));
     format!("{path} -> {target}{https}")
+}
+
+fn port_of(ListenerName { transport, port }: ListenerName) -> String {
+    format!(":{port}{}", if transport == Transport::Udp { "/UDP" } else { "" })
 }
 
 /// Summarizes a translation in the format of `expect`.
@@ -207,10 +218,13 @@ fn summary(translation: &Translation) -> Map<String, Value> {
             bodies.insert(resource.id.to_string(), body);
             match (&loaded.name, &loaded.state) {
                 (TypedName::Host(name), State::Live(Body::Host(body))) => {
-                    let port = if body.gateway_listener { format!(":{}", name.listener.port) } else { String::new() };
+                    let port = if body.gateway_listener { port_of(name.listener) } else { String::new() };
                     let host = hosts.entry(place(&name.domain) + &port).or_default();
                     host.insert("owner".to_owned(), json!(body.owner));
-                    if let Some(HostTls::Terminate { certificates, .. }) = &body.tls {
+                    if let Some(
+                        HostTls::Terminate { certificates, .. } | HostTls::Stream { terminate: Some(certificates) },
+                    ) = &body.tls
+                    {
                         let names: Vec<String> = certificates.iter().map(ToString::to_string).collect();
                         host.insert("certificates".to_owned(), json!(names));
                     }
@@ -218,7 +232,7 @@ fn summary(translation: &Translation) -> Map<String, Value> {
                 (TypedName::Fragment(name), state) => {
                     let claims = loaded.claims.as_ref().unwrap();
                     // The fragments of routes are listed under the host of their first port.
-                    let port = name.variant.rfind(':').map_or("", |at| &name.variant[at..]);
+                    let port = if name.variant.contains(':') { &port_of(claims.listeners[0]) } else { "" };
                     let only = if claims.exclusive { "only " } else { "" };
                     let hostname = claims.hostname.as_ref().map_or(String::new(), |name| format!("{only}{name} "));
                     for (i, one) in claims.matches.iter().enumerate() {
@@ -245,8 +259,9 @@ fn summary(translation: &Translation) -> Map<String, Value> {
             }
         }
         for (set, addresses) in &fleet.members {
+            let port = ListenerName { transport: set.transport, port: set.port };
             let list: Vec<&str> = addresses.iter().map(AsRef::as_ref).collect();
-            members.insert(format!("{}/{}:{}", set.namespace, set.service, set.port), json!(list));
+            members.insert(format!("{}/{}{}", set.namespace, set.service, port_of(port)), json!(list));
         }
     }
     for ((host, ..), (route, action)) in routes {

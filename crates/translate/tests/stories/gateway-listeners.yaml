@@ -17,14 +17,14 @@ stories:
       Gateway/infra/foreign: {gatewayClassName: foreign, listeners: [{name: a, port: 80, protocol: HTTP}]}
       Gateway/infra/implicit: {gatewayClassName: scalws, listeners: [{name: a, port: 80, protocol: HTTP}]}
       HTTPRoute/infra/foreign: {parentRefs: [{name: foreign}]}
-      TCPRoute/infra/tcp: {parentRefs: [{name: g, sectionName: tcp}], rules: []}
+      TCPRoute/infra/tcp: {parentRefs: [{name: g, sectionName: sctp}], rules: [{backendRefs: [{name: web, port: 80}]}]}
       Gateway/infra/g:
         gatewayClassName: ours
         listeners:
           - {name: extra, port: 8081, protocol: HTTP}
           - {name: absent, port: 8082, protocol: HTTP}
           - {name: wrong, port: 443, protocol: HTTP}
-          - {name: tcp, port: 5432, protocol: TCP}
+          - {name: sctp, port: 5432, protocol: SCTP}
     expect:
       hosts: {"*:9081": {owner: infra}}
       resources: {listener/tcp/9081: {protocol: http, options: {publicPort: 8081}}, listener/tcp/8082: null}
@@ -35,16 +35,16 @@ stories:
         - Gateway/infra/g#wrong Accepted=false ProtocolConflict
         - Gateway/infra/g#wrong Conflicted=true ProtocolConflict
         - Gateway/infra/g#wrong Programmed=false ProtocolConflict
-        - Gateway/infra/g#tcp Accepted=false UnsupportedProtocol
-        - Gateway/infra/g#tcp Programmed=false Invalid
+        - Gateway/infra/g#sctp Accepted=false UnsupportedProtocol
+        - Gateway/infra/g#sctp Programmed=false Invalid
         - TCPRoute/infra/tcp on g Accepted=false NotAllowedByListeners
       served: {Gateway/infra/g: Partly, GatewayClass//ours: Full, ProxyFleet/scalws/default: Partly, TCPRoute/infra/tcp: Refused}
       findings:
-        - "Gateway/infra/g Warning ListenerInvalid: spec.listeners[1].port ... (available: 80, 443, 8081)"
+        - "Gateway/infra/g Warning ListenerInvalid: spec.listeners[1].port ... (available: HTTP 80, HTTPS 443, HTTP 8081)"
         - "Gateway/infra/g Warning ListenerInvalid: spec.listeners[2].protocol ... serves HTTPS on port 443"
-        - "Gateway/infra/g Warning ListenerInvalid: spec.listeners[3].protocol ... use HTTP or HTTPS"
+        - "Gateway/infra/g Warning ListenerInvalid: spec.listeners[3].protocol ... use HTTP, HTTPS, TLS, TCP or UDP"
         - "ProxyFleet/scalws/default Warning SettingInvalid: spec.extraPorts[1] ... already in use"
-        - "TCPRoute/infra/tcp Warning Rejected: spec.parentRefs[0] ... TCPRoute is not supported yet"
+        - "TCPRoute/infra/tcp Warning Rejected: spec.parentRefs[0] ... has a protocol that takes a TCPRoute"
 
   a port that is opened on request has the protocol of the oldest listener:
     gatewayApi:

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use e2e::cluster::gateway_api_crds;
 use gateway_types::{
     BackendTlsPolicySpec, GatewayClassSpec, GatewaySpec, GrpcRouteSpec, HttpRouteSpec, ListenerSetSpec,
-    ReferenceGrantSpec,
+    ReferenceGrantSpec, StreamRouteSpec, TlsRouteSpec,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -95,6 +95,9 @@ fn our_types_have_exactly_the_fields_of_the_crds() -> Result<()> {
         compare::<ListenerSetSpec>(&crds, "ListenerSet")?,
         compare::<HttpRouteSpec>(&crds, "HTTPRoute")?,
         compare::<GrpcRouteSpec>(&crds, "GRPCRoute")?,
+        compare::<TlsRouteSpec>(&crds, "TLSRoute")?,
+        compare::<StreamRouteSpec>(&crds, "TCPRoute")?,
+        compare::<StreamRouteSpec>(&crds, "UDPRoute")?,
         compare::<ReferenceGrantSpec>(&crds, "ReferenceGrant")?,
         compare::<BackendTlsPolicySpec>(&crds, "BackendTLSPolicy")?,
     ]

@@ -3,11 +3,24 @@
 use crate::cluster::FleetName;
 use crate::engine::Engine;
 use crate::fleet::{self, FleetOutput, FleetState, Unmatched};
+use crate::gateway::placement;
 use crate::model::HostKey;
 use crate::objects::ObjectId;
 use crate::stages::{Key, Unit, View};
 
 impl Engine {
+    pub(super) fn placements(&mut self) {
+        let old = std::mem::replace(&mut self.stages.gateway.placements, placement::place(&self.cluster));
+        let new = &self.stages.gateway.placements;
+        for (one, other) in [(&old, new), (new, &old)] {
+            for (gateway, placement) in one.iter().filter(|(gateway, placement)| other.get(gateway) != Some(placement))
+            {
+                self.queue.extend(placement.fleet.clone().map(Unit::Fleet));
+                self.queue.insert(Unit::Parent(ObjectId::new("Gateway", gateway.clone())));
+            }
+        }
+    }
+
     pub(super) fn fleet(&mut self, unit: &Unit, name: &FleetName) {
         let new = View::new(&self.cluster, &self.stages, unit).read_fleet(name);
         let old = match &new {

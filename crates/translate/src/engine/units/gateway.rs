@@ -33,6 +33,7 @@ impl Engine {
     /// Queues the first unit of a Gateway API object that was created, changed or deleted.
     pub(super) fn gateway_object_changed(&mut self, id: &ObjectId) {
         let exists = self.cluster.object(id).is_some();
+        self.queue.extend(matches!(id.kind(), "GatewayClass" | "Gateway").then_some(Unit::Placements));
         match id.kind() {
             "GatewayClass" => {
                 self.queue.insert(Unit::ClassStatus(id.clone()));
@@ -61,6 +62,7 @@ impl Engine {
         for (fleet, ports) in before {
             if ports != self.stages.gateway.requested_ports(fleet) {
                 self.invalidate(&Key::Ports(fleet.clone()));
+                self.queue.extend(fleet.gateway().map(|key| Unit::parent_status(ObjectId::new("Gateway", key))));
             }
         }
         if let Some(old) = old.filter(|old| new.as_ref().is_none_or(|new| new.gateway != old.gateway)) {

@@ -36,6 +36,10 @@ impl Engine {
                     self.invalidate(&Key::ProxyFleet(FleetName::of(&key)));
                     self.invalidate(&Key::Addresses(key));
                 }
+                Object::FleetTemplate(_) => {
+                    self.queue.insert(Unit::Placements);
+                    self.invalidate(&Key::FleetTemplate(key));
+                }
                 Object::Ingress(_) => self.invalidate(&Key::Ingress(key)),
                 Object::IngressClass(class) => {
                     self.invalidate(&Key::Class(class.metadata.name().into()));
@@ -44,6 +48,7 @@ impl Engine {
                     self.invalidate(&Key::Consent(self.cluster.settings().default_fleet.clone()));
                 }
                 Object::Service(_) => {
+                    self.queue.extend(FleetName::is_gateway_workload(&key.name).then_some(Unit::Placements));
                     self.invalidate(&Key::Service(key.clone()));
                     self.invalidate(&Key::Addresses(key));
                 }

@@ -22,6 +22,7 @@ impl Engine {
 
     pub(super) fn run_unit(&mut self, unit: &Unit) {
         match unit {
+            Unit::Placements => self.placements(),
             Unit::Fleet(name) => self.fleet(unit, name),
             Unit::Parent(id) => self.parent(unit, id),
             Unit::Route(id) => self.route(unit, id),

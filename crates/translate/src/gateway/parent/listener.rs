@@ -2,16 +2,14 @@
 
 use std::sync::Arc;
 
-use config::Domain;
+use config::{Domain, ListenerName};
 use gateway_types::{FrontendTls, FrontendValidation, GROUP, ObjectReference, RouteKind};
 
-use crate::gateway::fleet::FleetPorts;
+use crate::gateway::fleet::{FleetPorts, Port, PortRequest};
 use crate::gateway::problem::Problem;
 use crate::gateway::selector::Namespaces;
 use crate::objects::{FleetProtocol, GatewayObject};
-
-/// The kinds of routes that HTTP and HTTPS listeners support.
-const ROUTE_KINDS: [&str; 2] = ["HTTPRoute", "GRPCRoute"];
+use crate::tenancy::port_claims::ListenerMode;
 
 /// A parsed listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,11 +18,11 @@ pub(crate) struct Listener {
     /// The port as written.
     pub(crate) port: u16,
     /// The port that the proxies listen on. If `None`, the listener claims nothing.
-    pub(crate) container_port: Option<u16>,
-    /// Whether the port is opened only because listeners ask for it.
-    pub(super) opens_port: bool,
+    pub(crate) container_port: Option<ListenerName>,
+    /// Set if the port is opened only because listeners ask for it.
+    pub(super) request: Option<PortRequest>,
     /// `None` if the protocol is not supported.
-    pub(crate) protocol: Option<FleetProtocol>,
+    pub(crate) mode: Option<ListenerMode>,
     /// `None` if the hostname is invalid.
     pub(crate) domain: Option<Domain>,
     pub(crate) namespaces: Namespaces,
@@ -54,12 +52,16 @@ pub(super) fn parse_all(
     let parse = |(index, spec): (usize, &gateway_types::Listener)| {
         let field = format!("spec.listeners[{index}]");
         let mut listener = parse(&field, spec, ports, frontend);
-        let is_twin = |(at, other): &(usize, &gateway_types::Listener)| {
-            *at != index
-                && (other.port, &other.protocol, &other.hostname) == (spec.port, &spec.protocol, &spec.hostname)
-        };
+        let Some(own) = protocol(spec) else { return listener };
+        let others = specs.iter().enumerate().filter(|(at, other)| *at != index && other.port == spec.port);
+        let mut others = others.filter_map(|(_, other)| Some((other, protocol(other)?)));
+        if let Some(request) = &mut listener.request {
+            request.is_ambiguous =
+                others.clone().any(|(_, other)| other.transport() == own.transport() && !other.is_compatible(own));
+        }
         // Within one object nobody wins (Gateway API, `GatewaySpec.listeners`).
-        let twin = specs.iter().enumerate().find(is_twin).map(|(_, other)| {
+        let twin = others.find(|(other, protocol)| protocol.is_compatible(own) && other.hostname == spec.hostname);
+        let twin = twin.map(|(other, _)| {
             let message = format!("listener {:?} has the same port and hostname; remove one of them", other.name);
             Problem::new("HostnameConflict", &field, message)
         });
@@ -75,72 +77,77 @@ fn parse(
     ports: Option<&FleetPorts>,
     frontend: Option<(&str, &FrontendTls)>,
 ) -> Listener {
-    let protocol = match spec.protocol.as_str() {
-        "HTTP" => Some(FleetProtocol::Http),
-        "HTTPS" => Some(FleetProtocol::Https),
-        _ => None,
-    };
-    let port = container_port(field, spec, protocol, ports);
-    let domain = spec.hostname.as_deref().filter(|text| !text.is_empty()).map_or_else(|| Ok(Domain::any()), hostname);
+    let mode = protocol(spec).map(|protocol| mode(protocol, spec));
+    let port = port(field, spec, ports);
+    let written = spec.hostname.as_deref().filter(|text| !text.is_empty());
+    let domain = written.filter(|_| mode.is_none_or(ListenerMode::has_hostname)).map_or(Ok(Domain::any()), hostname);
     let domain = domain.map_err(|why| Problem::unsupported(format!("{field}.hostname"), why));
     let allowed = spec.allowed_routes.clone().unwrap_or_default();
     let namespaces_field = format!("{field}.allowedRoutes.namespaces");
     let (namespaces, invalid_namespaces) =
         Namespaces::read(allowed.namespaces.as_ref(), Namespaces::Same, &namespaces_field);
-    let supported = if protocol.is_some() { &ROUTE_KINDS[..] } else { &[] };
-    let (kinds, invalid_kind) = kinds(field, &allowed.kinds, supported);
-    let is_https = protocol == Some(FleetProtocol::Https);
+    let (kinds, invalid_kind) = kinds(field, &allowed.kinds, mode.map_or(&[], ListenerMode::route_kinds));
+    let is_https = mode == Some(ListenerMode::Https);
     let validation = frontend.filter(|_| is_https).and_then(|(namespace, tls)| validation(namespace, tls, spec.port));
     let problems = [port.as_ref().err(), domain.as_ref().err(), invalid_namespaces.as_ref()];
     let problem = problems.into_iter().flatten().next().cloned();
+    let port = port.ok().flatten();
+    let tls = spec.tls.iter().filter(|_| mode.is_some_and(ListenerMode::terminates_tls));
     Listener {
         name: spec.name.clone(),
         port: spec.port,
-        container_port: port.ok().flatten(),
-        opens_port: ports.is_some_and(|ports| ports.opens(spec.port)),
-        protocol,
+        container_port: port.map(|(port, _)| port.listener()),
+        request: port.and_then(|(port, is_offered)| (!is_offered).then_some(PortRequest { port, is_ambiguous: false })),
+        mode,
         domain: domain.ok(),
         namespaces,
         kinds,
         invalid_kind,
-        problem: problem.or_else(|| unsupported_setting(field, spec, is_https, validation.as_ref())),
-        certificates: spec.tls.iter().filter(|_| is_https).flat_map(|tls| tls.certificate_refs.clone()).collect(),
+        problem: problem.or_else(|| unsupported_setting(field, spec, mode?, validation.as_ref())),
+        certificates: tls.flat_map(|tls| tls.certificate_refs.clone()).collect(),
         validation,
     }
 }
 
-/// Returns `Ok(None)` if there is no fleet, which is a problem of the whole Gateway.
-fn container_port(
+fn protocol(spec: &gateway_types::Listener) -> Option<FleetProtocol> {
+    FleetProtocol::ALL.into_iter().find(|protocol| protocol.as_str() == spec.protocol)
+}
+
+fn mode(protocol: FleetProtocol, spec: &gateway_types::Listener) -> ListenerMode {
+    let terminates = spec.tls.as_ref().and_then(|tls| tls.mode.as_deref()).is_none_or(|mode| mode == "Terminate");
+    match protocol {
+        FleetProtocol::Http => ListenerMode::Http,
+        FleetProtocol::Https => ListenerMode::Https,
+        FleetProtocol::Tls if terminates => ListenerMode::TlsTerminate,
+        FleetProtocol::Tls => ListenerMode::TlsPassthrough,
+        FleetProtocol::Tcp => ListenerMode::Tcp,
+        FleetProtocol::Udp => ListenerMode::Udp,
+    }
+}
+
+/// Returns the port and whether the fleet offers it, or `None` without a fleet, which is a problem of the Gateway.
+fn port(
     field: &str,
     spec: &gateway_types::Listener,
-    protocol: Option<FleetProtocol>,
     ports: Option<&FleetPorts>,
-) -> Result<Option<u16>, Problem> {
-    let uses_tcp = protocol.is_some() || ["TLS", "TCP"].contains(&spec.protocol.as_str());
-    match (ports, ports.and_then(|ports| ports.find(spec.port))) {
-        (_, Some(port)) if Some(port.protocol) == protocol => Ok(Some(port.container)),
-        (_, Some(port)) if uses_tcp => Err(protocol_conflict(field, spec.port, port.protocol)),
-        _ if protocol.is_none() => {
-            let message = format!("{:?} is not supported; use HTTP or HTTPS", spec.protocol);
-            Err(Problem::new("UnsupportedProtocol", format!("{field}.protocol"), message))
-        }
-        (None, _) => Ok(None),
-        (Some(ports), _) if ports.opens(spec.port) => Ok(Some(spec.port)),
-        (Some(ports), _) => {
-            let offered: Vec<_> = ports.offered.iter().map(|port| port.public.to_string()).collect();
-            let message = format!(
-                "the fleet does not offer port {} (available: {}); its owner can add it to extraPorts",
-                spec.port,
-                offered.join(", ")
-            );
-            Err(Problem::new("PortUnavailable", format!("{field}.port"), message))
-        }
+) -> Result<Option<(Port, bool)>, Problem> {
+    let protocol = protocol(spec).ok_or_else(|| {
+        let message = format!("{:?} is not supported; use HTTP, HTTPS, TLS, TCP or UDP", spec.protocol);
+        Problem::new("UnsupportedProtocol", format!("{field}.protocol"), message)
+    })?;
+    let Some(ports) = ports else { return Ok(None) };
+    match ports.find(protocol.transport(), spec.port) {
+        Some(port) if port.protocol.is_compatible(protocol) => Ok(Some((port, true))),
+        Some(port) => Err(protocol_conflict(field, spec.port, port.protocol)),
+        None => match ports.open(protocol, spec.port) {
+            Ok(port) => Ok(Some((port, false))),
+            Err(why) => Err(Problem::new("PortUnavailable", format!("{field}.port"), why)),
+        },
     }
 }
 
 pub(super) fn protocol_conflict(field: &str, port: u16, served: FleetProtocol) -> Problem {
-    let served = if served == FleetProtocol::Http { "HTTP" } else { "HTTPS" };
-    let message = format!("the fleet serves {served} on port {port}; use that protocol or another port");
+    let message = format!("the fleet serves {} on port {port}; use that protocol or another port", served.as_str());
     Problem::new("ProtocolConflict", format!("{field}.protocol"), message)
 }
 
@@ -151,13 +158,14 @@ fn kinds(field: &str, wanted: &[RouteKind], supported: &[&'static str]) -> (Vec<
     let kinds = supported.iter().copied().filter(|kind| wanted.is_empty() || wanted.iter().any(|one| is(one, kind)));
     let invalid = wanted.iter().enumerate().find(|(_, one)| !supported.iter().any(|kind| is(one, kind)));
     let problem = invalid.map(|(at, one)| {
-        let message = format!("{:?} is not supported on this listener; use HTTPRoute or GRPCRoute", one.kind);
+        let fix = if supported.is_empty() { String::new() } else { format!("; use {}", supported.join(" or ")) };
+        let message = format!("{:?} is not supported on this listener{fix}", one.kind);
         Problem::new("InvalidRouteKinds", format!("{field}.allowedRoutes.kinds[{at}]"), message)
     });
     (kinds.collect(), problem)
 }
 
-fn validation(namespace: &str, tls: &FrontendTls, port: u16) -> Option<(Arc<FrontendValidation>, String)> {
+pub(super) fn validation(namespace: &str, tls: &FrontendTls, port: u16) -> Option<(Arc<FrontendValidation>, String)> {
     let (settings, field) = match tls.per_port.iter().enumerate().find(|(_, one)| one.port == port) {
         Some((at, one)) => (&one.tls, format!("spec.tls.frontend.perPort[{at}].tls.validation")),
         None => (&tls.default, "spec.tls.frontend.default.validation".to_owned()),
@@ -174,7 +182,7 @@ fn validation(namespace: &str, tls: &FrontendTls, port: u16) -> Option<(Arc<Fron
 fn unsupported_setting(
     field: &str,
     spec: &gateway_types::Listener,
-    is_https: bool,
+    mode: ListenerMode,
     validation: Option<&(Arc<FrontendValidation>, String)>,
 ) -> Option<Problem> {
     let refuse = |part: &str, message: &str| Some(Problem::unsupported(format!("{field}.{part}"), message));
@@ -186,12 +194,17 @@ fn unsupported_setting(
     {
         return Some(Problem::unsupported(format!("{field}.mode"), "must be AllowValidOnly or AllowInsecureFallback"));
     }
+    if !mode.has_hostname() && spec.hostname.as_deref().is_some_and(|text| !text.is_empty()) {
+        return refuse("hostname", &format!("a {} listener cannot match a hostname; remove it", spec.protocol));
+    }
     let tls = spec.tls.as_ref()?;
-    if !is_https {
-        refuse("tls", "an HTTP listener cannot have TLS settings; use protocol HTTPS")
-    } else if tls.mode.as_deref().is_some_and(|mode| mode != "Terminate") {
-        refuse("tls.mode", "an HTTPS listener must use Terminate")
-    } else {
-        refuse("tls.options", &format!("{:?} is not supported; remove it", tls.options.keys().next()?))
+    match (mode, tls.mode.as_deref().unwrap_or("Terminate")) {
+        (ListenerMode::Https | ListenerMode::TlsTerminate, "Terminate")
+        | (ListenerMode::TlsPassthrough, "Passthrough") => {
+            refuse("tls.options", &format!("{:?} is not supported; remove it", tls.options.keys().next()?))
+        }
+        (ListenerMode::Https, _) => refuse("tls.mode", "an HTTPS listener must use Terminate"),
+        (ListenerMode::TlsPassthrough, _) => refuse("tls.mode", "must be Terminate or Passthrough"),
+        _ => refuse("tls", &format!("protocol {} cannot have TLS settings; use HTTPS or TLS", spec.protocol)),
     }
 }

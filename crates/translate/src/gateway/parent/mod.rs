@@ -5,22 +5,28 @@ pub(crate) mod resolve;
 pub(crate) mod status;
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
-use gateway_types::{FrontendTls, GROUP, GatewayAddress, GatewaySpec, ListenerSetSpec, ObjectReference};
+use gateway_types::{FrontendTls, GROUP, GatewaySpec, ListenerSetSpec, ObjectReference};
 
 use self::listener::Listener;
-use super::class::{self, GatewayClassView};
+use super::class::{self, GatewayClassView, Target};
+use super::fleet::PortRequest;
+use super::infrastructure::{self, ADDRESS_NOT_USABLE};
+use super::placement::Placement;
 use super::problem::Problem;
 use super::selector::Namespaces;
 use crate::cluster::FleetName;
-use crate::model::{Finding, reasons};
-use crate::objects::{FleetProtocol, GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId, StringMap};
+use crate::model::{Finding, Infrastructure, reasons};
+use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId, StringMap};
 use crate::tenancy::port_claims::{Claim, ClaimKind, ListenerId};
 
 /// Read access to what Gateways, ListenerSets and routes attach to.
 pub(crate) trait ParentView: GatewayClassView {
     /// Returns a Gateway or ListenerSet of this controller.
     fn parent(&self, id: &ObjectId) -> Option<&Parent>;
+    /// Returns `None` unless the class of the Gateway names a usable template.
+    fn placement(&self, gateway: &NamespacedName) -> Option<&Placement>;
     /// Returns `None` if the Namespace is not known.
     fn namespace_labels(&self, name: &str) -> Option<StringMap>;
     fn fleet_addresses(&self, fleet: &FleetName) -> Vec<String>;
@@ -46,11 +52,10 @@ pub(crate) struct Parent {
     frontend: Option<FrontendTls>,
     pub(crate) client_certificate: Option<ObjectReference>,
     addresses: Vec<String>,
+    /// What to create for a Gateway's own fleet, without the ports.
+    infrastructure: Option<Arc<Infrastructure>>,
     findings: Vec<Finding>,
 }
-
-/// The reason for `Programmed` if the fleet lacks a requested address. The Gateway is still `Accepted`.
-const ADDRESS_NOT_USABLE: &str = "AddressNotUsable";
 
 impl Parent {
     pub(crate) fn id(&self) -> &ObjectId {
@@ -66,9 +71,8 @@ impl Parent {
     }
 
     /// Returns the ports that are opened only because a listener asks for them, with its position.
-    pub(crate) fn requested_ports(&self) -> impl Iterator<Item = (u16, usize, FleetProtocol)> {
-        let listeners = self.listeners.iter().enumerate().filter(|(_, listener)| listener.opens_port);
-        listeners.filter_map(|(index, listener)| Some((listener.container_port?, index, listener.protocol?)))
+    pub(crate) fn requested_ports(&self) -> impl Iterator<Item = (usize, PortRequest)> {
+        self.listeners.iter().enumerate().filter_map(|(index, listener)| Some((index, listener.request?)))
     }
 }
 
@@ -104,27 +108,25 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
         let message = format!("GatewayClass {} is not accepted: {field}: {message}", spec.gateway_class_name);
         Problem::new(reason, "spec.gatewayClassName", message)
     };
-    let fleet = class::resolve(view, &spec.gateway_class_name)?.map_err(of_class);
-    let unknown = class::unknown_field(view, &spec.gateway_class_name).map(of_class);
-    let mut findings = Vec::new();
-    let mut ignore = |field: &str, why: &str| findings.push(Finding::note(reasons::FIELD_IGNORED, field, why));
-    let infrastructure = spec.infrastructure.clone().unwrap_or_default();
-    if !infrastructure.labels.is_empty() || !infrastructure.annotations.is_empty() {
-        ignore("spec.infrastructure", "ignored: the Gateway shares a fleet, so no object is created for it");
-    }
+    let (placement, unknown) = (view.placement(id.key()), class::unknown_field(view, &spec.gateway_class_name));
+    let fleet = match class::resolve(view, &spec.gateway_class_name)? {
+        Ok(Target::Fleet(fleet)) => Ok(fleet),
+        Ok(Target::Template(_)) => placement?.fleet.clone(),
+        Err(problem) => Err(of_class(problem)),
+    };
+    let (mut findings, mut infrastructure) = (Vec::new(), None);
+    let addresses =
+        fleet.clone().and_then(|fleet| match placement.and_then(|placement| placement.template_of(&fleet)) {
+            Some(template) => {
+                let own = infrastructure::read(view, &fleet, template, (&object.metadata, spec), &mut findings)?;
+                Ok(infrastructure.insert(Arc::new(own)).service.address.iter().map(IpAddr::to_string).collect())
+            }
+            None => shared_addresses(view, &fleet, spec, &mut findings),
+        });
     if spec.default_scope.as_deref().is_some_and(|scope| scope != "None") {
-        ignore("spec.defaultScope", "ignored: default Gateways are not supported; use parentRefs in each route");
+        let why = "ignored: default Gateways are not supported; use parentRefs in each route";
+        findings.push(Finding::note(reasons::FIELD_IGNORED, "spec.defaultScope", why));
     }
-    let is_local = view.controller_settings().opens_ports;
-    if is_local && !spec.addresses.is_empty() {
-        ignore("spec.addresses", "ignored: the proxies run on this machine");
-    }
-    let requested = if is_local { &[] } else { &spec.addresses[..] };
-    let addresses = fleet.clone().and_then(|fleet| addresses(view, &fleet, requested));
-    let parameters = infrastructure.parameters_ref.map(|_| {
-        let message = "a Gateway on a shared fleet has no parameters; remove the field";
-        Problem::new("InvalidParameters", "spec.infrastructure.parametersRef", message)
-    });
     let allowed = spec.allowed_listeners.as_ref().and_then(|allowed| allowed.namespaces.as_ref());
     let (listener_sets, invalid) = Namespaces::read(allowed, Namespaces::None, "spec.allowedListeners.namespaces");
     findings.extend(
@@ -136,37 +138,47 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
         gateway: id.key().clone(),
         generation: object.metadata.generation,
         fleet: fleet.ok(),
-        refusal: unknown.or(parameters).or(addresses.clone().err()),
+        refusal: unknown.map(of_class).or(addresses.clone().err()),
         listeners: Vec::new(),
         listener_sets,
         closes_listener_sets: invalid.is_some(),
         frontend: tls.frontend,
         client_certificate: tls.backend.and_then(|backend| backend.client_certificate_ref),
         addresses: addresses.unwrap_or_default(),
+        infrastructure,
         findings,
     })
 }
 
-/// Returns the requested addresses. A Gateway that asks for another address than the fleet's is not served, because
-/// that address may be meant to be private.
-fn addresses(view: &dyn ParentView, fleet: &FleetName, requested: &[GatewayAddress]) -> Result<Vec<String>, Problem> {
-    let field = |at| format!("spec.addresses[{at}]");
-    let is_supported = |address: &GatewayAddress| {
-        matches!(address.kind.as_deref(), None | Some("IPAddress" | "Hostname"))
-            && address.routability.as_deref().is_none_or(str::is_empty)
-    };
-    if let Some(at) = requested.iter().position(|address| !is_supported(address)) {
-        let message = "only the types IPAddress and Hostname are supported, without routability";
-        return Err(Problem::new("UnsupportedAddress", field(at), message));
+/// Returns the addresses that a Gateway asks of a shared fleet. A Gateway that asks for another address than the
+/// fleet's is not served, because that address may be meant to be private.
+fn shared_addresses(
+    view: &dyn ParentView,
+    fleet: &FleetName,
+    spec: &GatewaySpec,
+    findings: &mut Vec<Finding>,
+) -> Result<Vec<String>, Problem> {
+    let mut ignore = |field: &str, why: &str| findings.push(Finding::note(reasons::FIELD_IGNORED, field, why));
+    let (asked, is_local) = (spec.infrastructure.clone().unwrap_or_default(), view.controller_settings().opens_ports);
+    let template = asked.parameters_ref.as_ref().and_then(|reference| infrastructure::parameters_name("", reference));
+    if asked.parameters_ref.is_some() && !(is_local && template.is_some()) {
+        let message = "a Gateway on a shared fleet has no parameters; remove the field";
+        return Err(Problem::new("InvalidParameters", "spec.infrastructure.parametersRef", message));
     }
-    let values = requested.iter().enumerate().filter_map(|(at, address)| Some((at, address.value.as_deref()?)));
-    let values = values.filter(|(_, value)| !value.is_empty()).map(|(at, value)| {
+    if asked != gateway_types::Infrastructure::default() {
+        ignore("spec.infrastructure", "ignored: the Gateway shares a fleet, so no object is created for it");
+    }
+    if is_local && !spec.addresses.is_empty() {
+        ignore("spec.addresses", "ignored: the proxies run on this machine");
+        return Ok(Vec::new());
+    }
+    let values = infrastructure::named_addresses(&spec.addresses)?.into_iter().map(|(field, value)| {
         let value = value.parse::<IpAddr>().map_or_else(|_| value.to_owned(), |ip| ip.to_canonical().to_string());
         if view.fleet_addresses(fleet).contains(&value) {
             return Ok(value);
         }
         let message = format!("{value:?} is not an address of ProxyFleet {fleet}; remove it to use the fleet's");
-        Err(Problem::new(ADDRESS_NOT_USABLE, field(at), message))
+        Err(Problem::new(ADDRESS_NOT_USABLE, field, message))
     });
     values.collect()
 }
@@ -204,6 +216,7 @@ fn listener_set(
         frontend: gateway.frontend.clone().filter(|_| is_allowed),
         client_certificate: gateway.client_certificate.clone().filter(|_| is_allowed),
         addresses: Vec::new(),
+        infrastructure: None,
         findings: Vec::new(),
     };
     Some((parent, is_allowed))

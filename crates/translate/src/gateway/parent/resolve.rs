@@ -1,26 +1,27 @@
 //! The certificates and CAs of a Gateway or ListenerSet are resolved, and its listeners claim their hosts.
 
-use config::{CertificateName, ClientAuth, ClientVerify};
+use config::{CertificateName, ClientAuth, ClientVerify, ListenerName};
 use gateway_types::{FrontendValidation, ObjectReference};
 
 use super::Parent;
-use super::listener::{Listener, protocol_conflict};
+use super::listener::{self, Listener, protocol_conflict};
 use crate::cluster::FleetName;
 use crate::gateway::ca_bundle::{self, CaSource};
+use crate::gateway::fleet::PortRequest;
 use crate::gateway::grant::{self, GrantView};
 use crate::gateway::problem::Problem;
 use crate::model::{Finding, HostKey, SecretFile, reasons};
-use crate::objects::{FleetProtocol, NamespacedName, ObjectId};
+use crate::objects::{NamespacedName, ObjectId};
 use crate::references::certificate::{self, CertificateState};
-use crate::tenancy::port_claims::{ClaimedBy, ListenerClaim, PortEntry};
+use crate::tenancy::port_claims::{ClaimedBy, ListenerClaim, ListenerMode, PortEntry};
 
 /// The Gateway API sets no limit on the length of a client's chain.
 const INTERMEDIATES_MAX: u8 = 6;
 
 /// Read access to the ports that are opened on request.
 pub(crate) trait PortView: GrantView {
-    /// Returns the protocol of the oldest listener that asks for the port.
-    fn requested_protocol(&self, fleet: &FleetName, port: u16) -> Option<FleetProtocol>;
+    /// Returns the oldest request for a port.
+    fn port_request(&self, fleet: &FleetName, port: ListenerName) -> Option<PortRequest>;
 }
 
 /// What the references of a parent resolve to.
@@ -82,10 +83,11 @@ pub(crate) fn resolve(view: &dyn PortView, parent: &Parent) -> Resolved {
 
 fn listener_of(view: &dyn PortView, parent: &Parent, index: usize, listener: &Listener) -> ResolvedListener {
     let field = format!("spec.listeners[{index}]");
-    let is_https = listener.protocol == Some(FleetProtocol::Https);
+    let terminates_tls = listener.mode.is_some_and(ListenerMode::terminates_tls);
     let (certificates, mut unresolved) =
-        if is_https { read_certificates(view, parent.id(), listener, &field) } else { Default::default() };
-    let findings = mismatch(view, listener, &certificates, &field).into_iter().collect();
+        if terminates_tls { read_certificates(view, parent.id(), listener, &field) } else { Default::default() };
+    let findings = mismatch(view, listener, &certificates, &field);
+    let findings = findings.into_iter().chain(unvalidated(parent, listener, &field)).collect();
 
     let (mut client_auth, mut no_ca) = (None, None);
     if let Some((validation, field)) = &listener.validation {
@@ -102,20 +104,26 @@ fn listener_of(view: &dyn PortView, parent: &Parent, index: usize, listener: &Li
     unresolved.extend(listener.invalid_kind.clone());
 
     let site = parent.fleet.as_ref().zip(listener.container_port);
-    let served = site.filter(|_| listener.opens_port).and_then(|(fleet, port)| view.requested_protocol(fleet, port));
-    let conflict = served.filter(|served| Some(*served) != listener.protocol);
-    let conflict = conflict.map(|served| protocol_conflict(&field, listener.port, served));
-    let site = site.filter(|_| conflict.is_none()).zip(listener.domain.clone());
-    let problem = conflict.or(listener.problem.clone()).or(no_ca);
-    let is_valid = problem.is_none() && parent.refusal.is_none() && !(is_https && certificates.is_empty());
+    let oldest = site.filter(|_| listener.request.is_some()).and_then(|(fleet, port)| view.port_request(fleet, port));
+    let requests = listener.request.zip(oldest);
+    let conflict = requests.filter(|(own, oldest)| !own.port.protocol.is_compatible(oldest.port.protocol));
+    let site = site.filter(|_| conflict.is_none()).zip(listener.domain.clone()).zip(listener.mode);
+    let conflict = conflict.map(|(_, oldest)| protocol_conflict(&field, listener.port, oldest.port.protocol));
+    // Within one object nobody wins, unless an older object has decided the protocol (GEP-1713).
+    let ambiguous = requests.filter(|(own, oldest)| own.is_ambiguous && oldest.is_ambiguous).map(|_| {
+        let message = format!("another listener has port {} and another protocol; change either", listener.port);
+        Problem::new("ProtocolConflict", format!("{field}.protocol"), message)
+    });
+    let problem = ambiguous.or(conflict).or(listener.problem.clone()).or(no_ca);
+    let is_valid = problem.is_none() && parent.refusal.is_none() && !(terminates_tls && certificates.is_empty());
     let validation = listener.validation.as_ref().map(|(validation, _)| validation.clone());
-    let entry = site.map(|((fleet, port), domain)| PortEntry {
+    let entry = site.map(|(((fleet, port), domain), mode)| PortEntry {
         host: HostKey { fleet: fleet.clone(), domain },
         port,
         claim: parent.claim.clone(),
         listener: parent.listener_id(index),
         claimed_by: ClaimedBy::Listener(Box::new(ListenerClaim {
-            is_https,
+            mode,
             is_valid,
             validation,
             client_auth,
@@ -137,7 +145,7 @@ fn client_auth_of(validation: &FrontendValidation, bundle: SecretFile) -> (Clien
     (auth, bundle)
 }
 
-/// Returns the usable certificates of an HTTPS listener, and the problems with the others.
+/// Returns the usable certificates of a listener, and the problems with the others.
 fn read_certificates(
     view: &dyn GrantView,
     from: &ObjectId,
@@ -154,7 +162,7 @@ fn read_certificates(
         }
     }
     if listener.certificates.is_empty() {
-        problems.push(Problem::new(reason, field, "an HTTPS listener needs a certificate; add a Secret"));
+        problems.push(Problem::new(reason, field, "a listener that terminates TLS needs a certificate; add a Secret"));
     }
     (certificates, problems)
 }
@@ -177,6 +185,17 @@ fn read_certificate(
         CertificateState::Invalid(why) => format!("is invalid: {why}"),
     };
     Err(Problem::new(reason, field, format!("Secret {secret} {why}")))
+}
+
+/// Reports client certificate validation on the port of a TLS listener. The API defines it for HTTPS only.
+fn unvalidated(parent: &Parent, listener: &Listener, field: &str) -> Option<Finding> {
+    let tls = parent.frontend.as_ref().filter(|_| listener.mode == Some(ListenerMode::TlsTerminate))?;
+    let (_, settings) = listener::validation(&parent.gateway.namespace, tls, listener.port)?;
+    let message = format!(
+        "the Gateway's {settings} applies only to HTTPS, so this listener asks for no client certificate; use \
+         Passthrough and validate it in the backend"
+    );
+    Some(Finding::warning(reasons::FIELD_IGNORED, field, message))
 }
 
 /// Reports an exact hostname that no certificate covers. The listener is served, as the Gateway API requires.

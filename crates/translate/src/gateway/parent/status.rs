@@ -7,21 +7,27 @@ use config::{Kind, ListenerName, ResourceId};
 use super::listener::Listener;
 use super::resolve::{Resolved, ResolvedListener};
 use super::{ADDRESS_NOT_USABLE, Parent};
+use crate::cluster::FleetName;
+use crate::gateway::fleet::Port;
 use crate::gateway::problem::{DraftParts, Problem, condition};
-use crate::model::{Condition, Draft, Finding, GatewayStatus, HostKey, ListenerDraft, reasons};
+use crate::model::{
+    Condition, Draft, Finding, GatewayPort, GatewayStatus, HostKey, Infrastructure, ListenerDraft, reasons,
+};
 use crate::objects::{FleetProtocol, ObjectId};
-use crate::tenancy::port_claims::{ClaimedBy, PortEntry};
+use crate::tenancy::port_claims::{ClaimedBy, ListenerMode, PortEntry};
 use crate::tenancy::port_owner::{Decision, PortOwner};
 
 /// Read access to the owners of hosts.
 pub(crate) trait OwnerView {
-    fn port_owner(&self, host: &HostKey, port: u16) -> Option<&PortOwner>;
+    fn port_owner(&self, host: &HostKey, port: ListenerName) -> Option<&PortOwner>;
 }
 
 /// Read access to what is attached to a parent.
 pub(crate) trait AttachedView: OwnerView {
     fn attached_routes(&self, parent: &ObjectId, listener: usize) -> u32;
     fn attached_listener_sets(&self, gateway: &ObjectId) -> u32;
+    /// Returns the ports that a fleet opens because listeners ask for them.
+    fn requested_ports(&self, fleet: &FleetName) -> Vec<Port>;
 }
 
 pub(crate) fn draft(view: &dyn AttachedView, parent: &Parent, resolved: &Resolved) -> Arc<Draft> {
@@ -55,12 +61,30 @@ pub(crate) fn draft(view: &dyn AttachedView, parent: &Parent, resolved: &Resolve
         let client_certificate = resolved.client_certificate.as_ref().and_then(|found| found.as_ref().err());
         findings.extend(client_certificate.map(|problem| problem.finding(reasons::REFERENCE_INVALID)));
         conditions.extend(gateway_conditions(parent, resolved, client_certificate));
-        GatewayStatus::Gateway { listeners, attached_listener_sets, addresses: parent.addresses.clone() }
+        let has_listener = !is_refused || attached_listener_sets > 0;
+        let infrastructure = parent.infrastructure.as_ref().filter(|_| parent.refusal.is_none() && has_listener);
+        let infrastructure = infrastructure.map(|infrastructure| with_ports(view, infrastructure));
+        GatewayStatus::Gateway {
+            listeners,
+            attached_listener_sets,
+            addresses: parent.addresses.clone(),
+            infrastructure,
+        }
     } else {
         GatewayStatus::ListenerSet { listeners }
     };
     let fleets = parent.fleet.iter().cloned().collect();
     DraftParts { generation: parent.generation, findings, conditions, is_refused, fleets, status }.finish()
+}
+
+fn with_ports(view: &dyn AttachedView, infrastructure: &Infrastructure) -> Arc<Infrastructure> {
+    let mut complete = infrastructure.clone();
+    let ports = view.requested_ports(&infrastructure.fleet).into_iter().map(|Port { public, container, protocol }| {
+        GatewayPort { port: public, is_udp: protocol == FleetProtocol::Udp, target_port: container }
+    });
+    complete.service.ports = ports.collect();
+    complete.service.ports.sort();
+    Arc::new(complete)
 }
 
 /// Returns why another object has the host of a listener.
@@ -72,6 +96,14 @@ fn conflict(view: &dyn OwnerView, listener: &Listener, entry: &PortEntry) -> Opt
             format!("{} {} is older and has other settings for client certificates", older.kind(), older.key())
         }
     };
+    if listener.mode.is_some_and(|mode| !mode.has_hostname()) {
+        let message = format!("port {} is taken: {why}; use another port", listener.port);
+        return Some(Problem::new(
+            "HostnameConflict",
+            format!("spec.listeners[{}].port", entry.listener.index),
+            message,
+        ));
+    }
     let host = entry.host.describe();
     let message = format!("{host} on port {} is taken: {why}; use another hostname or port", listener.port);
     Some(Problem::new("HostnameConflict", format!("spec.listeners[{}].hostname", entry.listener.index), message))
@@ -103,21 +135,22 @@ fn listener_conditions(problem: Option<&Problem>, own: &ResolvedListener, cause:
     always.into_iter().chain(programmed).collect()
 }
 
-/// Reports HTTPS listeners whose hostnames overlap, so that clients may get 421 (GEP-3567).
+/// Reports HTTPS and TLS listeners whose hostnames overlap, so that clients may get 421 (GEP-3567).
 fn overlap(parent: &Parent, listener: &Listener) -> Option<Condition> {
-    let https = |one: &Listener| one.domain.clone().filter(|_| one.protocol == Some(FleetProtocol::Https));
-    let own = https(listener)?;
+    let tls = |one: &Listener| one.domain.clone().filter(|_| one.mode.is_some_and(ListenerMode::uses_tls));
+    let own = tls(listener)?;
     let overlaps = |other: &&Listener| {
-        let other = https(other).filter(|domain| other.port == listener.port && *domain != own);
+        let other = tls(other).filter(|domain| other.port == listener.port && *domain != own);
         other.is_some_and(|other| other.covers(own.as_str()) || own.covers(other.as_str()))
     };
     let other = parent.listeners.iter().find(overlaps)?;
-    let message = format!("the hostname overlaps that of listener {:?}; reused connections may get 421", other.name);
+    let message =
+        format!("the hostname overlaps that of listener {:?}; clients may reuse a connection for both", other.name);
     Some(Condition::new("OverlappingTLSConfig", true, "OverlappingHostnames", message))
 }
 
 fn resources(entry: &PortEntry) -> Vec<ResourceId> {
-    let listener = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(entry.port).to_name() };
+    let listener = ResourceId { kind: Kind::Listener, name: entry.port.to_name() };
     let mut ids = vec![listener, entry.host.resource_id(entry.port)];
     if let ClaimedBy::Listener(claim) = &entry.claimed_by {
         ids.extend(claim.certificates.iter().map(|name| ResourceId { kind: Kind::Certificate, name: name.to_name() }));

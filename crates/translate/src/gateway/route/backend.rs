@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use config::{CertificateName, PoolName, UpstreamProtocol};
+use config::{CertificateName, PoolName, Transport, UpstreamProtocol};
 use gateway_types::ServiceReference;
 
 use crate::gateway::backend_tls::{self, TlsPolicyView};
@@ -21,6 +21,24 @@ pub(super) fn service(route: &ObjectId, reference: &ServiceReference) -> Option<
 
 /// The certificate that a Gateway presents to backends. It is `Some(None)` if that is not usable.
 pub(crate) type ClientCertificate = Option<Option<CertificateName>>;
+
+/// What a route sends to its backends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Traffic {
+    Http,
+    Grpc,
+    /// A TCP stream, or what a TLS listener has decrypted.
+    Tcp,
+    /// The client's own TLS connection.
+    Passthrough,
+    Udp,
+}
+
+impl Traffic {
+    pub(super) fn of_requests(is_grpc: bool) -> Traffic {
+        if is_grpc { Traffic::Grpc } else { Traffic::Http }
+    }
+}
 
 /// Resolves the backends of one route for one Gateway, and records what they need.
 pub(super) struct Backends<'a> {
@@ -51,10 +69,10 @@ impl<'a> Backends<'a> {
         shared: &mut SharedResources,
         reference: &ServiceReference,
         field: &str,
-        is_grpc: bool,
+        traffic: Traffic,
         consequence: &str,
     ) -> Option<PoolName> {
-        let found = self.resolve(shared, reference, field, is_grpc);
+        let found = self.resolve(shared, reference, field, traffic);
         found.map_err(|problem| self.unresolved.push(problem.so(consequence))).ok()
     }
 
@@ -63,7 +81,7 @@ impl<'a> Backends<'a> {
         shared: &mut SharedResources,
         reference: &ServiceReference,
         field: &str,
-        is_grpc: bool,
+        traffic: Traffic,
     ) -> Result<PoolName, Problem> {
         let view = self.view;
         let name = service(self.route, reference)
@@ -71,18 +89,21 @@ impl<'a> Backends<'a> {
         grant::check(view, self.route, "Service", &name, field)?;
         let missing = || Problem::new("BackendNotFound", field, format!("Service {name} does not exist"));
         let info = view.backend(&name).ok_or_else(missing)?;
-        let port = find_port(&name, info, reference.port, field)?;
-        self.ports.insert(BackendRef::new(&name, port.port));
-        self.findings.extend(info.endpoint_findings(&name, port.port, || field.to_owned()));
+        let transport = if traffic == Traffic::Udp { Transport::Udp } else { Transport::Tcp };
+        let port = find_port(&name, info, transport, reference.port, field)?;
+        self.ports.insert(BackendRef::new(&name, transport, port.port));
+        self.findings.extend(info.endpoint_findings(&name, (transport, port.port), || field.to_owned()));
 
-        let policies = view.tls_policies(&name);
+        // The proxy cannot add TLS to datagrams, and a second layer would break a connection that is passed through.
+        let policies = view.tls_policies(&name).filter(|_| !matches!(traffic, Traffic::Passthrough | Traffic::Udp));
         self.policies.extend(policies.iter().flat_map(|all| all.values()).map(|policy| policy.key.clone()));
         let policy = policies.and_then(|policies| backend_tls::select(policies, &name, &port.name));
-        let mut options =
-            PoolOptions { protocol: protocol(&name, port, policy.is_some(), field)?, ..PoolOptions::default() };
-        if is_grpc {
-            options.protocol = UpstreamProtocol::H2;
-        }
+        let protocol = match traffic {
+            Traffic::Http => protocol(&name, port, policy.is_some(), field)?,
+            Traffic::Grpc => protocol(&name, port, policy.is_some(), field).and(Ok(UpstreamProtocol::H2))?,
+            Traffic::Tcp | Traffic::Passthrough | Traffic::Udp => UpstreamProtocol::Raw,
+        };
+        let mut options = PoolOptions { protocol, udp: transport == Transport::Udp, ..PoolOptions::default() };
         // A Secret cannot have this name, so the pool differs from those of Ingresses.
         let ca_name = policy.map(|policy| format!("BackendTLSPolicy/{}", policy.key.name)).unwrap_or_default();
         if let Some(policy) = policy {
@@ -102,6 +123,7 @@ impl<'a> Backends<'a> {
 fn find_port<'i>(
     name: &NamespacedName,
     info: &'i ServiceInfo,
+    transport: Transport,
     number: Option<u16>,
     field: &str,
 ) -> Result<&'i ServicePort, Problem> {
@@ -111,10 +133,11 @@ fn find_port<'i>(
             format!("Service {name} has type ExternalName, which routes cannot use; give it an EndpointSlice");
         return Err(Problem::new("InvalidKind", field, message));
     }
-    let tcp = || info.ports.iter().filter(|port| port.is_tcp());
-    tcp().find(|port| Some(port.port) == number).ok_or_else(|| {
-        let available: Vec<_> = tcp().map(|port| port.port.to_string()).collect();
-        let wanted = number.map_or("needs a port".to_owned(), |number| format!("has no TCP port {number}"));
+    let ports = || info.ports.iter().filter(|port| port.transport() == Some(transport));
+    ports().find(|port| Some(port.port) == number).ok_or_else(|| {
+        let available: Vec<_> = ports().map(|port| port.port.to_string()).collect();
+        let protocol = transport.as_str().to_ascii_uppercase();
+        let wanted = number.map_or("needs a port".to_owned(), |number| format!("has no {protocol} port {number}"));
         let message = format!("Service {name} {wanted} (available: {})", available.join(", "));
         Problem::new("BackendNotFound", field, message)
     })

@@ -6,7 +6,7 @@ use config::{
 };
 use gateway_types::{Cors, Filter, Header, HeaderModifier, PathModifier, RequestMirror, RequestRedirect};
 
-use super::backend::Backends;
+use super::backend::{Backends, Traffic};
 use crate::gateway::problem::Problem;
 use crate::model::{SharedResources, shorten};
 use crate::references::policy::Policy;
@@ -135,7 +135,13 @@ impl Filters {
         if let Some(spec) = &spec.request_mirror {
             let fraction = fraction(spec).map_err(invalid)?;
             let (field, is_grpc) = (format!("{field}.requestMirror.backendRef"), route.kind == "GRPCRoute");
-            let pool = backends.pool(shared, &spec.backend_ref, &field, is_grpc, "requests are not mirrored");
+            let pool = backends.pool(
+                shared,
+                &spec.backend_ref,
+                &field,
+                Traffic::of_requests(is_grpc),
+                "requests are not mirrored",
+            );
             self.mirrors.extend(pool.map(|pool| Mirror {
                 pool,
                 host: None,
@@ -153,7 +159,13 @@ impl Filters {
             let earlier = std::mem::take(&mut self.changes.request_headers);
             let (mut auth, mut own) = (external_auth(spec, earlier).map_err(invalid)?, SharedResources::default());
             let (field, is_grpc) = (format!("{field}.externalAuth.backendRef"), spec.protocol == "GRPC");
-            auth.pool = backends.pool(&mut own, &spec.backend_ref, &field, is_grpc, "the rule returns 500");
+            auth.pool = backends.pool(
+                &mut own,
+                &spec.backend_ref,
+                &field,
+                Traffic::of_requests(is_grpc),
+                "the rule returns 500",
+            );
             self.has_auth = true;
             match auth.pool.clone() {
                 // The pool depends on the client certificate of the Gateway, and the route may have several.

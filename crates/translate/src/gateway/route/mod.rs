@@ -1,7 +1,7 @@
 //! A route is attached to the listeners that admit it, and claims its hostnames on them.
 //!
 //! [`output`] later builds its [`fragment`]s from the [`matches`] and the [`rule`]s, with their [`filters`] and
-//! [`backend`]s.
+//! [`backend`]s. A [`stream`] route has only backends.
 
 pub(crate) mod backend;
 mod filters;
@@ -10,11 +10,12 @@ mod matches;
 pub(crate) mod output;
 mod rule;
 mod spec;
+mod stream;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::Domain;
+use config::{Domain, ListenerName};
 use gateway_types::{GROUP, ParentReference};
 
 use self::spec::RouteSpec;
@@ -25,7 +26,7 @@ use crate::cluster::FleetName;
 use crate::model::HostKey;
 use crate::objects::{Caps, GatewayObject, NamespacedName, Object, ObjectId};
 use crate::tenancy::caps::{self, Tenant, Usage};
-use crate::tenancy::port_claims::{Claim, ClaimKind, ClaimedBy, ListenerId, PortEntry};
+use crate::tenancy::port_claims::{Claim, ClaimKind, ClaimedBy, ListenerId, ListenerMode, PortEntry};
 
 /// A route with a parent of this controller.
 #[derive(Clone, Debug, PartialEq)]
@@ -57,7 +58,8 @@ struct Site {
     listener: ListenerId,
     name: Box<str>,
     /// The port that the proxies listen on, if the fleet has it.
-    port: Option<u16>,
+    port: Option<ListenerName>,
+    mode: ListenerMode,
     /// The hostname of the listener.
     host: Domain,
     /// The intersections with the hostnames of the route, each with the precedence of the route's own hostname.
@@ -79,14 +81,17 @@ impl Route {
     pub(crate) fn entries(&self) -> Vec<PortEntry> {
         let mut entries = Vec::new();
         for Attachment { fleet, claim, sites, .. } in &self.attachments {
-            for Site { listener, port, host, hostnames, .. } in sites.iter().flatten() {
+            for Site { listener, port, mode, host, hostnames, .. } in sites.iter().flatten() {
                 let Some((fleet, port)) = fleet.as_ref().zip(*port) else { continue };
-                entries.extend(hostnames.iter().map(|(domain, _)| PortEntry {
+                entries.extend(hostnames.iter().map(|(domain, precedence)| PortEntry {
                     host: HostKey { fleet: fleet.clone(), domain: domain.clone() },
                     port,
                     claim: claim.clone(),
                     listener: listener.clone(),
-                    claimed_by: ClaimedBy::Route(host.clone()),
+                    claimed_by: ClaimedBy::Route {
+                        host: host.clone(),
+                        precedence: mode.is_stream().then_some(*precedence),
+                    },
                 }));
             }
         }
@@ -106,10 +111,15 @@ impl Route {
         let sites = attachments.flat_map(|attachment| attachment.sites.iter().flatten());
         let hosts: BTreeSet<_> = sites.flat_map(|site| &site.hostnames).map(|(domain, _)| domain).collect();
         let Some(spec) = self.spec().filter(|_| !hosts.is_empty()) else { return Usage::default() };
-        let routes = hosts.len() * spec.rules().iter().map(|rule| rule.matches.len().max(1)).sum::<usize>();
-        let references = spec.service_references();
-        let pools =
-            references.iter().filter_map(|to| Some(format!("{} {}", backend::service(&self.id, to)?, to.port?)));
+        let (routes, references) = (hosts.len() * spec.match_count(), spec.service_references());
+        // Streams do not share a pool with HTTP, nor TCP with UDP.
+        let protocol = match spec.0.kind() {
+            "UDPRoute" => " udp",
+            _ if spec.is_stream() => " raw",
+            _ => "",
+        };
+        let pools = references.iter();
+        let pools = pools.filter_map(|to| Some(format!("{} {}{protocol}", backend::service(&self.id, to)?, to.port?)));
         Usage { hosts, routes, pools: pools.collect(), config_maps: BTreeSet::new() }
     }
 }
@@ -175,11 +185,9 @@ fn sites(
         };
         return Err(Problem::new("NoMatchingParent", field, message));
     }
-    let Some(written) = RouteSpec(route).hostnames() else {
-        return Err(Problem::new("NotAllowedByListeners", field, format!("{kind} is not supported yet")));
-    };
-    if listeners.iter().all(|(_, listener)| listener.protocol.is_none()) {
-        let message = format!("no selected listener of {name} has the protocol HTTP or HTTPS; see its status");
+    listeners.retain(|(_, listener)| listener.mode.is_some_and(|mode| mode.route_kinds().contains(&kind)));
+    if listeners.is_empty() {
+        let message = format!("no selected listener of {name} has a protocol that takes a {kind}; select another");
         return Err(Problem::new("NotAllowedByListeners", field, message));
     }
     let own = &parent.id().key().namespace;
@@ -192,13 +200,23 @@ fn sites(
         );
         return Err(Problem::new("NotAllowedByListeners", field, message));
     }
+    let written = route.hostnames().unwrap_or_default();
+    // It would get the connections without SNI, whose requests may be for the hosts of other namespaces.
+    if kind == "TLSRoute" && written.is_empty() && parent.fleet.as_ref().is_some_and(|fleet| fleet.gateway().is_none())
+    {
+        listeners.retain(|(_, listener)| listener.domain.as_ref().is_none_or(|domain| !domain.is_any()));
+        if listeners.is_empty() {
+            let message = "on a shared fleet, a TLSRoute or its listener needs a hostname; set spec.hostnames";
+            return Err(Problem::new("NoMatchingListenerHostname", field, message));
+        }
+    }
     let valid = written.iter().filter_map(|text| hostname(text).ok());
     let hostnames: Vec<_> = if written.is_empty() { vec![Domain::any()] } else { valid.collect() };
     let sites = listeners.iter().filter_map(|(index, listener)| {
         let host = listener.domain.clone()?;
         let hostnames = Some(intersect(&host, &hostnames)).filter(|hostnames| !hostnames.is_empty())?;
         let (name, port) = (listener.name.as_str().into(), listener.container_port);
-        Some(Site { listener: parent.listener_id(*index), name, port, host, hostnames })
+        Some(Site { listener: parent.listener_id(*index), name, port, mode: listener.mode?, host, hostnames })
     });
     Some(sites.collect()).filter(|sites: &Vec<_>| !sites.is_empty()).ok_or_else(|| {
         let message =

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use config::{Claims, Domain, FragmentName, Kind, ListenerName, Resource, ResourceId};
 use gateway_types::ParentReference;
 
-use super::backend::{Backends, ClientCertificate};
+use super::backend::{Backends, ClientCertificate, Traffic};
 use super::fragment::{self, Content, Extent};
 use super::rule::{self, Rules};
 use super::spec::RouteSpec;
-use super::{Attachment, Route, Site};
+use super::{Attachment, Route, Site, stream};
 use crate::cluster::FleetName;
 use crate::gateway::backend_tls::TlsPolicyView;
 use crate::gateway::class::GatewayClassView;
@@ -21,6 +21,7 @@ use crate::model::{
     BackendRef, Condition, Draft, Finding, GatewayStatus, HostKey, ParentDraft, Severity, SharedResources, reasons,
 };
 use crate::objects::{NamespacedName, ObjectId};
+use crate::tenancy::port_claims::ListenerMode;
 use crate::tenancy::port_owner::{Conflict, Decision};
 
 /// Read access to the results of all earlier stages.
@@ -45,15 +46,15 @@ pub(crate) struct RouteOutput {
     pub(crate) draft: Arc<Draft>,
 }
 
-/// The rules and references of a route for the parents that agree on fleet and client certificate.
+/// The rules and references of a route for the listeners that agree on fleet, client certificate and passthrough.
 struct Variant<'a> {
-    key: (Option<&'a FleetName>, ClientCertificate),
+    key: (Option<&'a FleetName>, ClientCertificate, bool),
     rules: Rules,
     backends: Backends<'a>,
 }
 
 /// Identifies what one fragment may hold: the fleet, the hostname of the listener, the hostname served, and the port.
-type Slot<'a> = (&'a FleetName, &'a Domain, &'a Domain, u16);
+type Slot<'a> = (&'a FleetName, &'a Domain, &'a Domain, ListenerName);
 
 /// How a route is served in a slot.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,38 +81,43 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<RouteOutput>
         Builder { view, route, spec, variants: Vec::new(), placements: BTreeMap::new(), findings: Vec::new() };
     builder.report_spec();
     let placed = route.attachments.iter().map(|attachment| {
-        let variant = builder.variant(attachment);
-        (attachment, variant, builder.place(attachment, variant))
+        let sites = attachment.sites.iter().flatten().map(Some).chain(attachment.sites.is_err().then_some(None));
+        let variants: BTreeSet<_> = sites.map(|site| builder.variant(attachment, site)).collect();
+        (attachment, variants, builder.place(attachment))
     });
     let placed: Vec<_> = placed.collect();
     let (extent, too_large) = builder.limit_size();
     let (mut parents, mut attached, mut ancestors) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-    for (attachment, variant, outcome) in placed {
+    for (attachment, variants, outcome) in placed {
         let outcome = outcome.and_then(|placed| too_large.clone().map_or(Ok(placed), Err));
-        let Variant { rules, backends, .. } = &builder.variants[variant];
+        let variants = || variants.iter().map(|at| &builder.variants[*at]);
         if let Ok(placed) = &outcome {
             attached.extend(placed.sites.iter().map(|site| (site.listener.parent.clone(), site.listener.index)));
-            ancestors.extend(backends.policies.iter().map(|policy| (policy.clone(), attachment.gateway.clone())));
+            let policies = variants().flat_map(|variant| &variant.backends.policies);
+            ancestors.extend(policies.map(|policy| (policy.clone(), attachment.gateway.clone())));
         }
-        let dropped = rules.dropped.first().filter(|_| outcome.is_ok()).map(|Problem { reason, field, message }| {
+        let dropped = variants().find_map(|variant| variant.rules.dropped.first()).filter(|_| outcome.is_ok());
+        let dropped = dropped.map(|Problem { reason, field, message }| {
             Condition::new("PartiallyInvalid", true, reason, format!("Dropped Rule: {field}: {message}"))
         });
-        let always =
-            [condition("Accepted", outcome.as_ref().err()), condition("ResolvedRefs", backends.unresolved.first())];
-        parents.push((attachment, variant, always.into_iter().chain(dropped).collect(), outcome));
+        let unresolved = variants().find_map(|variant| variant.backends.unresolved.first());
+        let always = [condition("Accepted", outcome.as_ref().err()), condition("ResolvedRefs", unresolved)];
+        parents.push((attachment, always.into_iter().chain(dropped).collect(), outcome));
     }
 
     let (fragments, ids) = builder.fragments(extent);
     let reason =
         if parents.iter().all(|(.., outcome)| outcome.is_err()) { reasons::REJECTED } else { reasons::NOT_ATTACHED };
     let mut drafts = Vec::new();
-    for (attachment, variant, conditions, outcome) in parents {
+    for (attachment, conditions, outcome) in parents {
         builder.findings.extend(outcome.as_ref().err().map(|problem| problem.finding(reason)));
         let slots = outcome.map(|placed| placed.slots).unwrap_or_default();
-        let is_served = slots.iter().any(|slot| builder.placements[slot].closed.is_none());
-        let mut resources: BTreeSet<_> = builder.variants[variant].rules.shared.ids().filter(|_| is_served).collect();
+        let served = slots.iter().map(|slot| &builder.placements[slot]).filter(|one| one.closed.is_none());
+        let served: BTreeSet<_> = served.map(|one| one.variant).collect();
+        let mut resources: BTreeSet<_> =
+            served.iter().flat_map(|at| builder.variants[*at].rules.shared.ids()).collect();
         for slot @ (fleet, host, _, port) in slots {
-            let listener = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(port).to_name() };
+            let listener = ResourceId { kind: Kind::Listener, name: port.to_name() };
             let host = HostKey { fleet: fleet.clone(), domain: host.clone() }.resource_id(port);
             resources.extend([listener, host, ids[&slot].clone()]);
         }
@@ -161,7 +167,7 @@ struct Placed<'a> {
 
 impl<'a> Builder<'a> {
     fn report_spec(&mut self) {
-        for (at, text) in self.spec.hostnames().unwrap_or_default().iter().enumerate() {
+        for (at, text) in self.spec.0.hostnames().unwrap_or_default().iter().enumerate() {
             let problem = hostname(text).err().map(|why| Problem::unsupported(format!("spec.hostnames[{at}]"), why));
             self.findings.extend(problem.map(|problem| problem.so("it is ignored").finding(reasons::HOST_INVALID)));
         }
@@ -204,26 +210,36 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// Returns the position of the variant for a parent, which is built on first use.
-    fn variant(&mut self, attachment: &'a Attachment) -> usize {
-        let view = self.view;
+    /// Returns the position of the variant for a parent and its listener, which is built on first use.
+    fn variant(&mut self, attachment: &'a Attachment, site: Option<&Site>) -> usize {
+        let (view, route) = (self.view, self.spec.0);
         let certificate = attachment.has_client_certificate.then(|| view.client_certificate(&attachment.gateway));
-        let key = (attachment.fleet.as_ref(), certificate.flatten());
+        let is_passthrough = site.is_some_and(|site| site.mode == ListenerMode::TlsPassthrough);
+        let key = (attachment.fleet.as_ref(), certificate.flatten(), is_passthrough);
         self.variants.iter().position(|variant| variant.key == key).unwrap_or_else(|| {
             let mut backends = Backends::new(view, &self.route.id, key.1.clone());
-            let rules = rule::build(&mut backends, self.spec, key.0.and_then(|fleet| view.gateway_fleet(fleet)));
+            let fleet = key.0.and_then(|fleet| view.gateway_fleet(fleet));
+            let traffic = match route.kind() {
+                "UDPRoute" => Traffic::Udp,
+                _ if is_passthrough => Traffic::Passthrough,
+                _ => Traffic::Tcp,
+            };
+            let rules = match route.stream_rules() {
+                Some(specs) => stream::build(&mut backends, route, specs, traffic, fleet),
+                None => rule::build(&mut backends, self.spec, fleet),
+            };
             self.variants.push(Variant { key, rules, backends });
             self.variants.len() - 1
         })
     }
 
     /// Places the route on the listeners of one parent. Fails if the parent does not accept it.
-    fn place(&mut self, attachment: &'a Attachment, variant: usize) -> Result<Placed<'a>, Problem> {
+    fn place(&mut self, attachment: &'a Attachment) -> Result<Placed<'a>, Problem> {
         let field = format!("spec.parentRefs[{}]", attachment.index);
         let rejection = attachment.fleet.as_ref().and_then(|fleet| self.rejection(fleet, &field));
         let (mut placed, mut conflicts, first) = (Placed::default(), Vec::new(), self.findings.len());
         for site in attachment.sites.as_ref().map_err(Clone::clone)? {
-            let before = conflicts.len();
+            let (before, variant) = (conflicts.len(), self.variant(attachment, Some(site)));
             for (domain, precedence) in &site.hostnames {
                 match self.decide(attachment.fleet.as_ref(), site, domain, &field) {
                     Ok(Some((slot, closed, is_exclusive))) => {
@@ -250,7 +266,7 @@ impl<'a> Builder<'a> {
             && self.findings[first..].iter().all(|one| one.severity == Severity::Note)
         {
             let message =
-                "the route gets no requests, because more specific listeners take all its hostnames; attach it to them";
+                "the route gets no traffic, because more specific listeners take all its hostnames; attach it to them";
             self.findings.push(Finding::warning(reasons::HOST_CONFLICT, &field, message));
         }
         self.findings.extend(conflicts.iter().map(|conflict| conflict.finding(reasons::HOST_CONFLICT)));
@@ -260,9 +276,16 @@ impl<'a> Builder<'a> {
     /// Returns why the fleet rejects the whole route. It keeps its claims.
     fn rejection(&self, fleet: &FleetName, field: &str) -> Option<Problem> {
         let capped = self.view.exceeded_cap(&self.route.id, fleet).map(|why| (reasons::CAP_EXCEEDED, why));
-        let (reason, why) =
-            capped.or_else(|| Some(("FleetInvalid", self.view.gateway_fleet(fleet)?.closed.as_deref()?)))?;
-        Some(Problem::new(reason, field, why).so("the route returns 503 until this is fixed"))
+        let fleet = self.view.gateway_fleet(fleet)?;
+        let invalid = fleet.closed.as_deref().map(|why| ("FleetInvalid", why));
+        let is_exempt = || fleet.tenancy.global_auth_opt_out.contains(&self.route.id.key().namespace);
+        let unauthenticated = (self.spec.is_stream() && fleet.global_auth.is_some() && !is_exempt()).then_some((
+            "AuthenticationRequired",
+            "the fleet's globalAuth cannot be enforced without HTTP; ask the fleet owner to add the namespace to \
+             spec.ingress.tenancy.globalAuthOptOut",
+        ));
+        let (reason, why) = capped.or(invalid).or(unauthenticated)?;
+        Some(Problem::new(reason, field, why).so(&format!("the route {} until this is fixed", self.spec.refusal())))
     }
 
     /// Decides one hostname on one listener. Returns its slot, why it is closed and whether it is exclusive, or `None`
@@ -286,9 +309,11 @@ impl<'a> Builder<'a> {
             self.findings.push(Finding::warning(reasons::LISTENER_INVALID, field, not_served()));
             return Ok(None);
         };
-        let taken = |why: String| {
-            Problem::new("HostnameConflict", field, format!("{} on {listener} is taken: {why}", key.describe()))
+        let (subject, other) = match site.mode.has_hostname() {
+            true => (format!("{} on {listener}", key.describe()), "another hostname"),
+            false => (format!("the port of {listener}"), "another port"),
         };
+        let taken = |why: String| Problem::new("HostnameConflict", field, format!("{subject} is taken: {why}"));
         let own = &self.route.id;
         match (decision, &owner.first_route) {
             (Decision::Lost(conflict), _) if conflict.winner == *parent => {
@@ -300,27 +325,37 @@ impl<'a> Builder<'a> {
             {
                 Err(taken(format!("{conflict}; remove the host from the Ingress to move it to this route")))
             }
-            (Decision::Lost(conflict), _) => Err(taken(format!("{conflict}; use another hostname"))),
+            (Decision::Lost(conflict), _) => Err(taken(format!("{conflict}; use {other}"))),
             (Decision::Isolated(_), _)
                 if owner.is_listener()
                     && ![&*own.key().namespace, site.listener.namespace()].contains(&owner.claim.namespace()) =>
             {
                 Err(taken(format!("{}; use another hostname", owner.conflict())))
             }
-            (Decision::Isolated(other), _) => {
-                let other = HostKey { domain: other.clone(), ..key.clone() }.describe();
-                let message =
-                    format!("{listener} gets no requests for {}, because another has {other}", key.describe());
+            (Decision::Isolated(by), _) => {
+                let other = HostKey { domain: by.clone(), ..key.clone() }.describe();
+                let message = format!("{listener} gets no traffic for {}, because another has {other}", key.describe());
                 self.findings.push(Finding::note(reasons::HOST_CONFLICT, field, message));
                 Ok(None)
             }
             (_, Some(first)) if owner.is_exclusive && first.key().namespace != own.key().namespace => {
                 let conflict = Conflict { winner: first.clone(), wildcard: None };
-                Err(taken(format!("{conflict}; namespaces cannot share it, so use another hostname")))
+                Err(taken(format!("{conflict}; namespaces cannot share it, so use {other}")))
             }
             (_, Some(first)) if first.kind() != own.kind() => {
                 let conflict = Conflict { winner: first.clone(), wildcard: None };
                 Err(taken(format!("{conflict}; an HTTPRoute and a GRPCRoute cannot have the same hostname")))
+            }
+            // The route is accepted and counted, but only one gets traffic (GEP-2644, GEP-2645).
+            _ if owner.stream_route.as_ref().is_some_and(|winner| winner != own) => {
+                let winner = owner.stream_route.as_ref().unwrap_or(own);
+                let message = format!(
+                    "{} {} takes precedence for {subject}, so this route gets no traffic there; use {other}",
+                    winner.kind(),
+                    winner.key()
+                );
+                self.findings.push(Finding::warning(reasons::HOST_CONFLICT, field, message));
+                Ok(None)
             }
             (decision, _) => {
                 let closed = (*decision != Decision::Serves).then(not_served);
@@ -331,8 +366,8 @@ impl<'a> Builder<'a> {
     }
 
     /// Returns the ports that one fragment serves, by fleet, hostname of the listener, hostname and placement.
-    fn groups(&self) -> BTreeMap<(&'a FleetName, &'a Domain, &'a Domain, &Placement), Vec<u16>> {
-        let mut groups: BTreeMap<_, Vec<u16>> = BTreeMap::new();
+    fn groups(&self) -> BTreeMap<(&'a FleetName, &'a Domain, &'a Domain, &Placement), Vec<ListenerName>> {
+        let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for ((fleet, host, domain, port), placement) in &self.placements {
             groups.entry((*fleet, *host, *domain, placement)).or_default().push(*port);
         }
@@ -345,8 +380,15 @@ impl<'a> Builder<'a> {
         self.groups().keys().for_each(|(.., placement)| counts[placement.variant].1 += 1);
         counts.retain(|(_, count)| *count > 0);
         let extent = fragment::extent(&counts);
-        let message = "the rules are too large once they are copied to each hostname and listener, so their paths return \
-                       503; split the route, or use fewer hostnames, filters or regular expressions";
+        let message = match self.spec.is_stream() {
+            true => {
+                "the route is too large once it is copied to each hostname and listener, so it refuses all traffic; split it"
+            }
+            false => {
+                "the rules are too large once they are copied to each hostname and listener, so their paths return \
+                      503; split the route, or use fewer hostnames, filters or regular expressions"
+            }
+        };
         let problem = (extent != Extent::Whole).then(|| Problem::new(reasons::TOO_LARGE, "spec.rules", message));
         for placement in self.placements.values_mut().filter(|_| problem.is_some()) {
             placement.closed = Some("the route is too large".to_owned());
@@ -359,11 +401,11 @@ impl<'a> Builder<'a> {
         let (mut fragments, mut ids) = (Vec::new(), BTreeMap::new());
         for ((fleet, host, domain, placement), ports) in self.groups() {
             let hostname = (domain != host).then(|| domain.clone());
-            let variant = format!("{}:{}", hostname.as_ref().map_or("", Domain::as_str), ports[0]);
+            let variant = format!("{}:{}", hostname.as_ref().map_or("", Domain::as_str), ports[0].port);
             let name = FragmentName { source: self.route.id.reference(), domain: host.clone(), variant };
             let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
             ids.extend(ports.iter().map(|port| ((fleet, host, domain, *port), id.clone())));
-            let (listeners, exclusive) = (ports.into_iter().map(ListenerName::tcp).collect(), placement.is_exclusive);
+            let (listeners, exclusive) = (ports, placement.is_exclusive);
             let claims = Claims { listeners, host: host.clone(), hostname, exclusive, matches: Vec::new() };
             let (rules, closed) = (&self.variants[placement.variant].rules, placement.closed.as_deref());
             let content = Content { rules, extent, precedence: placement.precedence, closed };

@@ -3,11 +3,11 @@
 use config::limits::RETRIES_MAX;
 use config::{
     Action, Affinity, Balancing, ForwardAction, ForwardOptions, Match, OrderKey, PathMatch, Redirect, Retry,
-    RouteAction, Share, ShareChanges, Timeouts,
+    RouteAction, Share, ShareChanges, Timeouts, Transport,
 };
 use gateway_types::SessionPersistence;
 
-use super::backend::Backends;
+use super::backend::{Backends, Traffic};
 use super::filters::{self, Filters, Scope};
 use super::matches;
 use super::spec::{RouteSpec, RuleSpec};
@@ -151,9 +151,9 @@ impl Builder<'_, '_> {
         let consequence = format!("its share of the requests gets {}", self.failure);
         for (at, backend) in spec.backends.iter().enumerate() {
             let field = format!("{}.backendRefs[{at}]", self.field);
-            let (weight, is_grpc) = (backend.weight.unwrap_or(1), self.route.is_grpc());
+            let (weight, traffic) = (backend.weight.unwrap_or(1), Traffic::of_requests(self.route.is_grpc()));
             forward.shares.push(
-                match self.backends.pool(&mut self.shared, &backend.reference(), &field, is_grpc, &consequence) {
+                match self.backends.pool(&mut self.shared, &backend.reference(), &field, traffic, &consequence) {
                     Some(name) => Share::Pool { name, weight },
                     None => Share::Status { status: self.failure, weight },
                 },
@@ -240,7 +240,8 @@ impl Builder<'_, '_> {
 /// Under `scalwsctl up`, ports 80 and 443 stand for other ports in a redirect too.
 fn with_public_port(mut redirect: Redirect, fleet: Option<&GatewayFleet>) -> Redirect {
     let port = redirect.port.or(redirect.scheme.as_ref().map(|scheme| usual_port(scheme == "https")));
-    let public = port.zip(fleet).and_then(|(port, fleet)| fleet.ports.find(port)).map(|found| found.public);
+    let public =
+        port.zip(fleet).and_then(|(port, fleet)| fleet.ports.find(Transport::Tcp, port)).map(|found| found.public);
     if redirect.host.is_none() && public.is_some_and(|public| Some(public) != port) {
         redirect.port = public;
     }

@@ -1,7 +1,7 @@
-//! HTTPRoutes and GRPCRoutes are read through one interface.
+//! Routes of all kinds are read through one interface.
 
 use gateway_types::{
-    Backend, Filter, GrpcMatch, HttpMatch, Retry, Rule, ServiceReference, SessionPersistence, Timeouts,
+    Backend, Filter, GrpcMatch, HttpMatch, Retry, Rule, ServiceReference, SessionPersistence, StreamBackend, Timeouts,
 };
 
 use crate::objects::{GatewayObject, GatewayObjectSpec};
@@ -32,24 +32,34 @@ impl<'a> RouteSpec<'a> {
         matches!(self.0.spec, GatewayObjectSpec::GrpcRoute(_))
     }
 
-    /// Returns `None` for a kind of route that is not supported.
-    pub(super) fn hostnames(self) -> Option<&'a [String]> {
-        match &self.0.spec {
-            GatewayObjectSpec::HttpRoute(spec) => Some(&spec.hostnames),
-            GatewayObjectSpec::GrpcRoute(spec) => Some(&spec.hostnames),
-            _ => None,
-        }
+    pub(super) fn is_stream(self) -> bool {
+        self.0.stream_rules().is_some()
+    }
+
+    /// Returns what happens to the traffic of the route while it is not served.
+    pub(super) fn refusal(self) -> &'static str {
+        if self.is_stream() { "refuses all traffic" } else { "returns 503" }
     }
 
     pub(super) fn uses_default_gateways(self) -> bool {
         let scope = match &self.0.spec {
             GatewayObjectSpec::HttpRoute(spec) => spec.use_default_gateways.as_deref(),
             GatewayObjectSpec::GrpcRoute(spec) => spec.use_default_gateways.as_deref(),
+            GatewayObjectSpec::TlsRoute(spec) => spec.use_default_gateways.as_deref(),
+            GatewayObjectSpec::TcpRoute(spec) | GatewayObjectSpec::UdpRoute(spec) => {
+                spec.use_default_gateways.as_deref()
+            }
             _ => None,
         };
         scope.is_some_and(|scope| scope != "None")
     }
 
+    /// Returns the number of matches, of which a stream route has one.
+    pub(super) fn match_count(self) -> usize {
+        usize::from(self.is_stream()) + self.rules().iter().map(|rule| rule.matches.len().max(1)).sum::<usize>()
+    }
+
+    /// Returns the rules of an HTTPRoute or GRPCRoute.
     pub(super) fn rules(self) -> Vec<RuleSpec<'a>> {
         match &self.0.spec {
             GatewayObjectSpec::HttpRoute(spec) if spec.rules.is_none() => vec![RuleSpec::default()],
@@ -61,7 +71,8 @@ impl<'a> RouteSpec<'a> {
 
     /// Returns the backends, mirrors and authorization services of all rules.
     pub(super) fn service_references(self) -> Vec<ServiceReference> {
-        let mut references = Vec::new();
+        let of_stream = self.0.stream_rules().and_then(<[_]>::first).into_iter().flat_map(|rule| &rule.backend_refs);
+        let mut references: Vec<_> = of_stream.map(StreamBackend::reference).collect();
         for rule in self.rules() {
             references.extend(rule.backends.iter().map(Backend::reference));
             for filter in rule.filters {

@@ -5,7 +5,7 @@ mod modes;
 mod requests;
 mod reservations;
 
-use config::{CertificateName, Domain};
+use config::{CertificateName, Domain, ListenerName};
 
 pub(crate) use alias::{AliasClaim, AliasState};
 pub(crate) use modes::{Closure, Modes, NAMES_MAX, SIZE_MAX};
@@ -53,7 +53,7 @@ impl HostState {
     }
 
     /// Gives a port to the Gateway API.
-    pub(crate) fn lose(&mut self, port: u16, to: Conflict) {
+    pub(crate) fn lose(&mut self, port: ListenerName, to: Conflict) {
         self.ownership.ports = self.ports.without(port);
         self.ownership.lost_to.get_or_insert_with(|| Box::new(to));
     }

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use config::Transport;
+
 use super::Builder;
 use crate::ingress::parse::Route;
 use crate::model::{BackendRef, Finding, reasons};
@@ -52,7 +54,7 @@ impl Builder<'_> {
     }
 
     fn refers_to(&mut self, name: &NamespacedName, port: u16) {
-        self.backends.insert(BackendRef::new(name, port));
+        self.backends.insert(BackendRef::new(name, Transport::Tcp, port));
     }
 
     fn find(&mut self, route: &Route) -> Result<Target, Finding> {
@@ -87,7 +89,9 @@ impl Builder<'_> {
             let message = format!("Service {name} points to {external:?}, which is not allowed: {why}");
             return Err(Finding::warning(reasons::EXTERNAL_NAME_REFUSED, field(), message));
         }
-        info.endpoint_findings(name, found.port, port_field).into_iter().for_each(|finding| self.report(finding));
+        info.endpoint_findings(name, (Transport::Tcp, found.port), port_field)
+            .into_iter()
+            .for_each(|finding| self.report(finding));
         Ok(Target { service: name.clone(), info: Arc::clone(info), port: found.port })
     }
 }

@@ -18,6 +18,26 @@ pub(crate) fn manifest(kind: &str, namespace: &str, name: &str, created: usize, 
     manifest
 }
 
+/// Returns a GatewayClass that names [`fleet_template`].
+pub(crate) fn template_class(name: &str) -> Value {
+    let template = json!({"group": "scalws.io", "kind": "ProxyFleetTemplate", "namespace": "scalws", "name": "each"});
+    manifest(
+        "GatewayClass",
+        "",
+        name,
+        0,
+        json!({"controllerName": gateway_types::GATEWAY_CONTROLLER, "parametersRef": template}),
+    )
+}
+
+/// Returns a ProxyFleetTemplate with a pod and the fields of `spec`.
+pub(crate) fn fleet_template(spec: &Value) -> Value {
+    let mut template = manifest("ProxyFleetTemplate", "scalws", "each", 0, spec.clone());
+    template["apiVersion"] = json!("scalws.io/v1alpha1");
+    template["spec"]["pod"] = json!({"metadata": {"labels": {"app.kubernetes.io/component": "gateway-proxy"}}});
+    template
+}
+
 fn own(rng: &mut Rng) -> &'static str {
     if rng.one_in(3) { "o1" } else { "o0" }
 }
@@ -41,9 +61,18 @@ fn namespaces(rng: &mut Rng) -> Value {
 fn listeners(rng: &mut Rng) -> Value {
     let listeners = (0..=rng.index(3)).map(|i| {
         let ports = [(80, "HTTP"), (80, "HTTP"), (443, "HTTPS"), (443, "HTTPS"), (443, "HTTPS")];
-        let (port, protocol) = if rng.one_in(8) { (*rng.pick(&[80, 9000]), *rng.pick(&["HTTP", "HTTPS"])) } else { *rng.pick(&ports) };
-        let tls = (protocol == "HTTPS").then(|| json!({"certificateRefs": [reference(rng, json!({}))]}));
-        let hostname = rng.one_in(2).then(|| *rng.pick(&HOSTNAMES));
+        let streams = [(443, "TLS"), (443, "TLS"), (443, "TLS"), (9000, "TCP"), (9000, "UDP")];
+        let (port, protocol) = match rng.index(9) {
+            0 => (*rng.pick(&[80, 9000]), *rng.pick(&["HTTP", "HTTPS", "TLS", "TCP", "UDP"])),
+            1..=3 => *rng.pick(&streams),
+            _ => *rng.pick(&ports),
+        };
+        let tls = match protocol {
+            "TLS" if rng.one_in(2) => Some(json!({"mode": "Passthrough"})),
+            "TLS" | "HTTPS" => Some(json!({"certificateRefs": [reference(rng, json!({}))]})),
+            _ => None,
+        };
+        let hostname = (!["TCP", "UDP"].contains(&protocol) && rng.one_in(2)).then(|| *rng.pick(&HOSTNAMES));
         json!({"name": format!("l{i}"), "port": port, "protocol": protocol, "hostname": hostname, "tls": tls, "allowedRoutes": namespaces(rng)})
     });
     listeners.collect()
@@ -75,6 +104,18 @@ pub(crate) fn listener_set(rng: &mut Rng, gateways: &[&Value], namespace: &str, 
 }
 
 pub(crate) fn route(rng: &mut Rng, parents: &[&Value], namespace: &str, name: &str, created: usize) -> Value {
+    let first = *rng.pick(parents);
+    let listener = rng.pick(first["spec"]["listeners"].as_array().unwrap());
+    let others: Vec<_> = (0..rng.index(2)).map(|_| parent(rng, parents)).collect();
+    let parents = [vec![parent(rng, &[first])], others].concat();
+    let hostnames: Vec<_> = (0..rng.index(3)).map(|_| *rng.pick(&HOSTNAMES)).collect();
+    if let Some(protocol @ ("TLS" | "TCP" | "UDP")) = listener["protocol"].as_str() {
+        let mut spec = json!({"parentRefs": parents, "rules": [{"backendRefs": [{"name": own(rng), "port": 80}]}]});
+        if protocol == "TLS" {
+            spec["hostnames"] = json!(hostnames);
+        }
+        return manifest(&format!("{protocol}Route"), namespace, name, created, spec);
+    }
     let is_grpc = rng.one_in(10);
     let rules = (0..=rng.index(2)).map(|_| {
         let path = match rng.index(8) {
@@ -88,8 +129,6 @@ pub(crate) fn route(rng: &mut Rng, parents: &[&Value], namespace: &str, name: &s
         json!({"matches": [one], "filters": filters, "backendRefs": [{"name": own(rng), "port": 80}]})
     });
     let rules: Vec<_> = rules.collect();
-    let parents: Vec<_> = (0..=rng.index(2)).map(|_| parent(rng, parents)).collect();
-    let hostnames: Vec<_> = (0..rng.index(3)).map(|_| *rng.pick(&HOSTNAMES)).collect();
     let spec = json!({"parentRefs": parents, "hostnames": hostnames, "rules": rules});
     manifest(if is_grpc { "GRPCRoute" } else { "HTTPRoute" }, namespace, name, created, spec)
 }
@@ -121,6 +160,7 @@ pub(crate) fn refuse(rng: &mut Rng, object: &mut Value) -> &'static str {
         ("/spec/listeners/0/allowedRoutes/namespaces", "from", json!("Future")),
         ("/spec/allowedListeners/namespaces/selector/matchExpressions/0", "values", json!([])),
         ("/spec/listeners/0/allowedRoutes/namespaces/selector/matchExpressions/0", "values", json!([])),
+        ("/spec/rules/0/backendRefs/0", "weight", json!(1_000_001)),
         ("/spec/rules/0", "timeouts", json!({"request": "soon"})),
         ("/spec/rules/0/matches/0", "future", json!(true)),
         ("/spec/rules/0/matches/0", "headers", json!([{"name": "x", "type": "RegularExpression", "value": "("}])),

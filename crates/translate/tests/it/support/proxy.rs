@@ -100,6 +100,11 @@ impl Proxy {
                 let outcome = self.deny(table, policies).unwrap_or_else(|| Outcome::Forwarded(pool.namespace.clone()));
                 return Response { outcome, owner, is_delegated, route: None };
             }
+            Some(HostTls::Stream { terminate }) => {
+                let (outcome, route) = self.stream(table);
+                let outcome = if terminate.as_ref().is_some_and(Vec::is_empty) { Outcome::Denied } else { outcome };
+                return Response { outcome, owner, is_delegated, route };
+            }
             Some(HostTls::Terminate { certificates, fallback: UnknownName::Refuse, .. }) if certificates.is_empty() => {
                 false
             }
@@ -118,6 +123,26 @@ impl Proxy {
             Some(Some(route)) => self.deny(table, &route.policies).unwrap_or_else(|| act(route)),
         };
         Response { outcome, owner, is_delegated, route: found.map(|(route, _)| route) }
+    }
+
+    /// Opens a connection or flow to a TCP or UDP listener, whose owner is the namespace of its route.
+    pub(crate) fn connect(&self, listener: ListenerName) -> Response {
+        let table = self.router.find_host(listener, "any.io");
+        let table = table.filter(|table| table.host().is_some_and(|host| host.tls.is_none()));
+        let (outcome, route) = table.map_or((Outcome::Status(404), None), |table| self.stream(&table));
+        let owner = route.as_ref().map(|(source, _)| source.namespace.clone());
+        Response { outcome, owner, is_delegated: false, route }
+    }
+
+    fn stream(&self, table: &MatchedHost<'_, Routes, HostBody>) -> (Outcome, Option<(ObjectRef, bool)>) {
+        let routes = table.stream().map(|found| found.fragment.payload());
+        let Some(routes) = routes.filter(|routes| ["TLSRoute", "TCPRoute", "UDPRoute"].contains(&&*routes.source.kind))
+        else {
+            return (Outcome::Status(404), None);
+        };
+        let route = routes.actions.as_ref().map(|actions| &actions[0]);
+        let outcome = route.map(|route| self.deny(table, &route.policies).unwrap_or_else(|| act(route)));
+        (outcome.unwrap_or(Outcome::Status(503)), Some((routes.source.clone(), false)))
     }
 
     /// Returns the host that serves `name`, unless the name was free for the intruder to claim or is delegated.
@@ -157,6 +182,10 @@ fn act(route: &RouteAction) -> Outcome {
             (_, Some(canary)) => Outcome::Forwarded(canary.pool.namespace.clone()),
             _ => Outcome::Status(503),
         },
+        Action::Stream(shares) => {
+            let pool = shares.first().and_then(Share::pool);
+            pool.map_or(Outcome::Status(500), |pool| Outcome::Forwarded(pool.namespace.clone()))
+        }
         Action::Respond(status) => Outcome::Status(*status),
         Action::Redirect(_) | Action::RedirectTo { .. } => Outcome::Status(302),
     }

@@ -1,0 +1,172 @@
+//! What a Gateway asks of its own fleet is checked against the limits of the class's template and merged with it.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use config::Network;
+use gateway_types::{GatewayAddress, GatewaySpec, LocalReference};
+
+use super::class::GatewayClassView;
+use super::problem::Problem;
+use crate::cluster::FleetName;
+use crate::model::{Finding, GatewayService, Infrastructure, reasons};
+use crate::objects::{
+    FLEET_GROUP, FleetTemplate, FleetTemplateSpec, NamespacedName, ObjectMeta, ServiceType, TemplateLimits,
+};
+
+/// The reason for `Programmed` if a requested address cannot be used. The Gateway is still `Accepted`.
+pub(crate) const ADDRESS_NOT_USABLE: &str = "AddressNotUsable";
+
+/// The default of `spec.limits.replicas`.
+const REPLICAS_MAX: u32 = 10;
+
+/// The controller and the Deployment controller select pods by keys with these prefixes.
+const RESERVED_KEYS: [&str; 4] =
+    ["scalws.io/", "gateway.networking.k8s.io/", "app.kubernetes.io/managed-by", "pod-template-hash"];
+
+/// Returns the ProxyFleetTemplate that a Gateway in `namespace` names as its parameters.
+pub(crate) fn parameters_name(namespace: &str, reference: &LocalReference) -> Option<NamespacedName> {
+    let is_template = reference.group == FLEET_GROUP && reference.kind == "ProxyFleetTemplate";
+    is_template.then(|| NamespacedName::new(namespace, &reference.name))
+}
+
+/// Returns what to create for a Gateway, without the ports of the Service. Adds a finding for each ignored key.
+pub(crate) fn read(
+    view: &dyn GatewayClassView,
+    fleet: &FleetName,
+    template: &FleetTemplate,
+    (metadata, spec): (&ObjectMeta, &GatewaySpec),
+    findings: &mut Vec<Finding>,
+) -> Result<Infrastructure, Problem> {
+    let (asked, none) = (spec.infrastructure.clone().unwrap_or_default(), FleetTemplateSpec::default());
+    let (base, limits) = (&template.spec, template.spec.limits.clone().unwrap_or_default());
+    let own = asked.parameters_ref.as_ref().map(|reference| parameters(view, metadata, reference, base, &limits));
+    let own = own.transpose()?.unwrap_or(&none);
+    let pod = base.pod.clone().unwrap_or_default();
+    let mut allowed = |what: &str, asked: BTreeMap<String, String>, patterns: &[String]| {
+        let in_template = |key: &str| pod.get("metadata").is_some_and(|metadata| metadata[what].get(key).is_some());
+        let (kept, ignored) = asked.into_iter().partition(|(key, _)| is_allowed(key, patterns) && !in_template(key));
+        let ignored: BTreeMap<String, String> = ignored;
+        findings.extend(ignored.into_keys().map(|key| {
+            let message = format!(
+                "{key:?} is ignored: it is reserved, or not listed in spec.limits.{what} of ProxyFleetTemplate {}",
+                template.metadata.key
+            );
+            Problem::new("", format!("spec.infrastructure.{what}"), message).finding(reasons::SETTING_INVALID)
+        }));
+        kept
+    };
+    let labels = allowed("labels", asked.labels, &limits.labels);
+    let annotations = allowed("annotations", asked.annotations, &limits.annotations);
+    let kind = own.service.kind.or(base.service.kind).unwrap_or_default();
+    let policy = own.service.external_traffic_policy.or(base.service.external_traffic_policy);
+    let service = GatewayService {
+        kind,
+        external_traffic_policy: (kind != ServiceType::ClusterIP).then(|| policy.unwrap_or_default()),
+        load_balancer_class: base.service.load_balancer_class.clone().filter(|_| kind == ServiceType::LoadBalancer),
+        address: address(&spec.addresses, kind, &limits)?,
+        annotations: base.service.annotations.clone(),
+        ports: Vec::new(),
+    };
+    Ok(Infrastructure {
+        fleet: fleet.clone(),
+        gateway: metadata.key.clone(),
+        uid: metadata.uid.to_string(),
+        class: spec.gateway_class_name.clone(),
+        labels,
+        annotations,
+        pod,
+        replicas: own.replicas.or(base.replicas),
+        resources: own.resources.clone().or_else(|| base.resources.clone()),
+        service,
+    })
+}
+
+fn parameters<'a>(
+    view: &'a dyn GatewayClassView,
+    gateway: &ObjectMeta,
+    reference: &LocalReference,
+    base: &FleetTemplateSpec,
+    limits: &TemplateLimits,
+) -> Result<&'a FleetTemplateSpec, Problem> {
+    let invalid = |message: String| Problem::new("InvalidParameters", "spec.infrastructure.parametersRef", message);
+    let name = parameters_name(gateway.namespace(), reference)
+        .ok_or_else(|| invalid(format!("must name a ProxyFleetTemplate of {FLEET_GROUP}")))?;
+    let object = view
+        .fleet_template(&name)
+        .ok_or_else(|| invalid(format!("ProxyFleetTemplate {name} does not exist; create it")))?;
+    let FleetTemplateSpec { pod, replicas, resources: _, service, limits: own_limits, ingress } = &*object.spec;
+    let forbidden = [
+        ("pod", pod.is_some()),
+        ("limits", own_limits.is_some()),
+        ("ingress", ingress.is_some() || !object.bad_settings.is_empty()),
+        ("service.loadBalancerClass", service.load_balancer_class.is_some()),
+        ("service.annotations", !service.annotations.is_empty()),
+    ];
+    let refuse = |why: String| Err(invalid(format!("ProxyFleetTemplate {name}: {why}")));
+    if let Some((field, _)) = forbidden.iter().find(|(_, is_set)| *is_set) {
+        return refuse(format!("spec.{field} can be set only in the template of a class; remove it"));
+    }
+    let most = limits.replicas.unwrap_or(REPLICAS_MAX);
+    if let Some(replicas) = replicas.filter(|replicas| *replicas > most) {
+        return refuse(format!("spec.replicas is {replicas}, but the class allows at most {most}"));
+    }
+    let is_offered =
+        |kind: &ServiceType| *kind == base.service.kind.unwrap_or_default() || limits.service_types.contains(kind);
+    match service.kind.filter(|kind| !is_offered(kind)) {
+        Some(kind) => refuse(format!("spec.service.type is {kind:?}, which the class does not allow; remove it")),
+        None => Ok(&object.spec),
+    }
+}
+
+/// Kubernetes gives meaning to keys under its own domains, such as AppArmor profiles, so `*` does not include them.
+fn is_allowed(key: &str, patterns: &[String]) -> bool {
+    let domain = key.split_once('/').map_or("", |(domain, _)| domain);
+    let matches = |pattern: &String| match pattern.strip_suffix('*') {
+        Some("") => !domain.ends_with("kubernetes.io") && !domain.ends_with("k8s.io"),
+        Some(prefix) => key.starts_with(prefix),
+        None => key == pattern,
+    };
+    patterns.iter().any(matches) && !RESERVED_KEYS.iter().any(|prefix| key.starts_with(prefix))
+}
+
+/// Returns the positions and values of the addresses that a Gateway names. An entry without a value names none.
+///
+/// # Errors
+/// Fails on an address type other than `IPAddress` and `Hostname`.
+pub(crate) fn named_addresses(requested: &[GatewayAddress]) -> Result<Vec<(String, &str)>, Problem> {
+    let field = |at| format!("spec.addresses[{at}]");
+    let is_supported = |address: &GatewayAddress| {
+        matches!(address.kind.as_deref(), None | Some("IPAddress" | "Hostname"))
+            && address.routability.as_deref().is_none_or(str::is_empty)
+    };
+    if let Some(at) = requested.iter().position(|address| !is_supported(address)) {
+        let message = "only the types IPAddress and Hostname are supported, without routability";
+        return Err(Problem::new("UnsupportedAddress", field(at), message));
+    }
+    let values = requested.iter().enumerate().filter_map(|(at, address)| Some((field(at), address.value.as_deref()?)));
+    Ok(values.filter(|(_, value)| !value.is_empty()).collect())
+}
+
+/// Returns the address to ask the load balancer for. It never becomes an external IP of the Service, which would
+/// capture the traffic to that address (CVE-2020-8554).
+fn address(
+    requested: &[GatewayAddress],
+    kind: ServiceType,
+    limits: &TemplateLimits,
+) -> Result<Option<IpAddr>, Problem> {
+    let mut found = None;
+    for (field, value) in named_addresses(requested)? {
+        let refuse = |why: &str| Err(Problem::new(ADDRESS_NOT_USABLE, &field, format!("{value:?} {why}; remove it")));
+        let Ok(ip) = value.parse::<IpAddr>().map(|ip| ip.to_canonical()) else { return refuse("is not an IP address") };
+        let mut networks = limits.addresses.iter().filter_map(|text| text.parse::<Network>().ok());
+        if !networks.any(|network| network.addresses().contains(&ip)) {
+            return refuse(&format!("is outside the networks that the class allows ({:?})", limits.addresses));
+        } else if kind != ServiceType::LoadBalancer {
+            return refuse("needs a Service of type LoadBalancer");
+        } else if found.replace(ip).is_some_and(|other| other != ip) {
+            return refuse("is a second address, but a Service can ask for only one");
+        }
+    }
+    Ok(found)
+}

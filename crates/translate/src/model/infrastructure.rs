@@ -1,0 +1,63 @@
+//! The infrastructure of a Gateway describes the objects that the controller creates for its own fleet.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use serde_json::{Map, Value};
+
+use crate::cluster::FleetName;
+use crate::objects::{NamespacedName, Resources, ServiceType, TrafficPolicy};
+
+/// The template of a Gateway's class merged with what the Gateway asks for, as far as the template allows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Infrastructure {
+    /// The fleet. Every object is named [`FleetName::workload_name`].
+    pub fleet: FleetName,
+    /// The Gateway, which owns the objects. They are in its namespace.
+    pub gateway: NamespacedName,
+    /// The UID of the Gateway.
+    pub uid: String,
+    /// The name of the GatewayClass.
+    pub class: String,
+    /// The allowed part of `spec.infrastructure.labels`, for all objects and pods.
+    pub labels: BTreeMap<String, String>,
+    /// The allowed part of `spec.infrastructure.annotations`, for all objects and pods.
+    pub annotations: BTreeMap<String, String>,
+    /// The PodTemplateSpec of the class's template. The owner of the Gateway has no influence on it.
+    pub pod: Arc<Map<String, Value>>,
+    /// `None` leaves the field to others, such as an autoscaler.
+    pub replicas: Option<u32>,
+    /// Replaces the resources of the `scalwsd` container.
+    pub resources: Option<Resources>,
+    /// The Service.
+    pub service: GatewayService,
+}
+
+/// The Service in front of a Gateway's proxies.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GatewayService {
+    /// `spec.type`.
+    pub kind: ServiceType,
+    /// `spec.externalTrafficPolicy`; `None` for the type ClusterIP.
+    pub external_traffic_policy: Option<TrafficPolicy>,
+    /// `spec.loadBalancerClass`; only for the type LoadBalancer.
+    pub load_balancer_class: Option<String>,
+    /// `spec.loadBalancerIP`, from `spec.addresses` of the Gateway; only for the type LoadBalancer.
+    pub address: Option<IpAddr>,
+    /// The template's annotations for the Service. [`Infrastructure::annotations`] override them.
+    pub annotations: BTreeMap<String, String>,
+    /// The ports of the Gateway's and its ListenerSets' listeners, sorted. Empty if no listener is usable.
+    pub ports: Vec<GatewayPort>,
+}
+
+/// A port of a Gateway's Service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct GatewayPort {
+    /// The port that clients use.
+    pub port: u16,
+    /// Whether the protocol is UDP rather than TCP.
+    pub is_udp: bool,
+    /// The port that the proxies listen on.
+    pub target_port: u16,
+}

@@ -1,0 +1,317 @@
+//! A class that names a ProxyFleetTemplate gives each Gateway its own fleet, within the limits of the template.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use translate::objects::ServiceType;
+use translate::{
+    Change, Draft, Engine, FleetName, GatewayStatus, Infrastructure, NamespacedName, ObjectId, Served, Settings,
+    translate,
+};
+
+use crate::support::gateway_api::{fleet_template, manifest, template_class};
+use crate::support::{assert_consistent, object};
+
+struct Fixture(Engine);
+
+impl Fixture {
+    /// `spec` is merged into a template that has only a pod.
+    fn new(spec: &Value) -> Fixture {
+        let settings = Settings { builtin_classes: false, opens_ports: false, ..Settings::local(80, 443) };
+        let mut fixture = Fixture(Engine::new(settings));
+        fixture.put([template_class("scalws"), fleet_template(spec)]);
+        fixture
+    }
+
+    fn put(&mut self, values: impl IntoIterator<Item = Value>) -> translate::Delta {
+        let delta = self.0.apply(values.into_iter().map(|value| Change::Put(object(value))).collect());
+        assert_eq!(self.0.translation(), translate(self.0.cluster()));
+        assert_consistent(&self.0.translation());
+        delta
+    }
+
+    fn draft(&self, kind: &str, name: &str) -> Arc<Draft> {
+        let (namespace, name) = name.split_once('/').unwrap();
+        self.0.translation().drafts[&ObjectId::new(kind, NamespacedName::new(namespace, name))].clone()
+    }
+
+    /// Returns what is created for a Gateway, or the reason and message of its first false condition.
+    fn infrastructure(&self, name: &str) -> Result<Infrastructure, String> {
+        let draft = self.draft("Gateway", name);
+        let GatewayStatus::Gateway { infrastructure, .. } = &draft.gateway.as_ref().unwrap().status else { panic!() };
+        infrastructure.as_deref().cloned().ok_or_else(|| {
+            let condition = draft.conditions.iter().find(|condition| !condition.status).unwrap();
+            format!("{}: {}", condition.reason, condition.message)
+        })
+    }
+
+    fn resources(&self, gateway: &str) -> String {
+        let fleet = &self.0.translation().fleets[&self.infrastructure(gateway).unwrap().fleet];
+        fleet.resources.keys().map(|id| format!("{id}\n")).collect()
+    }
+}
+
+fn listener(name: &str, port: u16, hostname: Option<&str>) -> Value {
+    json!({"name": name, "port": port, "protocol": "HTTP", "hostname": hostname, "allowedRoutes": {"namespaces": {"from": "All"}}})
+}
+
+/// `fields` are added to a spec with one listener on port 80.
+fn gateway(name: &str, created: usize, fields: &Value) -> Value {
+    let (namespace, name) = name.split_once('/').unwrap();
+    let mut spec = json!({"gatewayClassName": "scalws", "listeners": [listener("http", 80, None)]});
+    spec.as_object_mut().unwrap().extend(fields.as_object().cloned().unwrap_or_default());
+    let mut gateway = manifest("Gateway", namespace, name, created, spec);
+    gateway["metadata"]["uid"] = json!(format!("uid-{created}"));
+    gateway
+}
+
+fn route(namespace: &str, created: usize, gateway: &str, hostname: &str) -> Value {
+    let (parent_namespace, name) = gateway.split_once('/').unwrap();
+    let redirect = json!({"type": "RequestRedirect", "requestRedirect": {"scheme": "https"}});
+    let spec = json!({
+        "parentRefs": [{"namespace": parent_namespace, "name": name}], "hostnames": [hostname],
+        "rules": [{"filters": [redirect]}],
+    });
+    manifest("HTTPRoute", namespace, "route", created, spec)
+}
+
+fn service(namespace: &str, name: &str, created: usize) -> Value {
+    let mut service =
+        manifest("Service", namespace, name, created, json!({"ports": [{"port": 80}], "clusterIP": "10.0.0.1"}));
+    service["apiVersion"] = json!("v1");
+    service
+}
+
+#[test]
+fn each_fleet_has_only_the_routes_of_its_gateway() {
+    let mut fixture = Fixture::new(&json!({}));
+    fixture.put([gateway("a/web", 0, &Value::Null), gateway("b/web", 1, &Value::Null)]);
+    fixture.put([route("a", 2, "a/web", "same.example"), route("b", 3, "b/web", "same.example")]);
+    for (own, other) in [("a", "b"), ("b", "a")] {
+        let resources = fixture.resources(&format!("{own}/web"));
+        assert!(
+            resources.contains(&format!("/{own}/route")) && !resources.contains(&format!("/{other}/route")),
+            "{resources}"
+        );
+        assert_eq!(fixture.draft("HTTPRoute", &format!("{own}/route")).served, Served::Full);
+    }
+}
+
+#[test]
+fn routes_of_several_namespaces_merge_on_a_gateway_with_its_own_fleet() {
+    let mut fixture = Fixture::new(&json!({}));
+    fixture.put([gateway("infra/web", 0, &Value::Null), route("a", 1, "infra/web", "*.example.com")]);
+    fixture.put([route("b", 2, "infra/web", "shop.example.com"), route("c", 3, "infra/web", "shop.example.com")]);
+    for namespace in ["a", "b", "c"] {
+        let draft = fixture.draft("HTTPRoute", &format!("{namespace}/route"));
+        assert_eq!(draft.served, Served::Full, "{:?}", draft.findings);
+    }
+}
+
+#[test]
+fn a_gateway_that_is_created_again_has_another_fleet_and_other_objects() {
+    let mut fixture = Fixture::new(&json!({}));
+    fixture.put([gateway("a/web", 0, &Value::Null)]);
+    let old = fixture.infrastructure("a/web").unwrap().fleet;
+    let delta = fixture.put([gateway("a/web", 1, &Value::Null)]);
+    let new = fixture.infrastructure("a/web").unwrap().fleet;
+    assert!(delta.fleets[&old].ended && delta.fleets[&old].puts.is_empty());
+    assert_ne!(old.workload_name(), new.workload_name());
+    let declared = fixture.0.cluster().fleets();
+    assert!(declared.contains_key(&new) && !declared.contains_key(&old));
+}
+
+#[test]
+fn object_names_are_unique_dns_labels_that_no_proxy_fleet_may_use() {
+    let long = "x".repeat(250);
+    let names = ["a.b".to_owned(), "a-b".to_owned(), "1".to_owned(), format!("{long}1"), format!("{long}2")];
+    let fleets = names.each_ref().map(|name| FleetName::of_gateway(&NamespacedName::new("a", name), "uid"));
+    assert_eq!(fleets.iter().map(FleetName::workload_name).collect::<BTreeSet<_>>().len(), names.len());
+    for (fleet, name) in fleets.iter().zip(&names) {
+        assert_eq!(fleet.gateway(), Some(NamespacedName::new("a", name)));
+        let mut fixture = Fixture::new(&json!({}));
+        // Decoding checks that the name of the workload is a DNS label.
+        fixture.put([json!({
+            "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"namespace": "a", "name": "thief"},
+            "spec": {"workload": {"kind": "Deployment", "name": fleet.workload_name()}},
+        })]);
+        assert_eq!(fixture.draft("ProxyFleet", "a/thief").served, Served::Refused);
+        assert!(!fixture.0.cluster().fleets().contains_key(&FleetName::new("a", "thief")));
+    }
+}
+
+#[test]
+fn no_class_can_name_the_fleet_of_a_gateway() {
+    let mut fixture = Fixture::new(&json!({}));
+    fixture.put([gateway("a/web", 0, &Value::Null)]);
+    let (fleet, before) = (fixture.infrastructure("a/web").unwrap().fleet, fixture.resources("a/web"));
+    let mut class = template_class("other");
+    class["spec"]["parametersRef"] =
+        json!({"group": "scalws.io", "kind": "ProxyFleet", "namespace": "a", "name": &*fleet.name});
+    let parameters = json!({"apiGroup": "scalws.io", "kind": "ProxyFleet", "scope": "Namespace", "namespace": "a", "name": &*fleet.name});
+    let networking = |kind: &str, spec: Value| json!({"apiVersion": "networking.k8s.io/v1", "kind": kind, "metadata": {"name": "other"}, "spec": spec});
+    fixture.put([
+        class,
+        gateway("b/web", 1, &json!({"gatewayClassName": "other", "listeners": [listener("other", 81, None)]})),
+        networking("IngressClass", json!({"controller": translate::INGRESS_CONTROLLER, "parameters": parameters})),
+        networking(
+            "Ingress",
+            json!({"ingressClassName": "other", "defaultBackend": {"service": {"name": "s", "port": {"number": 80}}}}),
+        ),
+    ]);
+    assert_eq!(fixture.resources("a/web"), before);
+}
+
+#[test]
+fn the_service_has_the_ports_of_the_gateway_and_its_listener_sets() {
+    let mut fixture = Fixture::new(&json!({}));
+    let dns = json!({"name": "dns", "port": 80, "protocol": "UDP"});
+    let listeners = json!([listener("http", 80, None), listener("agent", 9446, None), dns]);
+    fixture.put([gateway(
+        "a/web",
+        0,
+        &json!({"listeners": listeners, "allowedListeners": {"namespaces": {"from": "Same"}}}),
+    )]);
+    let set = |namespace, port| {
+        let spec = json!({"parentRef": {"namespace": "a", "name": "web"}, "listeners": [listener("more", port, None)]});
+        manifest("ListenerSet", namespace, "set", 1, spec)
+    };
+    fixture.put([set("a", 8080), set("b", 8081)]);
+    let ports = fixture.infrastructure("a/web").unwrap().service.ports;
+    let ports: Vec<_> = ports.iter().map(|port| (port.port, port.is_udp, port.target_port)).collect();
+    assert_eq!(ports, [(80, false, 80), (80, true, 80), (8080, false, 8080), (9446, false, 65446)]);
+}
+
+#[test]
+fn a_gateway_without_a_usable_listener_gets_no_objects_but_its_proxies_lose_their_routes() {
+    let mut fixture = Fixture::new(&json!({}));
+    fixture.put([gateway("a/web", 0, &Value::Null), route("a", 1, "a/web", "a.example")]);
+    let fleet = fixture.infrastructure("a/web").unwrap().fleet;
+    fixture.put([gateway("a/web", 0, &json!({"listeners": [{"name": "x", "port": 1, "protocol": "x.io/Y"}]}))]);
+    assert!(fixture.infrastructure("a/web").unwrap_err().starts_with("ListenersNotValid"));
+    let kinds: Vec<_> = fixture.0.translation().fleets[&fleet].resources.keys().map(|id| id.kind).collect();
+    assert_eq!(kinds, [config::Kind::Listener], "a fleet without resources would not be published");
+}
+
+#[test]
+fn the_template_limits_namespaces_and_numbers_and_a_served_gateway_keeps_its_place() {
+    let mut fixture =
+        Fixture::new(&json!({"limits": {"namespaces": ["a", "b", "c"], "gateways": 2, "gatewaysPerNamespace": 1}}));
+    let names = ["d/one", "a/one", "a/two", "b/one", "c/one"];
+    fixture.put(names.iter().enumerate().map(|(at, name)| gateway(name, at + 1, &Value::Null)));
+    for (name, limit) in
+        [("d/one", "limits.namespaces "), ("a/two", "limits.gatewaysPerNamespace "), ("c/one", "limits.gateways ")]
+    {
+        let why = fixture.infrastructure(name).unwrap_err();
+        assert!(why.contains(limit), "{why}");
+    }
+    let served = ["a/one", "b/one"].map(|name| fixture.infrastructure(name).unwrap().fleet);
+    fixture.put(served.iter().map(|fleet| service(&fleet.namespace, &fleet.workload_name(), 6)));
+    fixture.put([gateway("c/oldest", 0, &Value::Null)]);
+    let fleets: Vec<_> = fixture.0.cluster().fleets().into_keys().filter(|name| name.gateway().is_some()).collect();
+    assert_eq!(fleets, served);
+    assert_eq!(fixture.0.cluster().addresses()[&served[0]], Ok(vec!["10.0.0.1".to_owned()]));
+}
+
+#[test]
+fn parameters_set_only_replicas_resources_and_allowed_service_fields() {
+    let mut fixture = Fixture::new(&json!({"replicas": 2, "limits": {"replicas": 5, "serviceTypes": ["ClusterIP"]}}));
+    let reference = json!({"group": "scalws.io", "kind": "ProxyFleetTemplate", "name": "own"});
+    fixture.put([gateway("a/web", 0, &json!({"infrastructure": {"parametersRef": reference}}))]);
+    assert!(fixture.infrastructure("a/web").unwrap_err().contains("a/own does not exist"));
+    let mut with = |spec: Value| {
+        let metadata = json!({"namespace": "a", "name": "own"});
+        fixture.put([json!({"apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleetTemplate", "metadata": metadata, "spec": spec})]);
+        fixture.infrastructure("a/web")
+    };
+    for (spec, field) in [
+        (json!({"pod": {"spec": {"serviceAccountName": "admin"}}}), "spec.pod "),
+        (json!({"limits": {"labels": ["*"]}}), "spec.limits "),
+        (json!({"ingress": {}}), "spec.ingress "),
+        (json!({"replicas": 6}), "spec.replicas "),
+        (json!({"service": {"type": "NodePort"}}), "spec.service.type "),
+        (json!({"service": {"loadBalancerClass": "public"}}), "spec.service.loadBalancerClass "),
+        (json!({"service": {"annotations": {"a": "b"}}}), "spec.service.annotations "),
+    ] {
+        let why = with(spec).unwrap_err();
+        assert!(why.starts_with("InvalidParameters") && why.contains(field), "{why}");
+    }
+    assert_eq!(with(json!({})).unwrap().replicas, Some(2));
+    let resources = json!({"limits": {"memory": "1Gi", "example.com/gpu": 1}, "claims": [{"name": "x"}]});
+    let own = with(json!({"replicas": 5, "resources": resources, "service": {"type": "ClusterIP"}})).unwrap();
+    assert_eq!(
+        (own.replicas, own.service.kind, own.service.external_traffic_policy),
+        (Some(5), ServiceType::ClusterIP, None)
+    );
+    assert_eq!(json!(own.resources), json!({"requests": {}, "limits": {"memory": "1Gi"}}));
+}
+
+#[test]
+fn only_the_allowed_labels_and_annotations_are_passed_on() {
+    let keys = [
+        "app.kubernetes.io/component",
+        "app.kubernetes.io/part-of",
+        "container.apparmor.security.beta.kubernetes.io/agent",
+        "example.com/team",
+        "gateway.networking.k8s.io/gateway-name",
+        "scalws.io/gateway-fleet",
+        "team",
+    ];
+    let asked: serde_json::Map<_, _> = keys.iter().map(|key| ((*key).to_owned(), json!("x"))).collect();
+    for (patterns, expected) in [
+        (json!([]), ""),
+        (json!(["team"]), "team"),
+        (json!(["*"]), "example.com/team team"),
+        (json!(["app.kubernetes.io/*", "scalws.io/*", "gateway.*"]), "app.kubernetes.io/part-of"),
+    ] {
+        let mut fixture = Fixture::new(&json!({"limits": {"labels": patterns}}));
+        fixture.put([gateway("a/web", 0, &json!({"infrastructure": {"labels": asked, "annotations": asked}}))]);
+        let Infrastructure { labels, annotations, .. } = fixture.infrastructure("a/web").unwrap();
+        assert_eq!(fixture.draft("Gateway", "a/web").findings.len(), 2 * keys.len() - labels.len());
+        assert_eq!(labels.into_keys().collect::<Vec<_>>().join(" "), expected);
+        assert!(annotations.is_empty());
+    }
+}
+
+#[test]
+fn a_static_address_must_be_one_ip_in_an_allowed_network() {
+    let mut fixture = Fixture::new(&json!({"limits": {"addresses": ["192.0.2.0/24", "invalid"]}}));
+    assert_eq!(fixture.draft("GatewayClass", "/scalws").served, Served::Partly);
+    let mut with = |addresses: Value| {
+        fixture.put([gateway("a/web", 0, &json!({"addresses": addresses}))]);
+        fixture.infrastructure("a/web").map(|own| own.service.address.map(|ip| ip.to_string()))
+    };
+    assert_eq!(with(json!([{"type": "IPAddress"}])), Ok(None));
+    assert_eq!(with(json!([{"value": "::ffff:192.0.2.1"}])), Ok(Some("192.0.2.1".to_owned())));
+    for (addresses, reason) in [
+        (json!([{"value": "10.96.0.1"}]), "AddressNotUsable"),
+        (json!([{"value": "192.0.2.1"}, {"value": "192.0.2.2"}]), "AddressNotUsable"),
+        (json!([{"type": "Hostname", "value": "a.example"}]), "AddressNotUsable"),
+        (json!([{"value": "10.96.0.1"}, {"type": "x.io/Y", "value": "192.0.2.1"}]), "UnsupportedAddress"),
+    ] {
+        let why = with(addresses).unwrap_err();
+        assert!(why.starts_with(reason), "{why}");
+    }
+}
+
+#[test]
+fn the_access_control_of_the_template_applies_and_its_namespace_gives_no_secret_or_backend() {
+    let settings = json!({"blockedSources": ["10.0.0.0/8"], "defaultBackend": {"service": "s"}, "tls": {"defaultCertificate": "s"}});
+    let mut fixture = Fixture::new(&json!({"ingress": settings}));
+    fixture.put([gateway("a/web", 0, &Value::Null), route("a", 1, "a/web", "a.example"), service("scalws", "s", 0)]);
+    let resources = fixture.resources("a/web");
+    assert!(resources.contains("fleet-blocked") && !resources.contains("pool"), "{resources}");
+    fixture.put([fleet_template(&json!({"ingress": {"blockedSources": ["invalid"]}}))]);
+    assert_eq!(fixture.draft("HTTPRoute", "a/route").served, Served::Refused);
+}
+
+#[test]
+fn without_a_cluster_the_gateways_of_a_template_share_the_default_fleet() {
+    let mut fixture = Fixture(Engine::new(Settings::local(80, 443)));
+    let reference = json!({"group": "scalws.io", "kind": "ProxyFleetTemplate", "name": "own"});
+    fixture
+        .put([template_class("scalws"), gateway("a/web", 0, &json!({"infrastructure": {"parametersRef": reference}}))]);
+    let draft = fixture.draft("Gateway", "a/web");
+    assert_eq!((draft.served, &draft.fleets[..]), (Served::Full, &[FleetName::new("scalws", "default")][..]));
+}
