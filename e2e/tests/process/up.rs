@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::TcpListener;
+use std::net::{TcpListener, UdpSocket};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -158,6 +158,68 @@ fn the_banner_and_the_commands_describe_gateway_objects_as_written() -> Result<(
     ] {
         let (_, text) = run(&shop, command)?;
         assert!(text.contains(wanted) && !text.contains("**.") && !text.contains("hidden"), "{command}: {text}");
+    }
+    up.stop()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stream_routes_are_served_listed_and_explained() -> Result<()> {
+    let shop = Shop::copy()?;
+    let port = TcpListener::bind("0.0.0.0:0")?.local_addr()?.port();
+    let backend = UdpSocket::bind("127.0.0.1:0")?.local_addr()?.port();
+    let dns = format!(
+        "apiVersion: v1\nkind: Service\nmetadata: {{name: dns, namespace: shop}}\nspec: {{ports: [{{port: 53, protocol: UDP}}]}}\n\
+         ---\napiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\naddressType: IPv4\n\
+         metadata: {{name: dns, namespace: shop, labels: {{kubernetes.io/service-name: dns}}}}\n\
+         endpoints: [{{addresses: [127.0.0.1]}}]\nports: [{{port: {backend}, protocol: UDP}}]\n"
+    );
+    shop.write("shop/dns.yaml", &dns)?;
+    let gateway = format!(
+        "gatewayClassName: scalws, listeners: [{{name: tcp, port: {port}, protocol: TCP}}, \
+         {{name: udp, port: {port}, protocol: UDP}}, \
+         {{name: tls, port: 443, protocol: TLS, hostname: db.test, tls: {{mode: Passthrough}}}}]"
+    );
+    let to = |backends: &str| format!("parentRefs: [{{name: g}}], rules: [{{backendRefs: [{backends}]}}]");
+    let tls = format!("hostnames: [db.test], {}", to("{name: web, port: 80, weight: 3}, {name: gone, port: 80}"));
+    let (tcp, udp) = (to("{name: web, port: 80}"), to("{name: dns, port: 53}"));
+    let objects =
+        [("Gateway", "g", &*gateway), ("TLSRoute", "db", &tls), ("TCPRoute", "web", &tcp), ("UDPRoute", "dns", &udp)];
+    write_gateway_objects(&shop, &objects)?;
+    let up = shop.up(&Options::default())?;
+
+    assert_eq!(get(port, "any.test", "/").await?.echo("service"), "shop/web");
+    let (client, mut response) = (UdpSocket::bind("127.0.0.1:0")?, [0; 200]);
+    client.set_read_timeout(Some(TIMEOUT))?;
+    client.send_to(b"query", ("127.0.0.1", port))?;
+    let length = client.recv(&mut response)?;
+    let response: serde_json::Value = serde_json::from_slice(&response[..length])?;
+    assert_eq!((response["service"].as_str(), response["bytes"].as_u64()), (Some("shop/dns"), Some(5)));
+
+    until(TIMEOUT, "the banner is printed", || Ok(up.logs().contains("Stop with Ctrl-C")))?;
+    let banner = collapse(&up.logs());
+    for wanted in [
+        format!("tls://db.test:{} -> shop/web:80, shop/gone:80 (TLSRoute shop/db)", up.file().https),
+        format!("tcp://*:{port} -> shop/web:80 (TCPRoute shop/web)"),
+        format!("udp://*:{port} -> shop/dns:53 (UDPRoute shop/dns)"),
+    ] {
+        assert!(banner.contains(&wanted), "{wanted:?} is not in {banner}");
+    }
+    for (command, wanted) in [
+        ("explain tls://db.test", "75%: is passed through to shop/web:80"),
+        ("explain https://db.test", "25%: gets no response: the route has no usable backend"),
+        (&format!("explain tcp://localhost:{port}"), "route stream TCPRoute/shop/web"),
+        (
+            &format!("explain udp://localhost:{port}"),
+            &*format!("is passed through to shop/dns:53 (127.0.0.1:{backend})"),
+        ),
+        ("explain udp://localhost:1", "the fleet has no udp listener on this port"),
+        ("status", "TLSRoute/shop/db degraded 2/2"),
+        ("why udproute/dns -n shop", "live on 2 of 2"),
+        ("why udproute/dns -n shop", "shop/dns:53/UDP"),
+        ("wait tcproute", "live: 1 object"),
+    ] {
+        let (_, text) = run(&shop, command)?;
+        assert!(text.contains(wanted), "{command}: {text}");
     }
     up.stop()
 }

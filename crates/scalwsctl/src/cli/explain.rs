@@ -11,7 +11,8 @@ use super::{Format, TargetArguments, fleet};
 /// Arguments of `scalwsctl explain`.
 #[derive(Debug, Args)]
 pub struct ExplainArguments {
-    /// Request URL, such as `https://shop.example.com/cart?id=1`. The scheme defaults to http.
+    /// Request URL, such as `https://shop.example.com/cart?id=1`. The scheme defaults to http. For a stream
+    /// route, use `tls://NAME:PORT`, `tcp://NAME:PORT` or `udp://NAME:PORT`.
     #[arg(value_parser = url)]
     pub url: Uri,
     /// Request header; can be repeated.
@@ -47,8 +48,10 @@ fn url(text: &str) -> Result<Uri, String> {
     let has_scheme = text.split_once("://").is_some_and(|(scheme, _)| !scheme.contains(['/', '?']));
     let url = Uri::try_from(if has_scheme { text.to_owned() } else { format!("http://{text}") });
     let url = url.map_err(|error| format!("{error}; expected a URL such as https://shop.example.com/cart"))?;
-    if !matches!(url.scheme_str(), Some("http" | "https")) {
-        return Err("the scheme must be http or https".to_owned());
+    match (url.scheme_str(), url.port()) {
+        (Some("http" | "https" | "tls"), _) | (Some("tcp" | "udp"), Some(_)) => {}
+        (Some("tcp" | "udp"), None) => return Err("a tcp or udp URL needs a port".to_owned()),
+        _ => return Err("the scheme must be http, https, tls, tcp or udp".to_owned()),
     }
     router::authority(url.authority().map_or("", |authority| authority.as_str())).map_err(|error| error.to_string())?;
     Ok(url)

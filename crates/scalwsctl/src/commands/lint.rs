@@ -315,7 +315,7 @@ mod tests {
             (HTTP, "{backendRef: [{name: web, port: 80}]}", false, "unknown field"),
             (HTTP, "{matches: [{path: {type: Prefix, value: /}}]}", false, "path.type"),
             (&format!("{HTTP}, {{name: b, port: 81, protocol: HTTP, hostnames: [a]}}"), RULE, false, "unknown field"),
-            (&format!("{HTTP}, {{name: b, port: 81, protocol: http}}"), RULE, false, "use HTTP or HTTPS"),
+            (&format!("{HTTP}, {{name: b, port: 81, protocol: http}}"), RULE, false, "use HTTP, HTTPS, TLS"),
             (HTTP, "{backendRefs: [{name: gone, port: 80}]}", true, "a/gone"),
             (&format!("{HTTP}, {https}"), RULE, true, "a/gone"),
             (https, RULE, true, "a/gone"),

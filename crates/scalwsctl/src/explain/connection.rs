@@ -2,7 +2,7 @@
 
 use config::{
     Body, CertificateName, ClientAuth, ClientVerify, HostName, HostTls, Kind, ListenerBody, ListenerName,
-    ListenerProtocol, ObjectRef, PoolName, State, TypedName, UnknownName,
+    ListenerProtocol, ObjectRef, State, TypedName, UnknownName,
 };
 use k8s_openapi::jiff::Timestamp;
 use status::display_name;
@@ -35,10 +35,14 @@ impl<'a> Explainer<'a> {
         Ok((name, body))
     }
 
-    /// Succeeds if the connection proceeds to HTTP. `name` is the matched host.
-    pub(super) fn connect(&mut self, listener: &ListenerBody, name: Option<&HostName>) -> StepResult {
+    /// Succeeds if the connection proceeds to a route, and returns whether as a stream. `name` is the matched host.
+    pub(super) fn connect(&mut self, listener: &ListenerBody, name: Option<&HostName>) -> StepResult<bool> {
         let Some(name) = name else {
-            return if self.request.tls { self.fall_back(listener, listener.unknown_name) } else { Ok(()) };
+            return if self.request.tls {
+                self.fall_back(listener, listener.unknown_name).and(Ok(false))
+            } else {
+                Ok(false)
+            };
         };
         let (origin, body) = self.resources.get(Kind::Host, name);
         let Ok(Body::Host(host)) = body else {
@@ -54,20 +58,28 @@ impl<'a> Explainer<'a> {
             format!("{what}owned by namespace {}", host.owner),
         );
         match &host.tls {
-            _ if !self.request.tls => Ok(()),
+            _ if !self.request.tls => Ok(false),
             Some(HostTls::Terminate { certificates, fallback, client_auth }) => {
                 if !self.certificates(certificates, "the host's certificate") {
                     self.fall_back(listener, *fallback)?;
                 }
                 client_auth.iter().for_each(|auth| self.client_certificate(auth, origin));
-                Ok(())
+                Ok(false)
             }
             Some(HostTls::Passthrough { pool, policies }) => {
                 self.record(Stage::Tls, "passthrough", origin, "the backend terminates TLS, so paths are ignored");
                 self.connection_policies(policies)?;
                 Err(self.stream(pool))
             }
-            Some(HostTls::Stream { .. }) | None => Err(Outcome::closed("the host does not accept TLS handshakes")),
+            Some(HostTls::Stream { terminate: None }) => {
+                self.record(Stage::Tls, "passthrough", origin, "the backend terminates TLS");
+                Ok(true)
+            }
+            Some(HostTls::Stream { terminate: Some(certificates) }) => {
+                let has_certificate = self.certificates(certificates, "the host's certificate");
+                has_certificate.then_some(true).ok_or_else(|| Outcome::closed("the listener has no certificate"))
+            }
+            None => Err(Outcome::closed("the host does not accept TLS handshakes")),
         }
     }
 
@@ -83,7 +95,7 @@ impl<'a> Explainer<'a> {
     }
 
     fn fall_back(&mut self, listener: &ListenerBody, fallback: UnknownName) -> StepResult {
-        if fallback == UnknownName::Refuse {
+        if fallback != UnknownName::Default {
             return Err(Outcome::closed("the host has no certificate, and the fleet rejects such handshakes"));
         }
         if listener.default_certificate.is_none() {
@@ -113,13 +125,5 @@ impl<'a> Explainer<'a> {
                 otherwise: Outcome::response(403, "the subject does not match"),
             });
         }
-    }
-
-    fn stream(&mut self, pool: &PoolName) -> Outcome {
-        let pool = self.pool(Stage::Pool, pool, "");
-        if pool.endpoints.is_empty() {
-            return Outcome::closed(pool.unavailable_reason());
-        }
-        Outcome::Stream { pool: pool.name, endpoints: pool.endpoints }
     }
 }

@@ -9,11 +9,12 @@ mod policies;
 mod resources;
 mod routing;
 mod settings;
+mod stream;
 
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use config::{Action, ListenerBody, ListenerName, ObjectRef, RouteAction};
+use config::{Action, ListenerBody, ListenerName, ObjectRef, RouteAction, Transport};
 use http::HeaderMap;
 use router::{Hop, RequestInfo, TrustedProxies, redirect};
 
@@ -27,6 +28,8 @@ pub struct Request {
     pub peer: IpAddr,
     /// Whether the connection uses TLS.
     pub tls: bool,
+    /// Set for traffic to a TCP or UDP listener, of which only the peer and the port matter.
+    pub raw: Option<Transport>,
     /// The method.
     pub method: String,
     /// The raw host and port.
@@ -73,11 +76,17 @@ impl Explainer<'_> {
     fn all(&mut self) -> StepResult<Vec<Branch>> {
         let Request { method, authority, target, headers, .. } = self.request;
         let (host, port) = router::authority(authority).map_err(|why| Outcome::response(400, why))?;
+        if let Some(transport) = self.request.raw {
+            return self.raw(transport, port);
+        }
         let (listener, body) = self.listener(port)?;
         let client = self.client(listener, body);
         let router = self.resources.router(&host);
         let table = router.find_host(listener, &host);
-        self.connect(body, table.as_ref().map(|table| table.name()))?;
+        let is_stream = self.connect(body, table.as_ref().map(|table| table.name()))?;
+        if let Some(table) = table.as_ref().filter(|_| is_stream) {
+            return self.stream_route(table);
+        }
         let written = target.split('?').next().unwrap_or_default();
         if router::is_health_check(&host, written, table.as_ref(), |table| {
             let (_, host) = self.resources.get(config::Kind::Host, table.name().to_name());
@@ -115,6 +124,7 @@ impl Explainer<'_> {
                 Outcome::Redirect { status: *status, location: info.url(url) }.always()
             }
             Action::Respond(status) => Outcome::response(*status, "the route has no usable backend").always(),
+            Action::Stream(_) => Outcome::response(421, "the route takes no HTTP requests").always(),
         };
         self.settings(route);
         Ok(outcomes)

@@ -27,14 +27,15 @@ pub async fn print(plan: &Plan, controller: &mut Controller) {
     let Document { objects, fleets, .. } = status.unwrap_or_default();
     let failures: Vec<_> = fleets.iter().flat_map(|fleet| &fleet.agents).flat_map(|agent| &agent.refused).collect();
     for row in rows.iter_mut().flatten().take(MAX_ROWS) {
+        let transport = if row.kind == "UDPRoute" { "udp" } else { "tcp" };
         let (reference, listener) =
-            (format!("{}/{}", row.kind, row.object), format!("listener/tcp/{}", port(plan, row)));
+            (format!("{}/{}", row.kind, row.object), format!("listener/{transport}/{}", port(plan, row)));
         let object = objects.iter().find(|object| object.reference == reference);
         if let Some(object) = object.filter(|object| object.health() == Health::Refused || object.is_not_ours()) {
             object.word().clone_into(&mut row.backend);
         } else if failures.iter().any(|failure| failure.resource == listener) {
             "port not open".clone_into(&mut row.backend);
-        } else if row.conditions.is_empty() && row.kind != "GRPCRoute" {
+        } else if row.conditions.is_empty() && ["Ingress", "HTTPRoute"].contains(&row.kind) {
             row.works = works(plan, row, &reference, controller).await.unwrap_or(false);
         }
     }
@@ -66,6 +67,7 @@ async fn works(plan: &Plan, row: &Row, object: &str, controller: &mut Controller
     let request = Request {
         peer: [127, 0, 0, 1].into(),
         tls: row.tls,
+        raw: None,
         method: "GET".to_owned(),
         authority: format!("{host}:{}", port(plan, row)),
         target: row.path.clone(),
@@ -151,6 +153,9 @@ fn table(plan: &Plan, rows: &[Row]) -> String {
 
 fn origin(plan: &Plan, row: &Row, host: &str) -> String {
     let host = if host.is_empty() { "*" } else { host };
+    if let Some(scheme) = row.stream_scheme() {
+        return format!("{scheme}://{host}:{}", port(plan, row));
+    }
     match (row.tls, port(plan, row)) {
         (true, 443) => format!("https://{host}"),
         (true, port) => format!("https://{host}:{port}"),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use gateway_types::{HttpMatch, Listener, RouteSpec, Rule, ValueMatch};
+use gateway_types::{HttpMatch, Listener, RouteSpec, Rule, ServiceReference, StreamBackend, ValueMatch};
 use status::hostnames_admit;
 use translate::objects::{Backend, GatewayObject, GatewayObjectSpec, Ingress};
 
@@ -24,6 +24,18 @@ pub(super) struct Row {
     pub(super) backend: String,
     /// Whether a request for this path is known to succeed.
     pub(super) works: bool,
+}
+
+impl Row {
+    /// Returns the URL scheme of a stream route, which has no path.
+    pub(super) fn stream_scheme(&self) -> Option<&'static str> {
+        match self.kind {
+            "TLSRoute" => Some("tls"),
+            "TCPRoute" => Some("tcp"),
+            "UDPRoute" => Some("udp"),
+            _ => None,
+        }
+    }
 }
 
 pub(super) fn rows_of(ingress: &Ingress) -> Vec<Row> {
@@ -65,7 +77,7 @@ fn backend_of(ingress: &Ingress, backend: &Backend) -> String {
     }
 }
 
-/// Returns the rows of an HTTPRoute or GRPCRoute.
+/// Returns the rows of a route.
 pub(super) fn rows_of_route(route: &GatewayObject, parents: &[&GatewayObject]) -> Vec<Row> {
     let values = |what: &str, all: &[ValueMatch]| -> Vec<_> {
         all.iter().map(|it| format!("{what} {}={}", it.name, it.value)).collect()
@@ -82,8 +94,26 @@ pub(super) fn rows_of_route(route: &GatewayObject, parents: &[&GatewayObject]) -
             });
             (path, values("header", &it.headers))
         }),
-        _ => Vec::new(),
+        _ => rows_of_stream(route, parents),
     }
+}
+
+/// Returns a row per origin of a TLSRoute, TCPRoute or UDPRoute.
+fn rows_of_stream(route: &GatewayObject, parents: &[&GatewayObject]) -> Vec<Row> {
+    let backends = route.stream_rules().and_then(<[_]>::first).into_iter().flat_map(|rule| &rule.backend_refs);
+    let backend = sanitize(&services(backends.map(StreamBackend::reference), route.metadata.namespace()));
+    let row = |(host, tls, port)| Row {
+        kind: route.kind(),
+        object: sanitize(&route.metadata.key.to_string()),
+        tls,
+        port: Some(port).filter(|port| !tls || *port != 443),
+        host: sanitize(host),
+        path: String::new(),
+        conditions: Vec::new(),
+        backend: backend.clone(),
+        works: false,
+    };
+    origins(route.hostnames().unwrap_or_default(), &listeners(route, parents)).into_iter().map(row).collect()
 }
 
 /// Returns a row per origin and match. `describe` returns the path and the other conditions of a match.
@@ -113,7 +143,7 @@ fn rows_of_rules<M>(
     rows
 }
 
-/// Returns the HTTP and HTTPS listeners that the `parentRefs` of a route select.
+/// Returns the listeners that the `parentRefs` of a route select and whose protocol takes its kind.
 fn listeners<'a>(route: &GatewayObject, parents: &[&'a GatewayObject]) -> Vec<&'a Listener> {
     let mut listeners = Vec::new();
     for reference in route.parents().unwrap_or_default() {
@@ -129,7 +159,10 @@ fn listeners<'a>(route: &GatewayObject, parents: &[&'a GatewayObject]) -> Vec<&'
         let named = all.iter().filter(|it| reference.section_name.as_ref().is_none_or(|name| *name == it.name));
         listeners.extend(named.filter(|it| reference.port.is_none_or(|port| port == it.port)));
     }
-    listeners.retain(|listener| ["HTTP", "HTTPS"].contains(&&*listener.protocol));
+    listeners.retain(|listener| match route.stream_rules() {
+        Some(_) => route.kind().strip_suffix("Route") == Some(&listener.protocol),
+        None => ["HTTP", "HTTPS"].contains(&&*listener.protocol),
+    });
     listeners
 }
 
@@ -141,7 +174,9 @@ fn origins<'a>(hostnames: &'a [String], listeners: &[&'a Listener]) -> Vec<(&'a 
         let narrower = hostnames.iter().filter(|name| hostnames_admit(own, name));
         let hosts = narrower.chain(own.iter().filter(|name| hostnames_admit(hostnames, name))).map(String::as_str);
         let any = (own.is_empty() && hostnames.is_empty()).then_some("");
-        origins.extend(hosts.chain(any).map(|host| (host, listener.protocol == "HTTPS", listener.port)));
+        origins.extend(
+            hosts.chain(any).map(|host| (host, ["HTTPS", "TLS"].contains(&&*listener.protocol), listener.port)),
+        );
     }
     let is_redundant = |(host, _, port): &(&str, bool, u16)| *port == 80 && origins.contains(&(host, true, 443));
     origins.iter().copied().filter(|origin| !is_redundant(origin)).collect()
@@ -151,9 +186,11 @@ fn destination<M>(rule: &Rule<M>, own: &str) -> String {
     if rule.filters.iter().any(|filter| filter.request_redirect.is_some()) {
         return "redirect".to_owned();
     }
-    let backends = rule
-        .backend_refs
-        .iter()
+    services(rule.backend_refs.iter().map(gateway_types::Backend::reference), own)
+}
+
+fn services(references: impl Iterator<Item = ServiceReference>, own: &str) -> String {
+    let backends = references
         .map(|it| format!("{}/{}:{}", it.namespace.as_deref().unwrap_or(own), it.name, it.port.unwrap_or_default()));
     backends.reduce(|all, one| format!("{all}, {one}")).unwrap_or_else(|| "(no Service)".to_owned())
 }

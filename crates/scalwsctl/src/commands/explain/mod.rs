@@ -5,11 +5,11 @@ mod render;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use config::Transport;
 use http::{HeaderMap, Method, StatusCode};
 use manifests::display_path;
 use serde::Serialize;
 use status::{AgentLiveness, Excerpts, ObjectStatus, Why, hostnames_admit};
-use translate::objects::GatewayObjectSpec;
 use translate::{Object, Served, Settings};
 
 use super::{lint, run_with_target};
@@ -82,11 +82,7 @@ fn from_directory(path: &Path, arguments: &ExplainArguments) -> Result<u8> {
 /// Returns whether an object is a route whose hostnames admit `host`.
 fn admits(object: &Object, host: &str) -> bool {
     let Object::Gateway(object) = object else { return false };
-    match &object.spec {
-        GatewayObjectSpec::HttpRoute(spec) => hostnames_admit(&spec.hostnames, host),
-        GatewayObjectSpec::GrpcRoute(spec) => hostnames_admit(&spec.hostnames, host),
-        _ => false,
-    }
+    object.hostnames().is_some_and(|hostnames| hostnames_admit(hostnames, host))
 }
 
 async fn from_controller(target: &Target, arguments: &ExplainArguments) -> Result<u8> {
@@ -124,8 +120,9 @@ fn request(ExplainArguments { url, header, method, client_ip, .. }: &ExplainArgu
     let mut headers = HeaderMap::from_iter(header.iter().cloned());
     headers.insert(http::header::HOST, authority.parse()?);
     let target = url.query().map_or(url.path().to_owned(), |query| format!("{}?{query}", url.path()));
-    let tls = url.scheme_str() == Some("https");
-    Ok(Request { peer: *client_ip, tls, method: method.to_string(), authority, target, headers })
+    let tls = matches!(url.scheme_str(), Some("https" | "tls"));
+    let raw = [Transport::Tcp, Transport::Udp].into_iter().find(|it| url.scheme_str() == Some(it.as_str()));
+    Ok(Request { peer: *client_ip, tls, raw, method: method.to_string(), authority, target, headers })
 }
 
 impl Report {
@@ -148,7 +145,8 @@ impl Report {
             return Ok(None);
         };
         let request = request(arguments)?;
-        if let Some(port) = arguments.url.port_u16().filter(|port| resources.has_other_scheme(*port, request.tls)) {
+        let port = arguments.url.port_u16().filter(|_| request.raw.is_none());
+        if let Some(port) = port.filter(|port| resources.has_other_scheme(*port, request.tls)) {
             let scheme = if request.tls { "http" } else { "https" };
             print_error(&format!("port {port} serves {scheme}; use {scheme}:// or another port"));
             return Ok(None);
@@ -177,7 +175,11 @@ impl Report {
 
     /// Prints the report and returns the exit code.
     fn show(&self, arguments: &ExplainArguments) -> Result<u8> {
-        let request_line = format!("{} {} from {}", arguments.method, arguments.url, arguments.client_ip);
+        let ExplainArguments { method, url, client_ip, .. } = arguments;
+        let request_line = match (url.scheme_str(), url.authority()) {
+            (Some(scheme @ ("tls" | "tcp" | "udp")), Some(to)) => format!("{scheme}://{to} from {client_ip}"),
+            _ => format!("{method} {url} from {client_ip}"),
+        };
         show(arguments.output, self, |wide, paint| render::render(self, &request_line, wide, paint))?;
         let is_live = self.agents.as_ref().is_none_or(|all| !all.is_empty() && all.iter().all(|agent| agent.live));
         Ok(if self.stale_reason.is_some() || !is_live {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
+use config::Transport;
 use translate::objects::EndpointSlice;
 
 /// The identity that an echo server reports.
@@ -21,8 +22,11 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// Returns all loopback TCP endpoints, ready or not. The first slice that lists an address wins.
-pub fn loopback<'a>(slices: impl IntoIterator<Item = &'a EndpointSlice>) -> BTreeMap<SocketAddr, Endpoint> {
+/// The endpoints to serve, by address and protocol.
+pub type Endpoints = BTreeMap<(SocketAddr, Transport), Endpoint>;
+
+/// Returns all loopback endpoints, ready or not. The first slice that lists an address wins.
+pub fn loopback<'a>(slices: impl IntoIterator<Item = &'a EndpointSlice>) -> Endpoints {
     let mut out = BTreeMap::new();
     for slice in slices {
         let service = slice.service().map(|service| service.to_string());
@@ -32,9 +36,9 @@ pub fn loopback<'a>(slices: impl IntoIterator<Item = &'a EndpointSlice>) -> BTre
             let pod = pod.unwrap_or_else(|| format!("{}-{index}", slice.metadata.name()));
             let addresses = endpoint.addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok());
             for ip in addresses.filter(IpAddr::is_loopback) {
-                for port in slice.ports.iter().filter(|port| port.is_tcp()).filter_map(|port| port.port) {
+                for (port, transport) in slice.ports.iter().filter_map(|port| port.port.zip(port.transport())) {
                     let endpoint = Endpoint { service: service.clone(), pod: pod.clone() };
-                    out.entry(SocketAddr::new(ip, port)).or_insert(endpoint);
+                    out.entry((SocketAddr::new(ip, port), transport)).or_insert(endpoint);
                 }
             }
         }
@@ -70,9 +74,15 @@ mod tests {
         let again = json!([{"addresses": ["127.0.1.1"], "targetRef": {"name": "second"}}]);
         let slices =
             [slice("a", "IPv4", four), slice("b", "IPv6", json!([{"addresses": ["::1"]}])), slice("c", "IPv4", again)];
-        let shown: Vec<String> = loopback(&slices).iter().map(|(a, e)| format!("{a} {e}")).collect();
-        let wanted =
-            ["127.0.1.1:9000 web-a of shop/web", "127.0.1.2:9000 a-2 of shop/web", "[::1]:9000 b-0 of shop/web"];
+        let shown: Vec<String> = loopback(&slices).iter().map(|((a, t), e)| format!("{a} {t:?} {e}")).collect();
+        let wanted = [
+            "127.0.1.1:53 Udp web-a of shop/web",
+            "127.0.1.1:9000 Tcp web-a of shop/web",
+            "127.0.1.2:53 Udp a-2 of shop/web",
+            "127.0.1.2:9000 Tcp a-2 of shop/web",
+            "[::1]:53 Udp b-0 of shop/web",
+            "[::1]:9000 Tcp b-0 of shop/web",
+        ];
         assert_eq!(shown, wanted);
     }
 }

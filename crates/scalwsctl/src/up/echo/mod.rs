@@ -11,13 +11,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use config::Transport;
 use manifests::Directory;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use translate::Object;
 
 use super::log::Log;
-use endpoints::Endpoint;
+use endpoints::Endpoints;
 use server::Owner;
 
 /// How often the directory is rescanned and failed binds are retried.
@@ -86,7 +87,7 @@ impl Watch {
     }
 
     /// Blocks until the next file event or rescan. Returns the endpoints to serve, or `None` to keep the current ones.
-    fn poll(&mut self) -> Option<BTreeMap<SocketAddr, Endpoint>> {
+    fn poll(&mut self) -> Option<Endpoints> {
         self.directory.wait(self.next_rescan);
         let now = Instant::now();
         let update = if now >= self.next_rescan {
@@ -105,7 +106,7 @@ impl Watch {
 
 /// The echo servers by address.
 #[derive(Default)]
-struct Servers(BTreeMap<SocketAddr, Server>);
+struct Servers(BTreeMap<(SocketAddr, Transport), Server>);
 
 struct Server {
     owner: Owner,
@@ -123,8 +124,8 @@ impl Drop for Server {
 
 impl Servers {
     /// Starts and stops servers to match `wanted`. An address that moves to another pod keeps its connections.
-    async fn reconcile(&mut self, wanted: BTreeMap<SocketAddr, Endpoint>, log: Log) {
-        let unwanted: Vec<SocketAddr> = self.0.keys().filter(|a| !wanted.contains_key(a)).copied().collect();
+    async fn reconcile(&mut self, wanted: Endpoints, log: Log) {
+        let unwanted: Vec<_> = self.0.keys().filter(|a| !wanted.contains_key(a)).copied().collect();
         for address in unwanted {
             if let Some(task) = self.0.remove(&address).and_then(|mut server| server.task.take()) {
                 task.abort();
@@ -132,8 +133,8 @@ impl Servers {
                 let _ = task.await;
             }
         }
-        for (address, endpoint) in wanted {
-            let known = self.0.get(&address);
+        for (key @ (address, transport), endpoint) in wanted {
+            let known = self.0.get(&key);
             if let Some(server) = known {
                 server.owner.set(endpoint.clone());
             }
@@ -141,7 +142,11 @@ impl Servers {
                 continue;
             }
             let owner = known.map_or_else(|| Owner::new(endpoint.clone()), |server| server.owner.clone());
-            let task = match server::open(address, owner.clone()).await {
+            let opened = match transport {
+                Transport::Tcp => server::open(address, owner.clone()).await,
+                Transport::Udp => server::open_udp(address, owner.clone()).await,
+            };
+            let task = match opened {
                 Ok(task) => Some(task),
                 Err(error) => {
                     // Log only the first failure.
@@ -151,13 +156,14 @@ impl Servers {
                     None
                 }
             };
-            self.0.insert(address, Server { owner, task });
+            self.0.insert(key, Server { owner, task });
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::endpoints::Endpoint;
     use super::*;
     use std::net::Ipv4Addr;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -202,7 +208,7 @@ mod tests {
         std::fs::write(root.join("2.yaml"), "kind: [").unwrap();
         std::fs::remove_file(root.join("3.yaml")).unwrap();
         let left = std::iter::repeat_with(|| watch.poll()).flatten().next().unwrap();
-        assert_eq!(left.keys().map(ToString::to_string).collect::<Vec<_>>(), ["127.0.0.2:80"]);
+        assert_eq!(left.keys().map(|(address, _)| address.to_string()).collect::<Vec<_>>(), ["127.0.0.2:80"]);
         std::fs::rename(&root, outer.path().join("away")).unwrap();
         assert_eq!(watch.poll(), None);
     }
@@ -210,10 +216,20 @@ mod tests {
     #[tokio::test]
     async fn a_reassigned_address_keeps_connections_and_reports_the_new_pod() {
         let (address, mut servers) = (free(), Servers::default());
-        servers.reconcile(BTreeMap::from([(address, endpoint("first"))]), Log::new(crate::cli::LogFormat::Text)).await;
+        servers
+            .reconcile(
+                BTreeMap::from([((address, Transport::Tcp), endpoint("first"))]),
+                Log::new(crate::cli::LogFormat::Text),
+            )
+            .await;
         let mut kept = TcpStream::connect(address).await.unwrap();
         assert!(get(&mut kept).await.contains(r#""pod": "first""#));
-        servers.reconcile(BTreeMap::from([(address, endpoint("second"))]), Log::new(crate::cli::LogFormat::Text)).await;
+        servers
+            .reconcile(
+                BTreeMap::from([((address, Transport::Tcp), endpoint("second"))]),
+                Log::new(crate::cli::LogFormat::Text),
+            )
+            .await;
         assert!(get(&mut kept).await.contains(r#""pod": "second""#), "a kept connection names the old owner");
         let mut new = TcpStream::connect(address).await.expect("the address is closed");
         assert!(get(&mut new).await.contains(r#""pod": "second""#));
@@ -225,13 +241,18 @@ mod tests {
         let other = std::net::TcpListener::bind(taken).unwrap();
         servers
             .reconcile(
-                BTreeMap::from([(gone, endpoint("a")), (taken, endpoint("b"))]),
+                BTreeMap::from([((gone, Transport::Tcp), endpoint("a")), ((taken, Transport::Tcp), endpoint("b"))]),
                 Log::new(crate::cli::LogFormat::Text),
             )
             .await;
         let mut kept = TcpStream::connect(gone).await.unwrap();
         drop(other);
-        servers.reconcile(BTreeMap::from([(taken, endpoint("c"))]), Log::new(crate::cli::LogFormat::Text)).await;
+        servers
+            .reconcile(
+                BTreeMap::from([((taken, Transport::Tcp), endpoint("c"))]),
+                Log::new(crate::cli::LogFormat::Text),
+            )
+            .await;
         assert_eq!(kept.read(&mut [0]).await.unwrap_or(0), 0, "a connection of a closed server stays open");
         assert!(TcpStream::connect(gone).await.is_err(), "it still listens");
         let mut opened = TcpStream::connect(taken).await.expect("it was not tried again");
@@ -241,7 +262,7 @@ mod tests {
     #[tokio::test]
     async fn a_released_address_can_be_rebound_immediately() {
         let (address, mut servers) = (free(), Servers::default());
-        let wanted = BTreeMap::from([(address, endpoint("a"))]);
+        let wanted = BTreeMap::from([((address, Transport::Tcp), endpoint("a"))]);
         servers.reconcile(wanted.clone(), Log::new(crate::cli::LogFormat::Text)).await;
         servers.reconcile(BTreeMap::new(), Log::new(crate::cli::LogFormat::Text)).await;
         servers.reconcile(wanted, Log::new(crate::cli::LogFormat::Text)).await;

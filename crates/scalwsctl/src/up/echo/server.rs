@@ -1,4 +1,4 @@
-//! Serves echo responses over HTTP/1.1, HTTP/2 with prior knowledge, and WebSocket.
+//! Serves echo responses over HTTP/1.1, HTTP/2 with prior knowledge, WebSocket and UDP.
 
 use std::convert::Infallible;
 use std::io;
@@ -15,7 +15,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
@@ -62,6 +62,27 @@ pub async fn open(address: SocketAddr, owner: Owner) -> io::Result<JoinHandle<()
                 }
                 Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
             }
+        }
+    }))
+}
+
+/// As [`open`], but responds to each datagram with one of JSON that names the endpoint and the number of bytes received.
+///
+/// # Errors
+/// Fails if the address cannot be bound.
+pub async fn open_udp(address: SocketAddr, owner: Owner) -> io::Result<JoinHandle<()>> {
+    let socket = UdpSocket::bind(address).await?;
+    Ok(tokio::spawn(async move {
+        let mut buffer = vec![0; usize::from(u16::MAX)];
+        loop {
+            let Ok((bytes, peer)) = socket.recv_from(&mut buffer).await else {
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
+                continue;
+            };
+            let Endpoint { service, pod } = &*owner.now();
+            let response = format!("{}\n", json!({"service": service, "pod": pod, "bytes": bytes}));
+            // A lost response is normal for UDP.
+            let _ = socket.send_to(response.as_bytes(), peer).await;
         }
     }))
 }

@@ -31,7 +31,7 @@ const TYPED: [(&str, i32, &str); 12] = [
     ("c.test/", 1, "gets 404: no object of this fleet has the host c.test"),
     ("a.test --fleet no/such", 2, "pass --fleet with one of: scalws/default"),
     ("a.test -H Host:b.test", 2, "put the host in the URL"),
-    ("ftp://a.test", 2, "the scheme must be http or https"),
+    ("ftp://a.test", 2, "the scheme must be http, https, tls, tcp or udp"),
 ];
 
 /// Returns the exit code and stdout, or stderr if stdout is empty.

@@ -92,6 +92,7 @@ fn to_explain(request: &Request) -> Result<explain::Request> {
     Ok(explain::Request {
         peer: request.from.into(),
         tls: request.sni.is_some(),
+        raw: None,
         method: request.method.clone(),
         authority: request.host.clone(),
         target: request.target.clone(),
