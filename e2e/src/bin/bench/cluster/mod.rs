@@ -2,6 +2,7 @@
 
 mod gateway;
 mod latency;
+mod listener_sets;
 mod load;
 mod plain;
 
@@ -29,16 +30,23 @@ const STILL: &str = "198.51.100.20";
 enum Input {
     Ingress,
     Gateway,
+    ListenerSets,
 }
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Measure only this input [default: both, each in its own cluster]
+    /// Measure only this input [default: ingress and gateway, each in its own cluster]
     #[arg(long)]
     only: Option<Input>,
     /// HTTPRoutes, each with a Service and an EndpointSlice
     #[arg(long, default_value_t = 5_000)]
     http_routes: u64,
+    /// With `--only listener-sets`: ListenerSets on the large Gateway, each with a certificate
+    #[arg(long, default_value_t = 2_500)]
+    listener_sets: u64,
+    /// With `--only listener-sets`: HTTPRoutes per ListenerSet
+    #[arg(long, default_value_t = 16)]
+    routes_per_set: u64,
     /// HTTPRoutes that are created in one burst, and edits under traffic
     #[arg(long, default_value_t = 1_000)]
     burst: u64,
@@ -78,6 +86,7 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     if options.short {
         (options.routes, options.secrets, options.agents, options.changes, options.seconds) = (20, 5, 3, 5, 2);
         (options.http_routes, options.burst, options.rate) = (20, 20, 50);
+        (options.listener_sets, options.routes_per_set) = (20, 10);
     }
     println!("load {}, {} processors", usage::load(), usage::processors());
     for (input, measure) in [(Input::Ingress, ingresses as fn(&Options) -> _), (Input::Gateway, gateway::run)] {
@@ -86,6 +95,9 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
             let result = std::thread::scope(|scope| scope.spawn(|| measure(options)).join());
             result.map_err(|_| anyhow!("the benchmark panicked"))??;
         }
+    }
+    if options.only == Some(Input::ListenerSets) {
+        listener_sets::run(options)?;
     }
     println!("load {}", usage::load());
     Ok(())
