@@ -114,10 +114,9 @@ impl<'a> StreamRoute<'a> {
         let is_same = |other: &PoolName| {
             (&other.namespace, &other.service, other.port) == (&name.namespace, &name.service, name.port)
         };
-        let shares = self.action.pools.iter().enumerate().filter(|(_, other)| other.as_ref().is_some_and(is_same));
+        let mut shares = self.action.pools.iter().enumerate().filter(|(_, other)| other.as_ref().is_some_and(is_same));
         shares
-            .filter_map(|(share, _)| self.action.shares.pool(Some(share)).ok())
-            .next()
+            .find_map(|(share, _)| self.action.shares.pool(Some(share)).ok())
             .ok_or(Refusal::unavailable("the route no longer has the backend"))
     }
 }

@@ -4,3 +4,4 @@ mod h2spec;
 mod kubectl;
 mod program;
 mod python;
+mod streams;

@@ -22,14 +22,21 @@ use testkit::until;
 use crate::telemetry::fixture::{ENDPOINT, FAKE_AGENTS, LIMIT, TelemetryFixture};
 use crate::telemetry::{fake_agent, reference};
 
+const STREAMS: &str = "it needs a stream listener; the tests of scalwsd move it";
+
 /// Metrics that stay zero in this test, with the reason.
-const STAY: [(&str, &str); 3] = [
+const STAY: [(&str, &str); 8] = [
     ("scalws_controller_ca_expiration_timestamp_seconds", "it needs a CA Secret; enrollment.rs checks it"),
     (
         "scalwsd_access_log_lines_dropped",
         "this proxy has no access log, and losing a line takes over 8,192 unread ones",
     ),
     ("scalwsd_spans_dropped", "it needs a ProxyFleet with a collector; the tests of scalwsd move it"),
+    ("scalwsd_streams", STREAMS),
+    ("scalwsd_streams_active", STREAMS),
+    ("scalwsd_stream_bytes", STREAMS),
+    ("scalwsd_udp_datagrams_dropped", STREAMS),
+    ("scalwsd_udp_flows_evicted", STREAMS),
 ];
 
 #[test]

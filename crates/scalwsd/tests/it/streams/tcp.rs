@@ -165,7 +165,8 @@ async fn an_open_stream_ends_only_when_the_configuration_no_longer_allows_it() {
     fixture.commit([policy("deny", &json!({"deny": ["127.0.0.1/32"]})), policy("allow", &json!({}))]).await;
     fixture.commit([pool_named(&variant, UpstreamProtocol::Raw)]).await;
     let to = |route: &Route, shares| Route { shares, ..route.clone() }.put();
-    let changes: [(&str, bool, &dyn Fn(&Route) -> Edit); 11] = [
+    type Change<'a> = &'a dyn Fn(&Route) -> Edit;
+    let changes: [(&str, bool, Change<'_>); 11] = [
         ("weight 0", true, &|route| to(route, vec![share("a", 0), share("other", 1)])),
         ("other pool settings", true, &|route| to(route, vec![Share::Pool { name: variant.clone(), weight: 1 }])),
         ("listener options", true, &|route| raw_listener(route.listener, &json!({"accessLog": "off"}))),

@@ -155,7 +155,10 @@ async fn a_flow_moves_when_its_member_or_backend_is_gone() {
 
     // A member that is still listed but answers with ICMP "port unreachable".
     fixture.members("a", &["127.0.0.1:1"]);
-    assert_eq!(ask(&fixture, &client).await, None);
+    // Each error doubles the time that the member is avoided.
+    for _ in 0..6 {
+        assert_eq!(ask(&fixture, &client).await, None);
+    }
     fixture.members("a", &["127.0.0.1:1", &echo("127.0.0.1:0", b'3').await]);
     assert_eq!(ask(&fixture, &client).await, Some('3'));
 
