@@ -58,6 +58,10 @@ pub struct Args {
     /// Serve the GatewayClasses with this spec.controllerName. Each installation in a cluster needs its own.
     #[arg(long, value_name = "DOMAIN/PATH", default_value = gateway_types::GATEWAY_CONTROLLER, value_parser = controller_name)]
     pub gateway_controller: String,
+    /// Create a Deployment, Service, ServiceAccount, PodDisruptionBudget and ConfigMap for each Gateway whose class
+    /// names a ProxyFleetTemplate. Requires --source cluster and --agent-auth pod-token.
+    #[arg(long)]
+    pub provision_gateways: bool,
     /// Report this agent of the default fleet as absent until it connects; repeatable. For agents that do not run in
     /// pods.
     #[arg(long, value_name = "NAME")]
@@ -220,7 +224,7 @@ pub enum AgentAuth {
     /// A token from `scalwsctl join-token`, which names the agent and its fleet.
     JoinToken,
     /// The pod's ServiceAccount token for the audience scalws.io/agent. The pod must belong to the workload of a
-    /// ProxyFleet.
+    /// ProxyFleet or of a Gateway.
     PodToken,
 }
 

@@ -10,8 +10,9 @@
 //! 6. [`report`] derives what is live; `report/rejections.rs` records why a push was rejected.
 //! 7. `status_writer` and [`admin`] expose the report through the API server and over HTTP.
 //!
-//! [`auth`] and [`ca`] enroll agents, [`leader`] elects the replica that pushes, and [`telemetry`] provides metrics and
-//! traces. `app` starts all tasks as [`args`] specifies.
+//! [`auth`] and [`ca`] enroll agents, `provision` creates the proxies of Gateways that have their own fleet, [`leader`]
+//! elects the replica that pushes, and [`telemetry`] provides metrics and traces. `app` starts all tasks as [`args`]
+//! specifies.
 
 pub mod admin;
 mod app;
@@ -23,6 +24,7 @@ pub mod deletion_guard;
 pub mod fleets;
 pub mod leader;
 pub mod pipeline;
+mod provision;
 pub mod report;
 pub mod sessions;
 pub mod source;

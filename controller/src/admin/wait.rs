@@ -191,7 +191,9 @@ fn rejecting_fleets(report: &Report) -> impl Iterator<Item = ObjectStatus> {
         let (name, rejection) = connected.find_map(|(name, agent)| Some((name, agent.refused.as_ref()?)))?;
         let message = format!("{name} rejected generation {}: {}", rejection.version.generation, rejection.message);
         let events = vec![Event { kind: EventType::Warning, reason: "NotLive".to_owned(), message }];
-        Some(ObjectStatus { reference: format!("ProxyFleet/{fleet_name}"), events, ..ObjectStatus::default() })
+        let of_gateway = fleet_name.gateway().map(|gateway| format!("Gateway/{gateway}"));
+        let reference = of_gateway.unwrap_or_else(|| format!("ProxyFleet/{fleet_name}"));
+        Some(ObjectStatus { reference, events, ..ObjectStatus::default() })
     })
 }
 

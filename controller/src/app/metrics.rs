@@ -9,6 +9,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use crate::auth::metrics::Enrollments;
 use crate::ca::metrics::ExpiryGauge;
 use crate::pipeline::Publisher;
+use crate::provision::ProvisionMetrics;
 use crate::sessions::SentBytes;
 use crate::source::cluster::{WatchMetrics, WatchStates};
 use crate::status_writer::{StatusMetrics, state_files};
@@ -23,6 +24,7 @@ pub(crate) struct TaskMetrics {
     pub(crate) ca_expiry: ExpiryGauge,
     pub(crate) server_expiry: ExpiryGauge,
     pub(crate) statuses: StatusMetrics,
+    pub(crate) provision: ProvisionMetrics,
     pub(crate) state_failures: Counter,
 }
 
@@ -37,6 +39,7 @@ pub(crate) fn register(registry: &mut Registry, publisher: &Publisher) -> TaskMe
         ca_expiry: ExpiryGauge::for_ca(registry),
         server_expiry: ExpiryGauge::for_server(registry),
         statuses: StatusMetrics::new(registry),
+        provision: ProvisionMetrics::new(registry, Arc::clone(&publisher.report)),
         state_failures: state_files::register(registry),
     };
     let (watches, watch_metrics) = (Arc::clone(&metrics.watches), WatchMetrics::new(registry));

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 
-use crate::args::{Args, LogFormat, SourceKind};
+use crate::args::{AgentAuth, Args, LogFormat, SourceKind};
 
 /// Runs the controller until it receives a signal, its supervisor exits or a task fails.
 pub fn run(args: &Args) -> ExitCode {
@@ -39,6 +39,10 @@ fn start(args: &Args) -> anyhow::Result<()> {
         bail!("--manifests {} conflicts with --source cluster", directory.display());
     }
     check_leader_election(args)?;
+    if args.provision_gateways && (args.source != SourceKind::Cluster || args.replica.agent_auth != AgentAuth::PodToken)
+    {
+        bail!("--provision-gateways requires --source cluster and --agent-auth pod-token");
+    }
     if args.supervised {
         process::hardening::signal_on_parent_exit(process::hardening::Signal::TERM)
             .context("failed to set the parent-death signal")?;

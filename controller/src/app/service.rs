@@ -48,6 +48,7 @@ impl Service {
         let settings = args.settings();
         let mut registry = Registry::default();
         let publisher = Publisher::new([settings.default_fleet.clone()], epoch, &mut registry);
+        publisher.report.update(|report| report.provisioning.is_enabled = args.provision_gateways);
         let metrics = metrics::register(&mut registry, &publisher);
         crate::telemetry::timeline::export::start(&args.traces, &publisher.timeline)?;
         if !args.expect_agent.is_empty() {

@@ -26,6 +26,7 @@ use crate::leader::election::{self, ElectionState, Elector, Lease, Term};
 use crate::leader::epoch::{Counter, Epochs};
 use crate::leader::leadership::{self, Leadership};
 use crate::pipeline::Publisher;
+use crate::provision::Provisioner;
 use crate::report::SharedReport;
 use crate::status_writer::Writer;
 
@@ -124,6 +125,13 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
         }
         SourceKind::Directory => None,
     };
+    let provisioner = match args.provision_gateways {
+        true => {
+            let fixed = || watch::channel(Some(pki::bundle_to_pem(ca.load().bundle()).into())).1;
+            Some(provision(args, &service, &lead, ca_sync.as_ref().map_or_else(fixed, CaSync::bundle)).await?)
+        }
+        false => None,
+    };
     let (method, membership, pods) = match replica.agent_auth {
         AgentAuth::JoinToken => {
             let ca = Arc::clone(&ca);
@@ -133,7 +141,8 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
             let (pod_index, declared) = (Arc::new(PodIndex::default()), fleets.declared());
             // A separate pool, because the idle connections of other clients may be dead.
             let own = args.api_server.connections().await?;
-            let pods = pod_watch::run(own, declared.clone(), Arc::clone(&pod_index));
+            let pods =
+                pod_watch::run(own, args.cluster.settings().namespaces, declared.clone(), Arc::clone(&pod_index));
             let authenticator = PodAuthenticator::new(
                 args.api_server.client().await?,
                 Arc::clone(&pod_index),
@@ -157,8 +166,27 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
         AbortOnDropHandle::new(tokio::spawn(sync))
     });
     let result = service.run(ca, authenticator, (enroll, push), lead, membership, shutdown).await;
-    drop((pods, statuses, ca_sync));
+    drop((pods, statuses, provisioner, ca_sync));
     result
+}
+
+/// Starts the task that creates the objects of Gateways with their own fleet.
+async fn provision(
+    args: &Args,
+    service: &Service,
+    lead: &Leadership,
+    ca_bundle: watch::Receiver<Option<Arc<str>>>,
+) -> anyhow::Result<AbortOnDropHandle<()>> {
+    let provisioner = Provisioner {
+        report: Arc::clone(&service.publisher.report),
+        fleets: Arc::clone(&service.publisher.fleets),
+        metrics: service.metrics.provision.clone(),
+        term: Arc::clone(&lead.term),
+        connections: args.api_server.connections().await?,
+        namespaces: args.cluster.settings().namespaces,
+        ca_bundle,
+    };
+    Ok(AbortOnDropHandle::new(tokio::spawn(provisioner.run(lead.role.subscribe()))))
 }
 
 fn election_settings(replica: &ReplicaArgs, identity: &str) -> anyhow::Result<election::Settings> {

@@ -10,7 +10,7 @@ use k8s_openapi::api::authentication::v1::TokenReviewStatus;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use serde_json::Value;
-use translate::FleetName;
+use translate::{FleetName, NamespacedName};
 
 use crate::fleets::declared::{Declared, WorkloadKind};
 
@@ -44,8 +44,10 @@ pub enum Rejection {
     OtherNode,
     #[error("no Deployment, DaemonSet or StatefulSet controls the pod")]
     NoWorkload,
-    #[error("no ProxyFleet in the pod's namespace declares its workload")]
+    #[error("no ProxyFleet or Gateway in the pod's namespace declares its workload")]
     NotDeclared,
+    #[error("the pod's Deployment is not controlled by the Gateway that it is named after")]
+    OtherGateway,
     #[error("several ProxyFleets declare the pod's workload")]
     Ambiguous,
     #[error("no IngressClass or GatewayClass names the fleet in its parameters")]
@@ -70,6 +72,7 @@ impl Rejection {
             Rejection::OtherNode => "other_node",
             Rejection::NoWorkload => "no_workload",
             Rejection::NotDeclared => "not_declared",
+            Rejection::OtherGateway => "other_gateway",
             Rejection::Ambiguous => "ambiguous",
             Rejection::NoConsent => "no_consent",
             Rejection::Throttled => "throttled",
@@ -184,15 +187,17 @@ pub fn workload_kind(owner: &OwnerReference) -> Option<WorkloadKind> {
     }
 }
 
-/// Returns the fleet that declares a workload.
+/// Returns the fleet that declares a workload. Only a Gateway's own fleet can declare a name that is reserved for one.
 ///
 /// # Errors
 /// Fails unless exactly one fleet declares it and a class references that fleet.
 pub fn fleet(declared: &Declared, namespace: &str, kind: WorkloadKind, name: &str) -> Result<FleetName, Rejection> {
+    let is_of_gateway = kind == WorkloadKind::Deployment && FleetName::is_gateway_workload(name);
     let mut fleets = declared.fleets.iter().filter(|(fleet, declaration)| {
         let workload = declaration.workload.as_ref();
         *fleet.namespace == *namespace
             && workload.is_some_and(|workload| workload.kind == kind && workload.name == name)
+            && fleet.gateway().is_some() == is_of_gateway
     });
     let (fleet, declaration) = fleets.next().ok_or(Rejection::NotDeclared)?;
     if fleets.next().is_some() {
@@ -202,6 +207,28 @@ pub fn fleet(declared: &Declared, namespace: &str, kind: WorkloadKind, name: &st
         return Err(Rejection::NoConsent);
     }
     Ok(fleet.clone())
+}
+
+/// Checks what a Gateway's own fleet requires in addition. `workload` is the metadata of the pod's Deployment.
+///
+/// # Errors
+/// Fails unless the Gateway with the fleet's UID controls the Deployment and the pod runs as the fleet's account.
+pub fn check_gateway(fleet: &FleetName, bound: &BoundToken, workload: &ObjectMeta) -> Result<(), Rejection> {
+    if fleet.gateway().is_none() {
+        return Ok(());
+    }
+    let is_gateway = |owner: &OwnerReference| {
+        let group = owner.api_version.split_once('/').map(|(group, _)| group);
+        (owner.controller, group, &*owner.kind) == (Some(true), Some(gateway_types::GROUP), "Gateway")
+            && FleetName::of_gateway(&NamespacedName::new(&bound.namespace, &owner.name), &owner.uid) == *fleet
+    };
+    if !workload.owner_references.iter().flatten().any(is_gateway) {
+        return Err(Rejection::OtherGateway);
+    }
+    if bound.service_account != fleet.workload_name() {
+        return Err(Rejection::OtherServiceAccount);
+    }
+    Ok(())
 }
 
 /// Returns whether a name or UID is safe to use in a request path.

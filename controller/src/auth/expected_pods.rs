@@ -15,12 +15,12 @@ const MIN_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) async fn publish(pod_index: Arc<PodIndex>, fleets: Arc<Fleets>, report: Arc<SharedReport>) {
     let (mut declared, mut published) = (fleets.declared(), BTreeMap::new());
     loop {
-        let now = Arc::clone(&declared.borrow());
+        let (now, running) = (Arc::clone(&declared.borrow()), pod_index.running_pods());
         for (fleet, declaration) in &now.fleets {
             // Creating a ProxyFleet for an arbitrary workload must not be enough to raise an alert.
             let workload = declaration.workload.as_ref().filter(|_| declaration.consented);
-            let expected_pods =
-                workload.map(|workload| pod_index.expected_pods(&fleet.namespace, workload)).unwrap_or_default();
+            let pods = workload.and_then(|workload| running.get(&(fleet.namespace.to_string(), workload.to_string())));
+            let expected_pods = pods.cloned().unwrap_or_default();
             if published.get(fleet) != Some(&expected_pods) {
                 report.set_expected_pods(fleet, expected_pods.clone());
                 published.insert(fleet.clone(), expected_pods);

@@ -42,6 +42,7 @@ mod tests {
     use translate::FleetName;
 
     use super::*;
+    use crate::auth::pod_index::PodScope;
     use crate::fleets::declared::WorkloadKind;
 
     #[test]
@@ -60,7 +61,8 @@ mod tests {
         let agent = AgentIdentity::new(FleetId::new("proxies", "edge"), "edge-1", "u-1").expect("a valid name");
         let agent = agent.of_workload("Deployment/edge");
         assert!(!membership.is_member(&agent, now), "its pod is unknown");
-        pod_index.listed("proxies", [("u-1".to_owned(), None)], now);
+        let scope = PodScope::Namespace("proxies".to_owned());
+        pod_index.listed(&scope, [("u-1".to_owned(), None)], now);
         assert!(membership.is_member(&agent, now));
         sender.send_replace(of(workload.clone(), false));
         assert!(!membership.is_member(&agent, now), "no class names the fleet any more");
@@ -71,7 +73,7 @@ mod tests {
         sender.send_replace(Arc::default());
         assert!(!membership.is_member(&agent, now), "the fleet is gone");
         sender.send_replace(of(workload, true));
-        pod_index.remove("proxies", "u-1");
+        pod_index.remove(&scope, "u-1");
         assert!(!membership.is_member(&agent, now), "its pod is gone");
     }
 }

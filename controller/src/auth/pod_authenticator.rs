@@ -21,6 +21,7 @@ use super::metrics::Enrollments;
 use super::pod_index::PodIndex;
 use super::review_limiter::ReviewLimiter;
 use super::signing_keys::SigningKeys;
+use crate::fleets::convert;
 use crate::fleets::declared::{Declared, Workload, WorkloadKind};
 
 /// The timeout for all API requests of one enrollment.
@@ -97,11 +98,12 @@ impl PodAuthenticator {
         let kind = bound_token::workload_kind(&owner).ok_or(Rejection::NoWorkload)?;
         // Checked first, to save a request for unrelated pods.
         let fleet = bound_token::fleet(&self.declared.borrow(), namespace, kind, &owner.name)?;
-        match kind {
+        let workload = match kind {
             WorkloadKind::Deployment => self.owner::<Deployment>(namespace, &owner).await?,
             WorkloadKind::DaemonSet => self.owner::<DaemonSet>(namespace, &owner).await?,
             WorkloadKind::StatefulSet => self.owner::<StatefulSet>(namespace, &owner).await?,
         };
+        bound_token::check_gateway(&fleet, bound, &workload)?;
         let fleet = FleetId::new(&fleet.namespace, &fleet.name);
         let agent = AgentIdentity::new(fleet, &bound.pod, &bound.uid).map_err(|_| Rejection::NoPod)?;
         Ok(agent.of_workload(Workload { kind, name: owner.name }))
@@ -134,7 +136,7 @@ impl enroll::Authenticator for PodAuthenticator {
         match checked {
             Ok(agent) => {
                 self.enrollments.count("enrolled");
-                self.pod_index.mark_verified(&agent.fleet.namespace, &agent.uid, Instant::now());
+                self.pod_index.mark_verified(convert::fleet_name(&agent.fleet), &agent.uid, Instant::now());
                 Some(agent)
             }
             Err(rejection) => {

@@ -1,20 +1,38 @@
-//! Tracks which pods exist in the namespaces of fleets.
+//! Tracks which pods of fleets exist.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use translate::FleetName;
 
 use super::running_pod::RunningPod;
-use crate::fleets::declared::Workload;
 use crate::report::ExpectedPods;
 
 /// How long a pod verified at enrollment counts as existing before the watch reports it. This exceeds the watch timeout
 /// and, with the authorization interval, stays below the 10 s revocation bound (decision 0043).
 const VERIFIED_TTL: Duration = Duration::from_secs(7);
 
-/// The pods that have not terminated, by namespace and UID.
+/// The pods that one watch covers.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PodScope {
+    /// All pods in a namespace that has a ProxyFleet.
+    Namespace(String),
+    /// The pods of the Gateways' own fleets, in one namespace or in all.
+    Gateways(Option<String>),
+}
+
+impl PodScope {
+    fn covers(&self, fleet: &FleetName) -> bool {
+        match self {
+            PodScope::Namespace(namespace) => fleet.gateway().is_none() && **namespace == *fleet.namespace,
+            PodScope::Gateways(only) => fleet.gateway().is_some() && only.iter().all(|it| **it == *fleet.namespace),
+        }
+    }
+}
+
+/// The pods that have not terminated, by watch and UID.
 #[derive(Debug, Default)]
 pub struct PodIndex {
     known: Mutex<Known>,
@@ -23,68 +41,71 @@ pub struct PodIndex {
 
 #[derive(Debug, Default)]
 struct Known {
-    pods: BTreeMap<String, HashMap<String, Option<RunningPod>>>,
-    /// The namespace and enrollment time, by pod UID.
-    verified: HashMap<String, (String, Instant)>,
+    pods: BTreeMap<PodScope, HashMap<String, Option<RunningPod>>>,
+    /// The fleet and enrollment time, by pod UID.
+    verified: HashMap<String, (FleetName, Instant)>,
 }
 
 impl PodIndex {
-    /// Replaces the pods of a namespace with a list, which overrides enrollments made before `requested`.
+    /// Replaces the pods of a watch with a list, which overrides enrollments made before `requested`.
     pub fn listed(
         &self,
-        namespace: &str,
+        scope: &PodScope,
         pods: impl IntoIterator<Item = (String, Option<RunningPod>)>,
         requested: Instant,
     ) {
         let mut known = self.known.lock();
-        known.verified.retain(|_, (of, at)| of != namespace || *at > requested);
-        known.pods.insert(namespace.to_owned(), pods.into_iter().collect());
+        known.verified.retain(|_, (fleet, at)| !scope.covers(fleet) || *at > requested);
+        known.pods.insert(scope.clone(), pods.into_iter().collect());
         self.changed.notify_one();
     }
 
     /// Adds or updates a pod.
-    pub fn insert(&self, namespace: &str, uid: String, running: Option<RunningPod>) {
-        self.known.lock().pods.entry(namespace.to_owned()).or_default().insert(uid, running);
+    pub fn insert(&self, scope: &PodScope, uid: String, running: Option<RunningPod>) {
+        self.known.lock().pods.entry(scope.clone()).or_default().insert(uid, running);
         self.changed.notify_one();
     }
 
     /// Removes a deleted or terminated pod.
-    pub fn remove(&self, namespace: &str, uid: &str) {
+    pub fn remove(&self, scope: &PodScope, uid: &str) {
         let mut known = self.known.lock();
-        if let Some(pods) = known.pods.get_mut(namespace) {
+        if let Some(pods) = known.pods.get_mut(scope) {
             pods.remove(uid);
         }
         known.verified.remove(uid);
         self.changed.notify_one();
     }
 
-    /// Removes a namespace that is no longer watched.
-    pub fn forget(&self, namespace: &str) {
-        self.known.lock().pods.remove(namespace);
+    /// Removes the pods of a watch that has stopped.
+    pub fn forget(&self, scope: &PodScope) {
+        self.known.lock().pods.remove(scope);
     }
 
     /// Records that an enrollment has just verified this pod at the API server.
-    pub fn mark_verified(&self, namespace: &str, uid: &str, now: Instant) {
+    pub fn mark_verified(&self, fleet: FleetName, uid: &str, now: Instant) {
         let mut known = self.known.lock();
         known.verified.retain(|_, (_, at)| now.saturating_duration_since(*at) < VERIFIED_TTL);
-        known.verified.insert(uid.to_owned(), (namespace.to_owned(), now));
+        known.verified.insert(uid.to_owned(), (fleet, now));
     }
 
-    /// Returns whether the watch reports the pod or it was recently verified.
+    /// Returns whether a watch of its namespace reports the pod or it was recently verified.
     pub fn contains(&self, namespace: &str, uid: &str, now: Instant) -> bool {
+        let namespace = || namespace.to_owned();
+        let scopes =
+            [PodScope::Namespace(namespace()), PodScope::Gateways(Some(namespace())), PodScope::Gateways(None)];
         let known = self.known.lock();
-        known.pods.get(namespace).is_some_and(|pods| pods.contains_key(uid))
+        scopes.iter().filter_map(|scope| known.pods.get(scope)).any(|pods| pods.contains_key(uid))
             || known.verified.get(uid).is_some_and(|(_, at)| now.saturating_duration_since(*at) < VERIFIED_TTL)
     }
 
-    /// Returns the running pods of a workload.
-    pub(super) fn expected_pods(&self, namespace: &str, workload: &Workload) -> ExpectedPods {
+    /// Returns the running pods by namespace and workload, such as `Deployment/edge`.
+    pub(super) fn running_pods(&self) -> HashMap<(String, String), ExpectedPods> {
+        let mut all: HashMap<_, ExpectedPods> = HashMap::new();
         let known = self.known.lock();
-        let running = known.pods.get(namespace).into_iter().flat_map(HashMap::values).flatten();
-        running
-            .filter(|running| running.workload == *workload)
-            .map(|running| (running.name.clone(), running.pod.clone()))
-            .collect()
+        for RunningPod { namespace, name, workload, pod } in known.pods.values().flat_map(HashMap::values).flatten() {
+            all.entry((namespace.clone(), workload.to_string())).or_default().insert(name.clone(), pod.clone());
+        }
+        all
     }
 
     /// Waits for a change since the last call. Supports only one waiter.
@@ -100,29 +121,47 @@ mod tests {
     #[test]
     fn a_pod_exists_while_watched_or_recently_verified() {
         let (pod_index, start) = (PodIndex::default(), Instant::now());
+        let [a, b] = ["a", "b"].map(|namespace| PodScope::Namespace(namespace.to_owned()));
         assert!(!pod_index.contains("a", "1", start), "nothing was listed");
-        pod_index.listed("a", [("1".to_owned(), None), ("2".to_owned(), None)], start);
+        pod_index.listed(&a, [("1".to_owned(), None), ("2".to_owned(), None)], start);
         assert!(pod_index.contains("a", "1", start) && !pod_index.contains("b", "1", start), "in its own namespace");
-        pod_index.insert("a", "3".to_owned(), None);
-        pod_index.remove("a", "1");
+        pod_index.insert(&a, "3".to_owned(), None);
+        pod_index.remove(&a, "1");
         assert!(pod_index.contains("a", "3", start) && !pod_index.contains("a", "1", start));
-        pod_index.listed("a", [("2".to_owned(), None)], start);
+        pod_index.listed(&a, [("2".to_owned(), None)], start);
         assert!(!pod_index.contains("a", "3", start), "a list is the whole truth");
 
-        pod_index.mark_verified("a", "4", start);
+        pod_index.mark_verified(FleetName::new("a", "edge"), "4", start);
         assert!(pod_index.contains("a", "4", start + VERIFIED_TTL / 2), "the watch may lag");
         assert!(!pod_index.contains("a", "4", start + VERIFIED_TTL), "the grace period expires");
-        pod_index.mark_verified("a", "4", start);
-        pod_index.remove("a", "4");
+        pod_index.mark_verified(FleetName::new("a", "edge"), "4", start);
+        pod_index.remove(&a, "4");
         assert!(!pod_index.contains("a", "4", start), "it is gone since");
-        pod_index.mark_verified("a", "4", start);
-        pod_index.listed("a", [("2".to_owned(), None)], start - VERIFIED_TTL / 7);
+        pod_index.mark_verified(FleetName::new("a", "edge"), "4", start);
+        pod_index.listed(&a, [("2".to_owned(), None)], start - VERIFIED_TTL / 7);
         assert!(pod_index.contains("a", "4", start), "the list may be older than the enrollment");
-        pod_index.listed("b", [], start + VERIFIED_TTL / 7);
+        pod_index.listed(&b, [], start + VERIFIED_TTL / 7);
         assert!(pod_index.contains("a", "4", start), "listing another namespace must not remove the pod");
-        pod_index.listed("a", [("2".to_owned(), None)], start + VERIFIED_TTL / 7);
+        pod_index.listed(&a, [("2".to_owned(), None)], start + VERIFIED_TTL / 7);
         assert!(!pod_index.contains("a", "4", start), "a later list overrides the enrollment");
-        pod_index.forget("a");
+        pod_index.forget(&a);
         assert!(!pod_index.contains("a", "2", start));
+    }
+
+    #[test]
+    fn a_list_overrides_only_the_enrollments_that_its_watch_covers() {
+        let of_gateway = FleetName::of_gateway(&translate::NamespacedName::new("a", "web"), "u");
+        for (scope, remaining) in [
+            (PodScope::Namespace("a".to_owned()), [false, true]),
+            (PodScope::Gateways(None), [true, false]),
+            (PodScope::Gateways(Some("a".to_owned())), [true, false]),
+            (PodScope::Gateways(Some("b".to_owned())), [true, true]),
+        ] {
+            let (pod_index, now) = (PodIndex::default(), Instant::now());
+            pod_index.mark_verified(FleetName::new("a", "edge"), "1", now);
+            pod_index.mark_verified(of_gateway.clone(), "2", now);
+            pod_index.listed(&scope, [], now);
+            assert_eq!(["1", "2"].map(|uid| pod_index.contains("a", uid, now)), remaining, "{scope:?}");
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Watches the pods in each namespace that has a fleet.
+//! Watches the pods in each namespace that has a ProxyFleet and, with one watch for all of them, those of Gateways.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,12 +6,12 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::Pod;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
-use translate::NamespacedName;
+use translate::{FleetName, NamespacedName};
 
 use super::bound_token;
-use super::pod_index::PodIndex;
+use super::pod_index::{PodIndex, PodScope};
 use super::running_pod::RunningPod;
-use crate::fleets::declared::Declared;
+use crate::fleets::declared::{Declared, GATEWAY_FLEET_LABEL};
 use crate::source::api_server::Connections;
 use crate::source::cluster::{Decode, Failure, FailureKind, Output, POD, Scope, State, Timing, Watched, Watcher};
 
@@ -20,30 +20,35 @@ const MAX_BACKOFF_MS: u64 = 1_000;
 /// With this selector the API server reports a pod that terminates as deleted.
 const NOT_TERMINATED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
-/// Keeps `pod_index` current for every namespace in which a fleet declares a workload.
+/// Keeps `pod_index` current for every fleet that declares a workload. `namespaces` are those of `--namespace`.
 pub(crate) async fn run(
     connections: Connections,
+    namespaces: Vec<String>,
     mut declared: watch::Receiver<Arc<Declared>>,
     pod_index: Arc<PodIndex>,
 ) {
-    let mut watches: BTreeMap<String, AbortOnDropHandle<()>> = BTreeMap::new();
+    let mut watches: BTreeMap<PodScope, AbortOnDropHandle<()>> = BTreeMap::new();
     loop {
         let now = Arc::clone(&declared.borrow_and_update());
-        let of_pods = now.fleets.iter().filter(|(_, declaration)| declaration.workload.is_some());
-        let wanted: BTreeSet<String> = of_pods.map(|(fleet, _)| fleet.namespace.to_string()).collect();
-        watches.retain(|namespace, _| {
-            let stays = wanted.contains(namespace);
+        let scope = |fleet: &FleetName| match fleet.gateway() {
+            None => PodScope::Namespace(fleet.namespace.to_string()),
+            // With `--namespace`, the controller may lack the right to watch all namespaces.
+            Some(_) => PodScope::Gateways((!namespaces.is_empty()).then(|| fleet.namespace.to_string())),
+        };
+        let wanted: BTreeSet<PodScope> = now.with_workload().map(scope).collect();
+        watches.retain(|scope, _| {
+            let stays = wanted.contains(scope);
             if !stays {
-                pod_index.forget(namespace);
+                pod_index.forget(scope);
             }
             stays
         });
-        for namespace in wanted {
-            watches.entry(namespace.clone()).or_insert_with(|| {
-                let (mut watcher, pod_index) = (watcher(connections.clone(), &namespace), Arc::clone(&pod_index));
+        for scope in wanted {
+            watches.entry(scope.clone()).or_insert_with(|| {
+                let (mut watcher, pod_index) = (watcher(connections.clone(), &scope), Arc::clone(&pod_index));
                 AbortOnDropHandle::new(tokio::spawn(async move {
                     loop {
-                        step(&mut watcher, &namespace, &pod_index).await;
+                        step(&mut watcher, &scope, &pod_index).await;
                     }
                 }))
             });
@@ -54,10 +59,14 @@ pub(crate) async fn run(
     }
 }
 
-fn watcher(mut connections: Connections, namespace: &str) -> Watcher<WatchedPod> {
+fn watcher(mut connections: Connections, scope: &PodScope) -> Watcher<WatchedPod> {
     connections.reconnect();
+    let (namespace, selector) = match scope {
+        PodScope::Namespace(namespace) => (Some(namespace.as_str()), None),
+        PodScope::Gateways(namespace) => (namespace.as_deref(), Some(GATEWAY_FLEET_LABEL.into())),
+    };
     let scope =
-        Scope { kind: &POD, namespace: Some(namespace.into()), selector: None, field_selector: Some(NOT_TERMINATED) };
+        Scope { kind: &POD, namespace: namespace.map(Arc::from), selector, field_selector: Some(NOT_TERMINATED) };
     let timing = Timing {
         watch_s: Timing::SHORT_WATCH_S,
         max_backoff_ms: MAX_BACKOFF_MS,
@@ -68,7 +77,7 @@ fn watcher(mut connections: Connections, namespace: &str) -> Watcher<WatchedPod>
 }
 
 /// Applies one step of the watch. Known pods are kept while the API server is unavailable.
-async fn step(watcher: &mut Watcher<WatchedPod>, namespace: &str, pod_index: &PodIndex) {
+async fn step(watcher: &mut Watcher<WatchedPod>, scope: &PodScope, pod_index: &PodIndex) {
     let was_listing = watcher.kind.state() == State::Listing;
     watcher.step().await;
     if !was_listing && watcher.kind.state() == State::Listing {
@@ -79,20 +88,16 @@ async fn step(watcher: &mut Watcher<WatchedPod>, namespace: &str, pod_index: &Po
         match out {
             Output::Listed { .. } => {
                 let pods = watcher.kind.cache.objects().filter(|pod| pod.owned);
-                pod_index.listed(
-                    namespace,
-                    pods.map(|pod| (pod.uid.clone(), pod.running.clone())),
-                    watcher.list_started(),
-                );
+                pod_index.listed(scope, pods.map(|pod| (pod.uid.clone(), pod.running.clone())), watcher.list_started());
             }
             Output::Observed(changes) => {
                 for [old, new] in changes {
                     if let Some(old) = old.filter(|old| new.as_ref().is_none_or(|new| new.uid != old.uid)) {
-                        pod_index.remove(namespace, &old.uid);
+                        pod_index.remove(scope, &old.uid);
                     }
                     match new {
-                        Some(pod) if pod.owned => pod_index.insert(namespace, pod.uid.clone(), pod.running.clone()),
-                        Some(pod) => pod_index.remove(namespace, &pod.uid),
+                        Some(pod) if pod.owned => pod_index.insert(scope, pod.uid.clone(), pod.running.clone()),
+                        Some(pod) => pod_index.remove(scope, &pod.uid),
                         None => {}
                     }
                 }
@@ -197,9 +202,10 @@ mod tests {
             (500, expired.replace("410", "500")),
         ])
         .await;
-        let (pod_index, mut watcher, mut present) = (PodIndex::default(), watcher(connections, "proxies"), Vec::new());
+        let scope = PodScope::Namespace("proxies".to_owned());
+        let (pod_index, mut watcher, mut present) = (PodIndex::default(), watcher(connections, &scope), Vec::new());
         while watcher.kind.last_error().is_none_or(|failure| failure.class == FailureKind::Expired) {
-            step(&mut watcher, "proxies", &pod_index).await;
+            step(&mut watcher, &scope, &pod_index).await;
             let (now, uids) = (std::time::Instant::now(), ["u-1", "u-2", "u-3", "u-4", "u-5"].into_iter());
             present.push(uids.filter(|uid| pod_index.contains("proxies", uid, now)).collect::<Vec<_>>().join(" "));
         }

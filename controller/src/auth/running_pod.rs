@@ -9,6 +9,7 @@ use crate::report::ProxyPod;
 /// A running pod that belongs to a workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunningPod {
+    pub(super) namespace: String,
     pub(super) name: String,
     pub(super) workload: Workload,
     pub(super) pod: ProxyPod,
@@ -33,7 +34,8 @@ impl RunningPod {
             .flatten()
             .any(|condition| condition.type_ == "Ready" && condition.status == "True");
         let node = pod.spec.as_ref()?.node_name.clone().unwrap_or_default();
-        Some(RunningPod { name: pod.metadata.name.clone()?, workload, pod: ProxyPod { node, ready } })
+        let (namespace, name) = (pod.metadata.namespace.clone()?, pod.metadata.name.clone()?);
+        Some(RunningPod { namespace, name, workload, pod: ProxyPod { node, ready } })
     }
 }
 
@@ -47,7 +49,8 @@ mod tests {
     fn a_pod_is_expected_while_running_and_not_terminating() {
         let workload = |kind: &str, owner: &str, phase: &str, deleted: Option<&str>| {
             let owner = json!({ "apiVersion": "apps/v1", "kind": kind, "name": owner, "uid": "u", "controller": true });
-            let metadata = json!({ "name": "p", "ownerReferences": [owner], "deletionTimestamp": deleted });
+            let metadata =
+                json!({ "namespace": "n", "name": "p", "ownerReferences": [owner], "deletionTimestamp": deleted });
             let pod = json!({ "metadata": metadata, "spec": { "containers": [] }, "status": { "phase": phase } });
             RunningPod::of(&serde_json::from_value(pod).unwrap()).map(|running| running.workload.to_string())
         };

@@ -36,8 +36,9 @@ impl BundlePublisher {
 
     /// Updates the outdated ConfigMaps and logs each new error once.
     pub(super) async fn publish(&mut self, declared: &Declared, certificates: &str, term: &Term) -> CaBundleStatus {
-        let fleets = declared.fleets.iter().filter(|(_, declaration)| declaration.workload.is_some());
-        let mut namespaces: BTreeSet<String> = fleets.map(|(name, _)| name.namespace.to_string()).collect();
+        // A Gateway's own fleet has its own ConfigMap.
+        let fleets = declared.with_workload().filter(|name| name.gateway().is_none());
+        let mut namespaces: BTreeSet<String> = fleets.map(|name| name.namespace.to_string()).collect();
         namespaces.insert(self.named.namespace.clone());
         let all = stream::iter(namespaces).map(|namespace| self.publish_one(namespace, certificates, term));
         let published: CaBundleStatus = all.buffer_unordered(CONCURRENCY).collect().await;

@@ -92,6 +92,8 @@ pub struct CaSync {
     contents: Contents,
     ca: Arc<ArcSwap<Ca>>,
     last_sync: Arc<LastSync>,
+    /// The CA bundle in PEM format, once this replica has synced it as the leader.
+    bundle: watch::Sender<Option<Arc<str>>>,
     /// The last error that was logged.
     reported: Option<String>,
 }
@@ -132,7 +134,8 @@ impl CaSync {
             let ca = contents.ca().with_context(what)?.with_lifetime(settings.lifetimes.certificate);
             let ca = Arc::new(ArcSwap::from_pointee(ca));
             let last_sync = Arc::new(LastSync::new(SystemTime::now(), settings.lifetimes));
-            return Ok(CaSync { client, settings, contents, ca, last_sync, reported: None });
+            let bundle = watch::Sender::new(None);
+            return Ok(CaSync { client, settings, contents, ca, last_sync, bundle, reported: None });
         }
         bail!("{}: the Secret is repeatedly created and deleted; find the client that deletes it", what())
     }
@@ -144,6 +147,11 @@ impl CaSync {
 
     pub(crate) fn last_sync(&self) -> Arc<LastSync> {
         Arc::clone(&self.last_sync)
+    }
+
+    /// Subscribes to the CA bundle that may be published.
+    pub(crate) fn bundle(&self) -> watch::Receiver<Option<Arc<str>>> {
+        self.bundle.subscribe()
     }
 
     /// Polls the Secret. As leader, also rotates the CA and publishes the bundle. Never returns.
@@ -168,6 +176,10 @@ impl CaSync {
                 expiry.set(rotation_state.signer.not_after);
             }
             // Never publish a bundle that may be stale.
+            if !leads || self.reported.is_none() {
+                let new = leads.then(|| Arc::from(self.contents.bundle_pem()));
+                self.bundle.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
+            }
             if let Some(publisher) = publisher.as_mut().filter(|_| leads && self.reported.is_none()) {
                 let fleets = Arc::clone(&declared.borrow_and_update());
                 let status = publisher.publish(&fleets, self.contents.bundle_pem(), &term).await;

@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use translate::objects::{Workload, WorkloadKind};
-use translate::{ClusterState, FleetName};
+use translate::{ClusterState, FleetName, ObjectId};
+
+/// The label of the objects and pods of a Gateway's own fleet. Its value is [`FleetName::workload_name`].
+pub(crate) const GATEWAY_FLEET_LABEL: &str = "scalws.io/gateway-fleet";
 
 /// All declared fleets. Pods of any other fleet are denied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,7 +18,8 @@ pub struct Declared {
 /// The declaration of one fleet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Declaration {
-    /// `ProxyFleet.spec.workload`, in the fleet's namespace. `None` for a fleet declared by a flag.
+    /// `ProxyFleet.spec.workload` or a Gateway's own Deployment, in the fleet's namespace. `None` for a fleet declared
+    /// by a flag.
     pub workload: Option<Workload>,
     /// Whether a class references the fleet, explicitly or as the default. Otherwise the fleet receives nothing.
     pub consented: bool,
@@ -41,7 +45,18 @@ impl Declared {
 
     /// Returns whether objects of this kind affect the declarations.
     pub fn depends_on(kind: &str) -> bool {
-        matches!(kind, "ProxyFleet" | "IngressClass" | "GatewayClass")
+        matches!(kind, "ProxyFleet" | "ProxyFleetTemplate" | "IngressClass" | "GatewayClass" | "Gateway")
+    }
+
+    /// Like [`Declared::depends_on`], and also true for a Gateway's own Service, which gives it priority under a limit.
+    pub(crate) fn depends_on_object(object: &ObjectId) -> bool {
+        Declared::depends_on(object.kind())
+            || object.kind() == "Service" && FleetName::is_gateway_workload(&object.key().name)
+    }
+
+    /// Returns the fleets that run in pods.
+    pub(crate) fn with_workload(&self) -> impl Iterator<Item = &FleetName> {
+        self.fleets.iter().filter(|(_, declaration)| declaration.workload.is_some()).map(|(name, _)| name)
     }
 
     /// Returns a fleet's declaration.

@@ -16,7 +16,7 @@ use push::fleet::{Admission, Fleet};
 use push::grpc::SharedFleet;
 use serde_json::{Value, json};
 use tokio::sync::watch;
-use translate::FleetName;
+use translate::{FleetName, Infrastructure, NamespacedName};
 
 use declared::Declared;
 
@@ -36,9 +36,17 @@ pub struct Target {
 struct Snapshot {
     epoch: u64,
     fleets: BTreeMap<FleetName, SharedFleet>,
-    /// The last generation of fleets deleted in this epoch. A recreated fleet continues from there.
-    ended: BTreeMap<FleetName, u64>,
+    /// The last generation of fleets deleted in this epoch, by [`ended_key`]. A recreated fleet continues from there.
+    ended: BTreeMap<Option<FleetName>, u64>,
 }
+
+/// The fleets of Gateways share one entry, because each Gateway has a new name and most never return.
+fn ended_key(name: &FleetName) -> Option<FleetName> {
+    name.gateway().is_none().then(|| name.clone())
+}
+
+/// What to create for each Gateway that has its own fleet. An entry gets a new allocation whenever it changes.
+pub(crate) type DesiredInfrastructure = BTreeMap<NamespacedName, Arc<Infrastructure>>;
 
 /// The set of fleets. Lookups are lock-free; the publisher serializes changes with the report lock.
 #[derive(Debug)]
@@ -49,6 +57,7 @@ pub struct Fleets {
     /// Parks agents of unknown fleets until the initial sync. They then reconnect.
     unknown: SharedFleet,
     declared: watch::Sender<Arc<Declared>>,
+    infrastructure: watch::Sender<DesiredInfrastructure>,
 }
 
 impl Fleets {
@@ -57,8 +66,8 @@ impl Fleets {
         let current = Snapshot { epoch, fleets: BTreeMap::new(), ended: BTreeMap::new() };
         let admission = Arc::new(Admission::default());
         let unknown = SharedFleet::new(Fleet::new(epoch).with_admission(Arc::clone(&admission)));
-        let fleets =
-            Fleets { current: ArcSwap::from_pointee(current), admission, unknown, declared: watch::Sender::default() };
+        let (declared, infrastructure) = Default::default();
+        let fleets = Fleets { current: ArcSwap::from_pointee(current), admission, unknown, declared, infrastructure };
         names.into_iter().for_each(|name| drop(fleets.create(&name)));
         fleets
     }
@@ -114,6 +123,24 @@ impl Fleets {
                 *old = Arc::new(new);
             }
             changed
+        });
+    }
+
+    /// Subscribes to what must be created for Gateways.
+    pub(crate) fn infrastructure(&self) -> watch::Receiver<DesiredInfrastructure> {
+        self.infrastructure.subscribe()
+    }
+
+    pub(crate) fn set_infrastructure(&self, gateway: &NamespacedName, new: Option<&Infrastructure>) {
+        self.infrastructure.send_if_modified(|all| {
+            if all.get(gateway).map(Arc::as_ref) == new {
+                return false;
+            }
+            match new {
+                Some(new) => all.insert(gateway.clone(), Arc::new(new.clone())),
+                None => all.remove(gateway),
+            };
+            true
         });
     }
 
@@ -194,7 +221,7 @@ impl Fleets {
     /// Adds an empty fleet in the current epoch.
     pub(crate) fn create(&self, name: &FleetName) -> SharedFleet {
         let current = self.current.load();
-        let generation = current.ended.get(name).copied().unwrap_or(0);
+        let generation = current.ended.get(&ended_key(name)).copied().unwrap_or(0);
         let fleet = Fleet::new(current.epoch).after_generation(generation).with_admission(Arc::clone(&self.admission));
         let fleet = SharedFleet::new(fleet);
         self.change(|current| drop(current.fleets.insert(name.clone(), fleet.clone())));
@@ -210,7 +237,8 @@ impl Fleets {
         });
         self.change(|current| {
             current.fleets.remove(name);
-            current.ended.insert(name.clone(), version.generation);
+            let ended = current.ended.entry(ended_key(name)).or_default();
+            *ended = version.generation.max(*ended);
         });
         fleet.wake();
         true
@@ -244,6 +272,17 @@ mod tests {
         fleets.remove(&name);
         fleets.raise_epoch(8);
         assert_eq!(publish(&fleets.create(&name), "{}"), Version::new(8, 1), "generations restart in a new epoch");
+    }
+
+    #[test]
+    fn deleted_gateways_need_constant_memory_and_their_generations_never_decrease() {
+        let fleets = Fleets::new([], 1);
+        let name = |uid: u32| FleetName::of_gateway(&NamespacedName::new("team", "web"), &uid.to_string());
+        let [first, _] = [0, 1].map(|uid| fleets.create(&name(uid)));
+        let last = publish(&first, "{}");
+        assert!(fleets.remove(&name(0)) && fleets.remove(&name(1)));
+        assert_eq!(fleets.current.load().ended.len(), 1);
+        assert!(publish(&fleets.create(&name(0)), "{}") > last);
     }
 
     #[test]

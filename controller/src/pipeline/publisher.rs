@@ -14,6 +14,7 @@ use translate::{Change, Delta, FleetName, ObjectId};
 
 use crate::fleets::{Fleets, convert, quarantine};
 use crate::report::certificates::{self, Validity};
+use crate::report::provisioning::infrastructure_of;
 use crate::report::{self, ExpectedPods, FleetReport, Report, SharedReport, StatusView};
 use crate::telemetry::metrics::Registry;
 use crate::telemetry::timeline::{BatchTimer, Timeline};
@@ -122,14 +123,13 @@ impl Publisher {
                 record(report, &name, publication, objects);
             }
             report.redrafted(redrafted);
-            // An existing fleet has listeners, so these are missing or rejected. Publishing them empty would erase the
-            // configuration of their proxies.
-            for (name, fleet) in self.fleets.all() {
-                if !fleet.with(|fleet| fleet.is_published()) {
-                    self.remove_fleet(report, &name);
-                }
+            for (gateway, draft) in delta.drafts.iter().filter(|(object, _)| object.kind() == "Gateway") {
+                let infrastructure = draft.as_deref().and_then(infrastructure_of);
+                self.fleets.set_infrastructure(gateway.key(), infrastructure.map(Arc::as_ref));
             }
-            self.fleets.finish_initial_sync();
+            if !self.fleets.is_published() {
+                self.finish_initial_sync(report);
+            }
         });
         // Parse certificates outside the lock, after the sessions were woken.
         let dates: Vec<_> =
@@ -139,9 +139,23 @@ impl Publisher {
         }
     }
 
+    fn finish_initial_sync(&self, report: &mut Report) {
+        // An existing fleet has listeners, so these are missing or rejected. Publishing them empty would erase the
+        // configuration of their proxies.
+        for (name, fleet) in self.fleets.all() {
+            if !fleet.with(|fleet| fleet.is_published()) {
+                self.remove_fleet(report, &name);
+            }
+        }
+        self.fleets.finish_initial_sync();
+    }
+
     fn remove_fleet(&self, report: &mut Report, name: &FleetName) {
         if self.fleets.remove(name) {
-            tracing::warn!(fleet = %name, "fleet removed; its proxies keep their configuration");
+            match name.gateway() {
+                Some(gateway) => tracing::info!(fleet = %name, %gateway, "fleet of a Gateway removed"),
+                None => tracing::warn!(fleet = %name, "fleet removed; its proxies keep their configuration"),
+            }
             report.remove_fleet(name);
             self.timeline.remove_fleet(name);
         }

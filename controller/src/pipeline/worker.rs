@@ -2,6 +2,7 @@
 //!
 //! There is no debounce timer. Changes that arrive during one batch form the next, so batching grows with load.
 
+use std::collections::HashSet;
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
@@ -11,7 +12,7 @@ use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use translate::objects::NO_TIME;
-use translate::{Change, ObjectId, Settings};
+use translate::{Change, ClusterState, FleetName, NamespacedName, Object, ObjectId, Settings};
 
 use super::publisher::Publisher;
 use super::translator::Translator;
@@ -130,6 +131,15 @@ pub struct Worker {
     published: bool,
     /// Whether the declared fleets have been published once.
     declared: bool,
+    /// The Services that ProxyFleets take their addresses from.
+    fleet_services: HashSet<NamespacedName>,
+}
+
+/// Returns the Service that a fleet's ProxyFleet names.
+fn service_of(state: &ClusterState, fleet: &FleetName) -> Option<NamespacedName> {
+    let id = ObjectId::new("ProxyFleet", NamespacedName::new(&fleet.namespace, &fleet.name));
+    let Object::ProxyFleet(object) = &**state.object(&id)? else { return None };
+    Some(NamespacedName::new(&fleet.namespace, object.spec.service_name.as_ref()?))
 }
 
 impl Worker {
@@ -161,6 +171,7 @@ impl Worker {
             created: Instant::now(),
             published: false,
             declared: false,
+            fleet_services: HashSet::new(),
         };
         Ok((worker, WorkerHandle { commands: sender, wake }))
     }
@@ -310,18 +321,24 @@ impl Worker {
             self.publisher.publish_timed(delta, timer.as_mut());
         }
         let changed: Vec<_> = outcome.applied.iter().filter_map(Change::object_id).collect();
-        if !self.declared || changed.iter().any(|object| Declared::depends_on(object.kind())) {
+        if !self.declared || changed.iter().any(Declared::depends_on_object) {
             self.declared = true;
             self.publisher.fleets.declare(Declared::of(self.translator.cluster()));
         }
+        drop(timer);
         self.update_status_inputs(changed);
     }
 
     /// Updates what only status writes depend on. Runs after publishing, so that it does not delay the push.
-    fn update_status_inputs(&self, mut changed: Vec<ObjectId>) {
+    fn update_status_inputs(&mut self, mut changed: Vec<ObjectId>) {
         let state = self.translator.cluster();
-        if changed.iter().any(|object| matches!(object.kind(), "ProxyFleet" | "Service")) {
+        let affects_addresses = |object: &ObjectId| {
+            Declared::depends_on_object(object)
+                || object.kind() == "Service" && self.fleet_services.contains(object.key())
+        };
+        if changed.iter().any(affects_addresses) {
             let addresses = state.addresses();
+            self.fleet_services = addresses.keys().filter_map(|fleet| service_of(state, fleet)).collect();
             self.publisher.report.update(|report| report.set_addresses(addresses));
         }
         changed.retain(|object| Stored::has_status(object.kind()));

@@ -4,6 +4,7 @@ use status::{CertificateStatus, Event, EventType, Expiry};
 use translate::{FleetName, ObjectId, Severity};
 
 use super::Report;
+use super::provisioning::NotProvisioned;
 
 /// Every proxy serves the generation. Not in the status API, which has current counts instead.
 pub(crate) const LIVE: &str = "Live";
@@ -11,6 +12,8 @@ pub(crate) const LIVE: &str = "Live";
 pub(crate) const PARTLY_LIVE: &str = "PartlyLive";
 /// The Service of a ProxyFleet has no address to give to Ingresses.
 const NO_ADDRESS: &str = "NoAddress";
+/// The objects of a Gateway's own fleet cannot be created or repaired.
+const PROVISIONING_FAILED: &str = "ProvisioningFailed";
 /// A proxy cannot serve a resource of the object.
 pub(super) const NOT_LIVE: &str = "NotLive";
 /// A resource of the object crashed a proxy.
@@ -50,6 +53,12 @@ impl Report {
         {
             let message = format!("spec.serviceName: {why}");
             events.push(Event { kind: EventType::Normal, reason: NO_ADDRESS.to_owned(), message });
+        }
+        if object.kind() == "Gateway"
+            && let Some(NotProvisioned::Failed(why)) = self.not_provisioned(object.key())
+        {
+            let (reason, message) = (PROVISIONING_FAILED.to_owned(), why.to_owned());
+            events.push(Event { kind: EventType::Warning, reason, message });
         }
         events.extend(self.certificates_of(object).filter_map(expired));
         events.extend(self.file_events(object));
@@ -99,7 +108,8 @@ mod tests {
     fn the_reference_explains_every_reason_and_no_other() {
         let (_, table) = include_str!("../../../docs/reference/events.md").split_once("## Reasons").unwrap();
         let explained = table.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
-        let own = [LIVE, PARTLY_LIVE, NO_ADDRESS, NOT_LIVE, QUARANTINED, EXPIRED, FAULT, UNREADABLE];
+        let own =
+            [LIVE, PARTLY_LIVE, NO_ADDRESS, PROVISIONING_FAILED, NOT_LIVE, QUARANTINED, EXPIRED, FAULT, UNREADABLE];
         let reasons: BTreeSet<_> = translate::reasons::ALL.iter().copied().chain(own).collect();
         assert_eq!(explained.collect::<BTreeSet<_>>(), reasons);
     }

@@ -8,11 +8,13 @@ use translate::{Condition, Draft, FleetName, GatewayStatus, ListenerDraft, Objec
 
 use super::Report;
 use super::liveness::NotApplied;
+use super::provisioning::NotProvisioned;
 use crate::fleets::Fleets;
 
 /// The condition that reports rejections and lagging proxies. It is absent while there are none.
 pub(crate) const APPLIED: &str = "scalws.io/Applied";
 const PROGRAMMED: &str = "Programmed";
+const APPLYING: &str = "waiting for the controller to apply the Gateway's Deployment and Service";
 
 /// The inputs of a status that are not in the report.
 pub(crate) struct StatusContext<'a> {
@@ -140,12 +142,17 @@ impl Report {
             let addresses = addresses.iter().flatten().filter(|it| wanted.is_empty() || wanted.contains(it));
             status.addresses = addresses.cloned().collect();
         }
-        let no_address = status.addresses.is_empty().then(|| {
-            addresses.err().unwrap_or_else(|| "the fleet has none of the addresses in spec.addresses".to_owned())
+        let no_address = status.addresses.is_empty().then(|| match addresses {
+            Ok(has) => format!("the fleet has {}, but none of the addresses in spec.addresses", has.join(", ")),
+            Err(why) => why,
         });
-        let not_applied = |resources: &[_]| match fleet {
-            Some(fleet) => self.not_applied(fleet, resources, None, desired, now_us),
-            None => Some(NotApplied::NoProxy("the GatewayClass has no fleet".to_owned())),
+        let not_provisioned = fleet.and_then(|fleet| self.not_provisioned(&fleet.gateway()?));
+        let not_applied = |resources: &[_]| match (fleet, not_provisioned) {
+            (None, _) => Some(NotApplied::NoProxy("the GatewayClass has no fleet".to_owned())),
+            (Some(fleet), None) => self.not_applied(fleet, resources, None, desired, now_us),
+            // The proxies may have acknowledged a port that the Service does not have yet.
+            (_, Some(NotProvisioned::Pending)) => Some(NotApplied::NoProxy(APPLYING.to_owned())),
+            (_, Some(NotProvisioned::Failed(why))) => Some(NotApplied::NoProxy(why.to_owned())),
         };
         // A Gateway that has other addresses may have moved to another fleet.
         let has_moved =
@@ -170,14 +177,17 @@ impl Report {
         let not_applied = not_applied(&resources);
         status.is_waiting = not_applied.is_some();
         let is_gateway = matches!(status.draft, GatewayStatus::Gateway { .. });
-        status.conditions.push(match no_address {
+        status.conditions.push(match (not_provisioned, no_address) {
             _ if listeners.iter().all(|it| is_false(&it.conditions, PROGRAMMED)) => {
                 Condition::new(PROGRAMMED, false, "Invalid", "no listener is valid; see status.listeners")
             }
-            Some(why) => {
+            (Some(NotProvisioned::Failed(why)), _) if is_gateway => {
+                Condition::new(PROGRAMMED, false, "NoResources", why.to_owned())
+            }
+            (_, Some(why)) => {
                 Condition::new(PROGRAMMED, false, if is_gateway { "AddressNotAssigned" } else { "Pending" }, why)
             }
-            None => programmed(not_applied.as_ref(), was_programmed(written)),
+            (_, None) => programmed(not_applied.as_ref(), was_programmed(written)),
         });
         let names_laggards = names_laggards || has(written, APPLIED, "False", generation);
         status.conditions.extend(not_applied.and_then(|why| applied(why, names_laggards)));
@@ -189,6 +199,8 @@ impl Report {
         match self.status_targets.addresses.get(fleet) {
             Some(Ok(addresses)) if !addresses.is_empty() => Ok(addresses.clone()),
             _ if self.is_local => Ok(vec![std::net::Ipv4Addr::LOCALHOST.to_string()]),
+            Some(Err(why)) if fleet.gateway().is_some() => Err(why.clone()),
+            _ if fleet.gateway().is_some() => Err(APPLYING.to_owned()),
             Some(Err(why)) => Err(format!("ProxyFleet {fleet}: {why}")),
             Some(Ok(_)) => Err(format!("ProxyFleet {fleet} has no address; set spec.serviceName or spec.addresses")),
             None => Err(format!("fleet {fleet} has no address; create a ProxyFleet with that name")),

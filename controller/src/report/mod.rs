@@ -13,6 +13,7 @@ mod health;
 mod liveness;
 pub(crate) mod metrics;
 mod object_log;
+pub(crate) mod provisioning;
 mod proxy_fleets;
 mod rejections;
 mod shared;
@@ -135,6 +136,7 @@ pub struct Report {
     /// The time of the last [`Report::check_health`].
     checked_us: u64,
     ca_bundles: CaBundleStatus,
+    pub(crate) provisioning: provisioning::Provisioning,
     /// The status writer's view of the API server.
     pub(crate) status_targets: status_targets::StatusTargets,
     paused: Option<String>,
@@ -281,6 +283,14 @@ impl Report {
             };
             self.status_targets.mark_dirty(reference);
             self.relink(reference, old.as_deref(), draft.as_deref());
+            if reference.kind() == "Gateway" {
+                self.provisioning.redrafted(reference.key(), draft.as_deref());
+            }
+            for name in old.iter().flat_map(|old| &old.fleets) {
+                if let Some(fleet) = self.fleets.get_mut(name) {
+                    fleet.redrafted.remove(reference);
+                }
+            }
             if draft.as_deref().is_some_and(object_log::has_warning) {
                 self.warned.insert(reference.clone());
             } else {
@@ -311,12 +321,9 @@ impl Report {
     /// Records that the drafts of these objects changed with the latest generation.
     pub fn redrafted(&mut self, objects: Vec<ObjectId>) {
         for object in objects {
-            let draft = self.drafts.get(&object);
-            for (name, fleet) in &mut self.fleets {
-                if draft.is_some_and(|draft| draft.fleets.contains(name)) {
+            for name in self.drafts.get(&object).into_iter().flat_map(|draft| &draft.fleets) {
+                if let Some(fleet) = self.fleets.get_mut(name) {
                     fleet.redrafted.insert(object.clone(), fleet.version.generation);
-                } else {
-                    fleet.redrafted.remove(&object);
                 }
             }
         }

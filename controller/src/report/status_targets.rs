@@ -62,7 +62,7 @@ impl DirtySet {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StatusTargets {
     pub(crate) all: BTreeMap<ObjectId, StatusTarget>,
-    /// The addresses of each ProxyFleet.
+    /// The addresses of each ProxyFleet and of each Gateway's own fleet.
     pub(crate) addresses: BTreeMap<FleetName, Addresses>,
     /// One set per running queue.
     dirty: BTreeMap<WriteQueue, DirtySet>,
@@ -113,10 +113,16 @@ impl Report {
 
     /// Sets the addresses of the fleets.
     pub(crate) fn set_addresses(&mut self, addresses: BTreeMap<FleetName, Addresses>) {
-        if self.status_targets.addresses != addresses {
-            self.status_targets.addresses = addresses;
-            self.status_targets
-                .mark_kinds_dirty(|kind| matches!(kind, "Ingress" | "ProxyFleet" | "Gateway" | "ListenerSet"));
+        let old = std::mem::replace(&mut self.status_targets.addresses, addresses);
+        let new = &self.status_targets.addresses;
+        let changed = old.keys().chain(new.keys()).filter(|fleet| old.get(fleet) != new.get(fleet));
+        for gateway in changed.map(FleetName::gateway).collect::<BTreeSet<_>>() {
+            let targets = &mut self.status_targets;
+            match gateway {
+                Some(gateway) => targets.mark_dirty(&ObjectId::new("Gateway", gateway)),
+                None => targets.mark_kinds_dirty(|kind| matches!(kind, "Ingress" | "ProxyFleet" | "Gateway")),
+            }
+            targets.mark_kinds_dirty(|kind| kind == "ListenerSet");
             self.revision += 1;
         }
     }

@@ -15,7 +15,7 @@ use manifests::Directory;
 use push::Version;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use translate::{FleetName, Settings};
+use translate::{FleetName, NamespacedName, Settings};
 
 /// The timeout for any awaited condition.
 const LIMIT: Duration = Duration::from_secs(10);
@@ -60,12 +60,15 @@ fn ingress(name: &str, class: &str) -> Value {
 
 impl Controller {
     fn start(files: &[(&str, Value)]) -> Controller {
+        Controller::with(Settings::local(80, 443), files)
+    }
+
+    fn with(settings: Settings, files: &[(&str, Value)]) -> Controller {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(manifests(dir.path())).unwrap();
         for (name, object) in files {
             fs::write(manifests(dir.path()).join(name), object.to_string()).unwrap();
         }
-        let settings = Settings::local(80, 443);
         let mut registry = Registry::default();
         let publisher = Publisher::new(settings.fleets.keys().cloned(), 3, &mut registry);
         let directory = Directory::open(&manifests(dir.path())).unwrap();
@@ -203,4 +206,41 @@ async fn an_invalid_proxy_fleet_is_rejected() {
     assert!(controller.events_of("ProxyFleet/proxies/edge").contains(&"NoClass".to_owned()));
     let declared = controller.publisher.fleets.declared();
     assert!(!declared.borrow().get(&FleetName::new("proxies", "edge")).unwrap().consented);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_declared_fleets_of_gateways_follow_every_kind_that_decides_them() {
+    const GATEWAY_API: &str = "gateway.networking.k8s.io/v1";
+    let object = |version: &str, kind: &str, name: &str, spec: Value| {
+        let metadata = json!({"namespace": (kind != "GatewayClass").then_some("team"), "name": name, "uid": name});
+        json!({"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec})
+    };
+    let template = |gateways: u32| {
+        let pod = json!({"spec": {"containers": [{"name": "scalwsd"}]}});
+        object("scalws.io/v1alpha1", "ProxyFleetTemplate", "own", json!({"pod": pod, "limits": {"gateways": gateways}}))
+    };
+    let parameters = json!({"group": "scalws.io", "kind": "ProxyFleetTemplate", "namespace": "team", "name": "own"});
+    let class = json!({"controllerName": "scalws.io/gateway-controller", "parametersRef": parameters});
+    let spec = json!({"gatewayClassName": "own", "listeners": [{"name": "http", "port": 80, "protocol": "HTTP"}]});
+    let gateway = |name| object(GATEWAY_API, "Gateway", name, spec.clone());
+    let fleet = |name| FleetName::of_gateway(&NamespacedName::new("team", name), name);
+    let service = object("v1", "Service", &fleet("b").workload_name(), json!({"ports": [{"port": 80}]}));
+    let files = [("class.yaml", object(GATEWAY_API, "GatewayClass", "own", class)), ("a.yaml", gateway("a"))];
+    let controller = Controller::with(Settings { opens_ports: false, ..Settings::local(80, 443) }, &files);
+    for (file, object, expected) in [
+        ("template.yaml", Some(template(2)), &["a"][..]),
+        ("b.yaml", Some(gateway("b")), &["a", "b"]),
+        ("template.yaml", Some(template(1)), &["a"]),
+        ("service.yaml", Some(service), &["b"]),
+        ("b.yaml", None, &["a"]),
+        ("class.yaml", None, &[]),
+    ] {
+        controller.write_manifest(file, object).await;
+        let mut expected: Vec<_> = expected.iter().map(|name| fleet(name).to_string()).collect();
+        expected.insert(0, "scalws/default".to_owned());
+        let declared: Vec<_> =
+            controller.publisher.fleets.declared().borrow().fleets.keys().map(FleetName::to_string).collect();
+        assert_eq!([declared, controller.fleets()], [expected.clone(), expected], "after {file}");
+    }
+    assert!(!controller.metrics().contains("team/gateway_"), "{}", controller.metrics());
 }

@@ -10,12 +10,15 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 /// The trust domain of every identity that this project issues.
 pub const TRUST_DOMAIN: &str = "scalws.local";
 
-/// A fleet: namespace and name of its ProxyFleet.
+/// The longest fleet name. That of a Gateway's own fleet adds a prefix and a hash to a name of 253 bytes.
+const MAX_FLEET_NAME: usize = 300;
+
+/// A fleet: namespace and name of its ProxyFleet, or of a Gateway's own fleet.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FleetId {
     /// The namespace, a DNS label.
     pub namespace: String,
-    /// The name, a DNS subdomain.
+    /// The name: a DNS subdomain, or several joined by `_`.
     pub name: String,
 }
 
@@ -65,8 +68,8 @@ pub enum IdentityError {
 impl AgentIdentity {
     /// Creates an identity. Fails if a name is invalid.
     pub fn new(fleet: FleetId, pod: &str, uid: &str) -> Result<AgentIdentity, IdentityError> {
-        let parts = [(&*fleet.namespace, 63), (&*fleet.name, 253), (uid, 253)];
-        if !parts.iter().all(|(part, max_len)| is_name(part, *max_len)) || !(pod.is_empty() || is_name(pod, 253)) {
+        let is_fleet = fleet.name.len() <= MAX_FLEET_NAME && fleet.name.split('_').all(|part| is_name(part, 253));
+        if !(is_fleet && is_name(&fleet.namespace, 63) && is_name(uid, 253) && (pod.is_empty() || is_name(pod, 253))) {
             return Err(IdentityError::Name);
         }
         Ok(AgentIdentity { fleet, pod: pod.to_owned(), uid: uid.to_owned(), workload: String::new() })

@@ -173,3 +173,42 @@ fn a_workload_needs_exactly_one_fleet_that_a_class_references() {
     assert_eq!(of("proxies", deployment, "inner"), Err(Rejection::NoConsent));
     assert_eq!(of("proxies", deployment, "twin"), Err(Rejection::Ambiguous));
 }
+
+#[test]
+fn a_proxy_fleet_can_neither_claim_nor_lock_out_the_pods_of_a_gateway() {
+    let own = FleetName::of_gateway(&NamespacedName::new("team", "web"), "g-1");
+    let (thief, name) = (FleetName::new("team", "thief"), own.workload_name());
+    let of = |fleets: &[&FleetName]| {
+        let workload = Workload { kind: WorkloadKind::Deployment, name: name.clone() };
+        let all = fleets.iter().map(|fleet| ((*fleet).clone(), Some(workload.clone())));
+        let declared = Declared::new(all, &BTreeSet::from([own.clone(), thief.clone()]));
+        fleet(&declared, "team", WorkloadKind::Deployment, &name)
+    };
+    assert_eq!(of(&[&own, &thief]), Ok(own.clone()));
+    assert_eq!(of(&[&thief]), Err(Rejection::NotDeclared), "not even after the Gateway is deleted");
+}
+
+#[test]
+fn a_pod_of_a_gateway_needs_its_uid_and_its_account() {
+    let fleet = FleetName::of_gateway(&NamespacedName::new("proxies", "web"), "g-1");
+    let own = BoundToken { service_account: fleet.workload_name(), ..bound(&status()).unwrap() };
+    let check = |bound: &BoundToken, field: &str, value: Value| {
+        let mut owner = json!({
+            "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway", "name": "web", "uid": "g-1", "controller": true,
+        });
+        owner[field] = value;
+        check_gateway(&fleet, bound, &serde_json::from_value(json!({ "ownerReferences": [owner] })).unwrap())
+    };
+    assert_eq!(check(&own, "uid", json!("g-1")), Ok(()));
+    assert_eq!(check(&bound(&status()).unwrap(), "uid", json!("g-1")), Err(Rejection::OtherServiceAccount));
+    for (field, value) in [
+        ("uid", json!("g-2")),
+        ("name", json!("other")),
+        ("kind", json!("HTTPRoute")),
+        ("apiVersion", json!("networking.istio.io/v1")),
+        ("controller", json!(false)),
+    ] {
+        assert_eq!(check(&own, field, value), Err(Rejection::OtherGateway), "{field}");
+    }
+    assert_eq!(check_gateway(&fleet, &own, &ObjectMeta::default()), Err(Rejection::OtherGateway), "orphaned");
+}

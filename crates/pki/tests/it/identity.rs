@@ -37,11 +37,22 @@ fn only_canonical_spiffe_ids_are_accepted() {
         ("spiffe://scalws.local/fleet/scalws/default/pod/u?x", IdentityError::Name),
         ("spiffe://scalws.local/fleet/scalws/def%2fault/pod/u", IdentityError::Name),
         ("spiffe://scalws.local/fleet/Scalws/default/pod/u", IdentityError::Name),
+        ("spiffe://scalws.local/fleet/scalws/gateway_/pod/u", IdentityError::Name),
+        ("spiffe://scalws.local/fleet/a_b/default/pod/u", IdentityError::Name),
         ("https://scalws.local/fleet/scalws/default/pod/u", IdentityError::Form),
         ("", IdentityError::Form),
     ] {
         assert_eq!(wrong.parse::<AgentIdentity>(), Err(why), "{wrong}");
     }
+}
+
+#[test]
+fn the_fleet_of_a_gateway_with_the_longest_name_fits_into_a_certificate() {
+    let fleet = FleetId::new(&"n".repeat(63), &format!("gateway_{}_0123456789", "g".repeat(253)));
+    let agent = AgentIdentity::new(fleet, "pod", "uid").unwrap();
+    let request = CertificateParams::default().serialize_request(&KeyPair::generate().unwrap()).unwrap();
+    let signed = ca().sign(request.der(), &agent, SystemTime::now()).unwrap();
+    assert_eq!(AgentIdentity::from_certificate(&signed.chain[0]), Ok(agent));
 }
 
 #[test]

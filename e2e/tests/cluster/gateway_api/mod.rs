@@ -1,5 +1,7 @@
 //! These tests use the real Gateway API CRDs, which `cargo xtask cluster build` fetches.
 
 mod fields;
+mod privileges;
+mod provisioning;
 mod schemas;
 mod serving;

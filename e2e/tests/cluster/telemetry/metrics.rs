@@ -22,10 +22,13 @@ use testkit::until;
 use crate::telemetry::fixture::{ENDPOINT, FAKE_AGENTS, LIMIT, TelemetryFixture};
 use crate::telemetry::{fake_agent, reference};
 
+const PROVISIONING: &str = "it needs a Gateway with its own fleet; gateway_api/provisioning checks it";
 const STREAMS: &str = "it needs a stream listener; the tests of scalwsd move it";
 
 /// Metrics that stay zero in this test, with the reason.
-const STAY: [(&str, &str); 8] = [
+const STAY: [(&str, &str); 10] = [
+    ("scalws_controller_provision_failed_gateways", PROVISIONING),
+    ("scalws_controller_provision_writes", PROVISIONING),
     ("scalws_controller_ca_expiration_timestamp_seconds", "it needs a CA Secret; enrollment.rs checks it"),
     (
         "scalwsd_access_log_lines_dropped",

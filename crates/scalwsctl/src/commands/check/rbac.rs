@@ -8,15 +8,25 @@ use crate::client::cluster::{Cluster, Installation, list, text};
 
 /// The required permissions. Tests check both the chart and the controller against this file.
 const NEEDED: &str = include_str!("../../../../../docs/reference/controller-rights.yaml");
+/// What `--provision-gateways` needs in addition. Only the first role is bound cluster-wide.
+const PROVISIONING: &str = include_str!("../../../../../docs/reference/provisioning-rights.yaml");
 
 /// Returns the missing permissions, such as `list, watch secrets`.
 pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Result<Vec<String>, ClientError> {
-    let roles =
-        serde_saphyr::from_multiple::<Value>(NEEDED).map_err(|error| ClientError::Permanent(error.to_string()))?;
+    let parse =
+        |text| serde_saphyr::from_multiple::<Value>(text).map_err(|error| ClientError::Permanent(error.to_string()));
+    let mut roles = parse(NEEDED)?;
+    let containers = list(&installation.deployment["spec"]["template"]["spec"]["containers"]);
+    if containers.iter().flat_map(|container| list(&container["args"])).any(|flag| flag == "--provision-gateways") {
+        roles.extend(parse(PROVISIONING)?.into_iter().take(1));
+    }
     let mut denied = Vec::new();
     for (role, rule) in roles.iter().flat_map(|role| list(&role["rules"]).iter().map(move |rule| (role, rule))) {
         let is_off = |group: &str, flag| rule["apiGroups"][0] == group && installation.flag(flag) == Some("false");
-        if is_off("gateway.networking.k8s.io", "--gateway-api") || is_off("networking.k8s.io", "--ingress") {
+        if is_off("gateway.networking.k8s.io", "--gateway-api")
+            || is_off("scalws.io", "--gateway-api") && rule["resources"][0] == "proxyfleettemplates"
+            || is_off("networking.k8s.io", "--ingress")
+        {
             continue;
         }
         for resource in list(&rule["resources"]).iter().map(text) {

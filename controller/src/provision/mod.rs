@@ -1,0 +1,14 @@
+//! Creates and repairs the objects that run a Gateway's own fleet, only on the leader.
+//!
+//! `plan` computes the objects, `observed` compares them with those on the API server, `reconciler` writes those of
+//! one Gateway and `driver` runs a reconciler per Gateway. Nothing is deleted: the Gateway owns the objects, so the
+//! garbage collector removes them.
+
+mod driver;
+mod metrics;
+mod observed;
+mod plan;
+mod reconciler;
+
+pub(crate) use driver::Provisioner;
+pub(crate) use metrics::ProvisionMetrics;

@@ -1,0 +1,162 @@
+//! Computes the objects of a Gateway's own fleet. The same input gives the same bytes on every replica.
+
+use std::collections::BTreeMap;
+
+use pki::ca_dir::CERTIFICATE;
+use serde_json::{Map, Value, json};
+use translate::{GatewayPort, Infrastructure};
+
+use crate::fleets::declared::GATEWAY_FLEET_LABEL;
+use crate::source::cluster::{FIELD_MANAGER, Kind, OWNED_KINDS};
+
+/// The annotation that holds a digest of everything else that the controller applied.
+pub(super) const DIGEST: &str = "scalws.io/applied-digest";
+/// The volume of the pod template that holds the CA bundle.
+const CA_VOLUME: &str = "ca-bundle";
+/// The container whose resources a Gateway's parameters replace.
+const PROXY_CONTAINER: &str = "scalwsd";
+/// The longest label value.
+const LABEL_BYTES: usize = 63;
+/// The digits of the hash that ends a shortened label value.
+const HASH_DIGITS: usize = 10;
+
+/// An object to apply.
+#[derive(Debug)]
+pub(super) struct Planned {
+    pub(super) kind: &'static Kind,
+    /// The fields that the controller owns. It lacks the type, name and namespace, which have no owner.
+    pub(super) fields: Value,
+}
+
+/// Returns the objects in the order of [`OWNED_KINDS`]. `ca_bundle` is in PEM format.
+pub(super) fn objects(infrastructure: &Infrastructure, ca_bundle: &str) -> [Planned; OWNED_KINDS.len()] {
+    let name = infrastructure.fleet.workload_name();
+    let selector = json!({ GATEWAY_FLEET_LABEL: name });
+    let none = BTreeMap::new();
+    let [config_map, account, service, deployment, budget] = &OWNED_KINDS;
+    [
+        (config_map, &none, json!({ "data": { CERTIFICATE: ca_bundle } })),
+        (account, &none, json!({ "automountServiceAccountToken": false })),
+        (service, &infrastructure.service.annotations, json!({ "spec": service_spec(infrastructure, &selector) })),
+        (deployment, &none, json!({ "spec": deployment_spec(infrastructure, &name, &selector) })),
+        (budget, &none, json!({ "spec": { "maxUnavailable": 1, "selector": { "matchLabels": selector } } })),
+    ]
+    .map(|(kind, annotations, mut fields)| {
+        let mut annotations = annotations.clone();
+        annotations.extend(infrastructure.annotations.clone());
+        let mut labels = infrastructure.labels.clone();
+        labels.extend(own_labels(infrastructure));
+        // With `blockOwnerDeletion`, the controller would need the right to update the finalizers of Gateways.
+        let owner = json!({
+            "apiVersion": format!("{}/v1", gateway_types::GROUP), "kind": "Gateway",
+            "name": infrastructure.gateway.name, "uid": infrastructure.uid, "controller": true,
+        });
+        fields["metadata"] = json!({ "labels": labels, "annotations": annotations, "ownerReferences": [owner] });
+        let digest = blake3::hash(fields.to_string().as_bytes()).to_hex();
+        fields["metadata"]["annotations"][DIGEST] = digest[..32].into();
+        Planned { kind, fields }
+    })
+}
+
+/// Returns the labels that no one else may set (GEP-1762).
+fn own_labels(infrastructure: &Infrastructure) -> [(String, String); 4] {
+    [
+        (GATEWAY_FLEET_LABEL, infrastructure.fleet.workload_name()),
+        ("app.kubernetes.io/managed-by", FIELD_MANAGER.to_owned()),
+        ("gateway.networking.k8s.io/gateway-name", label_value(&infrastructure.gateway.name)),
+        ("gateway.networking.k8s.io/gateway-class-name", label_value(&infrastructure.class)),
+    ]
+    .map(|(key, value)| (key.to_owned(), value))
+}
+
+/// Returns an object's name, or its beginning and a hash if it is too long for a label value.
+fn label_value(name: &str) -> String {
+    if name.len() <= LABEL_BYTES {
+        return name.to_owned();
+    }
+    let start = &name[..name.floor_char_boundary(LABEL_BYTES - HASH_DIGITS - 1)];
+    format!("{start}-{}", &blake3::hash(name.as_bytes()).to_hex()[..HASH_DIGITS])
+}
+
+fn service_spec(Infrastructure { service, .. }: &Infrastructure, selector: &Value) -> Value {
+    let port = |&GatewayPort { port, is_udp, target_port }| {
+        let protocol = if is_udp { "UDP" } else { "TCP" };
+        let name = format!("{}-{port}", protocol.to_lowercase());
+        json!({ "name": name, "port": port, "protocol": protocol, "targetPort": target_port })
+    };
+    let mut ports: Vec<_> = service.ports.iter().map(port).collect();
+    if ports.is_empty() {
+        // A Service needs a port, and deleting it would release its address. No route uses this one.
+        ports.push(json!({ "name": "placeholder", "port": 80, "protocol": "TCP", "targetPort": 80 }));
+    }
+    without_nulls(json!({
+        "type": service.kind, "selector": selector, "ports": ports,
+        "externalTrafficPolicy": service.external_traffic_policy,
+        "loadBalancerClass": service.load_balancer_class, "loadBalancerIP": service.address,
+    }))
+}
+
+fn deployment_spec(infrastructure: &Infrastructure, name: &str, selector: &Value) -> Value {
+    without_nulls(json!({
+        "replicas": infrastructure.replicas,
+        "selector": { "matchLabels": selector },
+        // A new proxy is ready before an old one terminates.
+        "strategy": { "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 1, "maxUnavailable": 0 } },
+        "template": { "metadata": pod_metadata(infrastructure), "spec": pod_spec(infrastructure, name, selector) },
+    }))
+}
+
+/// The template's labels and annotations override the Gateway's.
+fn pod_metadata(infrastructure: &Infrastructure) -> Value {
+    let merged = |field: &str, of_gateway: &BTreeMap<String, String>| {
+        let mut all: Map<_, _> = of_gateway.iter().map(|(key, value)| (key.clone(), json!(value))).collect();
+        let of_template = infrastructure.pod.get("metadata").and_then(|metadata| metadata[field].as_object());
+        all.extend(of_template.cloned().unwrap_or_default());
+        all
+    };
+    let mut labels = merged("labels", &infrastructure.labels);
+    labels.extend(own_labels(infrastructure).map(|(key, value)| (key, value.into())));
+    json!({ "labels": labels, "annotations": merged("annotations", &infrastructure.annotations) })
+}
+
+/// Does not depend on the listeners or the CA, so that a change of either replaces no pod.
+fn pod_spec(infrastructure: &Infrastructure, name: &str, selector: &Value) -> Map<String, Value> {
+    let mut spec = infrastructure.pod.get("spec").and_then(Value::as_object).cloned().unwrap_or_default();
+    // A deprecated alias of `serviceAccountName`.
+    spec.remove("serviceAccount");
+    spec.insert("serviceAccountName".to_owned(), name.into());
+    spec.insert("automountServiceAccountToken".to_owned(), false.into());
+    for volume in entries(&mut spec, "volumes").filter(|volume| is_named(volume, CA_VOLUME)) {
+        volume.retain(|field, _| field == "name");
+        volume.insert("configMap".to_owned(), json!({ "name": name }));
+    }
+    for constraint in entries(&mut spec, "topologySpreadConstraints") {
+        constraint.insert("labelSelector".to_owned(), json!({ "matchLabels": selector }));
+    }
+    if let Some(resources) = &infrastructure.resources {
+        for container in entries(&mut spec, "containers").filter(|container| is_named(container, PROXY_CONTAINER)) {
+            container.insert("resources".to_owned(), json!(resources));
+        }
+    }
+    spec
+}
+
+/// Returns the objects in a list. The CRD does not validate the pod template, so it can have any shape.
+fn entries<'a>(spec: &'a mut Map<String, Value>, list: &str) -> impl Iterator<Item = &'a mut Map<String, Value>> {
+    spec.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten().filter_map(Value::as_object_mut)
+}
+
+fn is_named(entry: &Map<String, Value>, name: &str) -> bool {
+    entry.get("name").is_some_and(|own| own == name)
+}
+
+/// Applying a null would take the field from its owner.
+fn without_nulls(mut object: Value) -> Value {
+    if let Some(fields) = object.as_object_mut() {
+        fields.retain(|_, value| !value.is_null());
+    }
+    object
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,151 @@
+//! Tests what each input of the plan may and may not change.
+
+use std::sync::Arc;
+
+use translate::objects::{Quantities, Resources, ServiceType, TrafficPolicy};
+use translate::{FleetName, GatewayService, NamespacedName};
+
+use super::*;
+
+fn infrastructure(name: &str) -> Infrastructure {
+    let gateway = NamespacedName::new("team", name);
+    let pod = json!({
+        "metadata": { "labels": { "tier": "edge" } },
+        "spec": {
+            "serviceAccountName": "shared", "serviceAccount": "shared", "automountServiceAccountToken": true,
+            "containers": [{ "name": "scalwsd", "resources": { "limits": { "cpu": 1 } } }, { "name": "agent" }],
+            "volumes": [{ "name": "ca-bundle", "secret": { "secretName": "other" } }, { "name": "volume", "emptyDir": {} }],
+            "topologySpreadConstraints": [{ "topologyKey": "zone", "labelSelector": { "matchLabels": { "a": "b" } } }],
+        },
+    });
+    Infrastructure {
+        fleet: FleetName::of_gateway(&gateway, "u-1"),
+        gateway,
+        uid: "u-1".to_owned(),
+        class: "own".to_owned(),
+        labels: BTreeMap::new(),
+        annotations: BTreeMap::new(),
+        pod: Arc::new(pod.as_object().unwrap().clone()),
+        replicas: None,
+        resources: None,
+        service: GatewayService {
+            kind: ServiceType::LoadBalancer,
+            external_traffic_policy: Some(TrafficPolicy::Local),
+            load_balancer_class: None,
+            address: None,
+            annotations: BTreeMap::new(),
+            ports: vec![GatewayPort { port: 53, is_udp: false, target_port: 53 }],
+        },
+    }
+}
+
+fn planned(infrastructure: &Infrastructure, kind: &str) -> Value {
+    objects(infrastructure, "ca").into_iter().find(|object| object.kind.name == kind).unwrap().fields
+}
+
+/// Returns the kinds whose digests differ from those of the unchanged input.
+fn changed_by(ca_bundle: &str, change: impl FnOnce(&mut Infrastructure)) -> Vec<&'static str> {
+    let mut after = infrastructure("web");
+    change(&mut after);
+    let digest = |object: &Planned| object.fields["metadata"]["annotations"][DIGEST].clone();
+    let pairs = objects(&infrastructure("web"), "ca").into_iter().zip(objects(&after, ca_bundle));
+    pairs.filter(|(old, new)| digest(old) != digest(new)).map(|(old, _)| old.kind.name).collect()
+}
+
+#[test]
+fn listeners_and_addresses_change_only_the_service_and_the_ca_only_the_config_map() {
+    assert_eq!(changed_by("ca", |_| {}), [""; 0]);
+    assert_eq!(changed_by("next", |_| {}), ["ConfigMap"]);
+    assert_eq!(changed_by("ca", |it| it.service.ports.clear()), ["Service"]);
+    assert_eq!(changed_by("ca", |it| it.service.address = "192.0.2.1".parse().ok()), ["Service"]);
+    assert_eq!(changed_by("ca", |it| drop(it.service.annotations.insert("a".into(), "b".into()))), ["Service"]);
+    assert_eq!(changed_by("ca", |it| it.replicas = Some(2)), ["Deployment"]);
+}
+
+#[test]
+fn the_gateway_owns_every_object_and_cannot_override_the_labels_that_select_it() {
+    let mut hostile = infrastructure("web");
+    let keys = own_labels(&hostile).map(|(key, _)| key).into_iter().chain(["tier", "free", DIGEST].map(String::from));
+    hostile.labels = keys.map(|key| (key, "tenant".to_owned())).collect();
+    hostile.annotations = hostile.labels.clone();
+    let pod = planned(&hostile, "Deployment")["spec"]["template"].clone();
+    let all = objects(&hostile, "ca").map(|object| object.fields);
+    for metadata in all.iter().chain([&pod]).map(|object| &object["metadata"]) {
+        assert!(own_labels(&hostile).iter().all(|(key, value)| metadata["labels"][key] == *value), "{metadata}");
+        assert_eq!([&metadata["labels"]["free"], &metadata["annotations"]["free"]], ["tenant"; 2]);
+    }
+    assert_eq!(pod["metadata"]["labels"]["tier"], "edge", "the template wins");
+    let owner = json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway", "name": "web", "uid": "u-1", "controller": true,
+    });
+    for object in &all {
+        assert_eq!(object["metadata"]["ownerReferences"], json!([owner]));
+        assert_ne!(object["metadata"]["annotations"][DIGEST], "tenant");
+    }
+    let [_, _, service, deployment, budget] = all.map(|object| object["spec"]["selector"].clone());
+    let spread = &pod["spec"]["topologySpreadConstraints"][0]["labelSelector"];
+    let selector = json!({ GATEWAY_FLEET_LABEL: hostile.fleet.workload_name() });
+    assert_eq!([&service, &deployment["matchLabels"], &budget["matchLabels"], &spread["matchLabels"]], [&selector; 4]);
+}
+
+#[test]
+fn pods_use_the_account_and_the_ca_bundle_of_their_gateway() {
+    let mut web = infrastructure("web");
+    let name = web.fleet.workload_name();
+    let spec = planned(&web, "Deployment")["spec"].clone();
+    assert!(spec.get("replicas").is_none(), "an autoscaler may own it");
+    let pod = &spec["template"]["spec"];
+    assert_eq!((&pod["serviceAccountName"], pod.get("serviceAccount")), (&json!(name), None));
+    assert_eq!(pod["automountServiceAccountToken"], false);
+    let volumes = json!([{ "name": "ca-bundle", "configMap": { "name": name } }, { "name": "volume", "emptyDir": {} }]);
+    assert_eq!(pod["volumes"], volumes);
+    let requests = Quantities { memory: json!("1Gi"), ..Quantities::default() };
+    web.resources = Some(Resources { requests, ..Resources::default() });
+    let resources = json!({ "requests": { "memory": "1Gi" }, "limits": {} });
+    assert_eq!(
+        planned(&web, "Deployment")["spec"]["template"]["spec"]["containers"],
+        json!([{ "name": "scalwsd", "resources": resources }, { "name": "agent" }])
+    );
+}
+
+#[test]
+fn the_service_has_a_port_per_number_and_protocol_and_at_least_one() {
+    let mut web = infrastructure("web");
+    web.service.address = "192.0.2.1".parse().ok();
+    web.service.ports.push(GatewayPort { port: 53, is_udp: true, target_port: 1053 });
+    let ports = json!([
+        { "name": "tcp-53", "port": 53, "protocol": "TCP", "targetPort": 53 },
+        { "name": "udp-53", "port": 53, "protocol": "UDP", "targetPort": 1053 },
+    ]);
+    let expected = json!({
+        "type": "LoadBalancer", "externalTrafficPolicy": "Local", "loadBalancerIP": "192.0.2.1", "ports": ports,
+        "selector": { GATEWAY_FLEET_LABEL: web.fleet.workload_name() },
+    });
+    assert_eq!(planned(&web, "Service")["spec"], expected);
+    web.service.ports.clear();
+    assert_eq!(planned(&web, "Service")["spec"]["ports"][0]["name"], "placeholder");
+}
+
+#[test]
+fn long_names_give_valid_and_distinct_label_values() {
+    let label = |name: &str| {
+        let labels = planned(&infrastructure(name), "Service")["metadata"]["labels"].clone();
+        assert!(labels.as_object().unwrap().values().all(|value| value.as_str().unwrap().len() <= 63), "{labels}");
+        labels["gateway.networking.k8s.io/gateway-name"].clone()
+    };
+    assert_eq!(label(&"a".repeat(63)), "a".repeat(63));
+    assert_ne!(label(&"a".repeat(64)), label(&"a".repeat(253)));
+}
+
+#[test]
+fn a_pod_template_of_any_shape_is_planned_without_a_panic() {
+    for odd in [json!(null), json!(7), json!([7]), json!({})] {
+        let lists = json!({ "containers": odd, "volumes": odd, "topologySpreadConstraints": odd });
+        for pod in [json!({ "metadata": odd, "spec": odd }), json!({ "metadata": { "labels": odd }, "spec": lists })] {
+            let pod = Arc::new(pod.as_object().unwrap().clone());
+            let web = Infrastructure { pod, resources: Some(Resources::default()), ..infrastructure("web") };
+            let spec = &planned(&web, "Deployment")["spec"]["template"]["spec"];
+            assert_eq!(spec["serviceAccountName"], web.fleet.workload_name());
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Keeps the objects of one Gateway equal to one plan.
+//!
+//! The watches only show that an object may need a write. The object is then read from the API server and applied with
+//! its resourceVersion as a precondition, so neither a stale cache nor a race can modify a foreign object.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::{Request, header, request};
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::Instant;
+use translate::Infrastructure;
+
+use super::metrics::ProvisionMetrics;
+use super::observed::{Difference, Observed};
+use super::plan::{self, Planned};
+use crate::leader::election::Term;
+use crate::report::SharedReport;
+use crate::source::api_server::Connections;
+use crate::source::cluster::{FIELD_MANAGER, OWNED_KINDS};
+
+/// The timeout of one request.
+const TIMEOUT: Duration = Duration::from_secs(15);
+/// The pause after a round of requests. It doubles with each further round, which also bounds a write loop with another
+/// controller.
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// How long the objects must stay as planned for the pause to be reset.
+const STABLE: Duration = Duration::from_secs(5);
+/// The rounds that a transient error must last before it appears on the Gateway.
+const TRANSIENT_ROUNDS: u32 = 4;
+/// The attempts per round to write an object that others write at the same time.
+const CONFLICT_ATTEMPTS: usize = 3;
+/// The maximum number of Gateways with a request in flight, separately for first attempts and for retries.
+const CONCURRENCY: usize = 16;
+/// A resourceVersion that no object has. An apply with it creates the object, or fails if one exists. A POST would
+/// record the fields under another manager, and later applies could not remove them.
+const MUST_NOT_EXIST: &str = "1";
+
+/// The watched objects of one name, in the order of [`OWNED_KINDS`].
+pub(super) type Cached = [Option<Arc<Observed>>; OWNED_KINDS.len()];
+
+/// What all reconcilers of a leadership term share.
+pub(super) struct Context {
+    connections: Mutex<Connections>,
+    term: Arc<Term>,
+    report: Arc<SharedReport>,
+    metrics: ProvisionMetrics,
+    first_attempts: Semaphore,
+    /// Separate, so that Gateways whose requests keep timing out do not delay the others.
+    retries: Semaphore,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum RequestError {
+    #[error("it exists and the Gateway does not own it; delete it")]
+    Foreign,
+    #[error("{message}")]
+    Status { code: u16, message: String },
+    #[error("{0}")]
+    NoResponse(String),
+}
+
+impl RequestError {
+    fn is_transient(&self) -> bool {
+        matches!(self, RequestError::NoResponse(_) | RequestError::Status { code: 401 | 409 | 429 | 500.., .. })
+    }
+}
+
+impl Context {
+    pub(super) fn new(
+        mut connections: Connections,
+        term: Arc<Term>,
+        report: Arc<SharedReport>,
+        metrics: ProvisionMetrics,
+    ) -> Context {
+        connections.reconnect();
+        let [first_attempts, retries] = [CONCURRENCY; 2].map(Semaphore::new);
+        Context { connections: Mutex::new(connections), term, report, metrics, first_attempts, retries }
+    }
+
+    /// Applies the plan whenever `cached` differs from it, and records the result in the report.
+    pub(super) async fn reconcile(
+        self: Arc<Self>,
+        infrastructure: Arc<Infrastructure>,
+        ca_bundle: Arc<str>,
+        mut cached: watch::Receiver<Cached>,
+    ) {
+        let planned = plan::objects(&infrastructure, &ca_bundle);
+        let record = |error| self.report.update(|report| report.set_provisioned(&infrastructure, error));
+        let (mut rounds, mut failed_rounds) = (0_u32, 0_u32);
+        loop {
+            let objects = cached.borrow_and_update().clone();
+            let is_stale = |(planned, object): &(&Planned, &Option<Arc<Observed>>)| {
+                object.as_ref().is_none_or(|object| object.difference(planned) != Difference::None)
+            };
+            let stale: Vec<_> = planned.iter().zip(&objects).filter(is_stale).map(|(planned, _)| planned).collect();
+            let pod_error = objects.iter().flatten().find_map(|object| object.pod_error.as_ref());
+            let pod_error = pod_error.map(|why| format!("failed to create pods: {why}"));
+            if stale.is_empty() {
+                record(pod_error);
+                let since = Instant::now();
+                if cached.changed().await.is_err() {
+                    return;
+                }
+                (rounds, failed_rounds) = (if since.elapsed() < STABLE { rounds } else { 0 }, 0);
+                continue;
+            }
+            let permit = if failed_rounds == 0 { &self.first_attempts } else { &self.retries }.acquire().await;
+            let failure = self.apply_all(&infrastructure, &stale).await;
+            drop(permit);
+            failed_rounds = if failure.is_some() { failed_rounds.saturating_add(1) } else { 0 };
+            match failure {
+                None => record(pod_error),
+                Some((_, error)) if error.is_transient() && failed_rounds < TRANSIENT_ROUNDS => {}
+                Some((kind, error)) => {
+                    record(Some(format!("failed to apply {kind} {}: {error}", infrastructure.fleet.workload_name())));
+                }
+            }
+            tokio::time::sleep(FIRST_PAUSE.saturating_mul(1 << rounds.min(16)).min(LONGEST_PAUSE)).await;
+            rounds = rounds.saturating_add(1);
+        }
+    }
+
+    /// Returns the first failure, with the kind of its object.
+    async fn apply_all(
+        &self,
+        infrastructure: &Infrastructure,
+        stale: &[&Planned],
+    ) -> Option<(&'static str, RequestError)> {
+        let mut first = None;
+        for planned in stale {
+            let mut attempts = 1;
+            let result = loop {
+                match self.apply(infrastructure, planned).await {
+                    Err(RequestError::Status { code: 409, .. }) if attempts < CONFLICT_ATTEMPTS => attempts += 1,
+                    result => break result,
+                }
+            };
+            let (Err(error), kind) = (result, planned.kind.name) else { continue };
+            let gateway = &infrastructure.gateway;
+            tracing::warn!(%gateway, kind, %error, repeats = true, "failed to apply an object of a Gateway");
+            // Pods must not start with a foreign account or CA bundle, and these two come first.
+            let is_last =
+                matches!(kind, "ConfigMap" | "ServiceAccount") || matches!(error, RequestError::NoResponse(_));
+            first.get_or_insert((kind, error));
+            if is_last {
+                break;
+            }
+        }
+        first
+    }
+
+    async fn apply(&self, infrastructure: &Infrastructure, planned: &Planned) -> Result<(), RequestError> {
+        let (Planned { kind, fields }, name) = (planned, infrastructure.fleet.workload_name());
+        let (api_version, namespace) = (kind.api_version("v1"), &infrastructure.gateway.namespace);
+        let root = if kind.group.is_empty() { "api" } else { "apis" };
+        let path = format!("/{root}/{api_version}/namespaces/{namespace}/{}/{name}", kind.plural);
+        let (version, verb) = match self.send(Request::get(&path), Vec::new()).await {
+            Err(RequestError::Status { code: 404, .. }) => (MUST_NOT_EXIST.into(), "created"),
+            Err(error) => return Err(error),
+            Ok(current) => match Observed::of(&current).difference(planned) {
+                Difference::None => return Ok(()),
+                Difference::Owner => return Err(RequestError::Foreign),
+                Difference::Fields => (current["metadata"]["resourceVersion"].clone(), "updated"),
+            },
+        };
+        if !self.term.holds() {
+            return Err(RequestError::NoResponse("this replica is no longer the leader".to_owned()));
+        }
+        let mut object = fields.clone();
+        (object["apiVersion"], object["kind"]) = (api_version.into(), kind.name.into());
+        (object["metadata"]["name"], object["metadata"]["resourceVersion"]) = (name.into(), version);
+        let request = Request::patch(format!("{path}?fieldManager={FIELD_MANAGER}&force=true"))
+            .header(header::CONTENT_TYPE, "application/apply-patch+yaml");
+        let response = self.send(request, object.to_string().into_bytes()).await;
+        let result = match &response {
+            Ok(_) => verb,
+            Err(RequestError::Status { code: 409, .. }) => "conflict",
+            Err(_) => "failed",
+        };
+        self.metrics.count(kind.name, result);
+        response?;
+        tracing::info!(gateway = %infrastructure.gateway, kind = kind.name, result, "applied an object of a Gateway");
+        Ok(())
+    }
+
+    async fn send(&self, request: request::Builder, body: Vec<u8>) -> Result<Value, RequestError> {
+        let request = request.body(body).map_err(|error| RequestError::NoResponse(error.to_string()))?;
+        let client = self.connections.lock().client().clone();
+        let why = match tokio::time::timeout(TIMEOUT, client.request(request)).await {
+            Ok(Ok(object)) => return Ok(object),
+            Ok(Err(kube::Error::Api(status))) => {
+                return Err(RequestError::Status { code: status.code, message: status.message });
+            }
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("the API server did not respond within {TIMEOUT:?}"),
+        };
+        self.connections.lock().reconnect();
+        Err(RequestError::NoResponse(why))
+    }
+}
