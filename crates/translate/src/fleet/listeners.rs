@@ -29,7 +29,9 @@ pub(super) fn listeners(
     };
     let tcp = raw(options.proxy_protocol.clone(), clients.stream_idle_timeout);
     let udp = raw(Default::default(), clients.udp_idle_timeout);
-    let (tls_versions, stream_idle_ms) = (versions(&tls.versions), tcp.options.stream_idle_ms);
+    // An older proxy rejects a listener with this field, which would take HTTPS down during an upgrade.
+    let is_changed = clients.stream_idle_timeout != ClientSettings::default().stream_idle_timeout;
+    let (tls_versions, stream_idle_ms) = (versions(&tls.versions), tcp.options.stream_idle_ms.filter(|_| is_changed));
     let secure = ListenerBody {
         unknown_name: UnknownName::Refuse,
         options: ListenerOptions { tls_versions, http1_only: !tls.http2, stream_idle_ms, ..options },

@@ -66,6 +66,7 @@ stories:
       backends: {a/dns:53: [10.0.0.5:5301], a/dns:53/UDP: [10.0.0.5:5302]}
       resources:
         listener/tcp/1053: {protocol: raw, options: {proxyProtocol: [10.0.0.0/8], streamIdleMs: 3600000}}
+        listener/tcp/443: {protocol: tls, options: {streamIdleMs: null}}
         listener/udp/1053: {protocol: raw, options: {proxyProtocol: null, streamIdleMs: 5000}}
       conditions:
         - Gateway/a/g Accepted=true ListenersNotValid
@@ -213,6 +214,12 @@ stories:
       findings:
         - "TCPRoute/a/new Warning Rejected ... refuses all traffic"
         - "TLSRoute/z/r Warning Rejected ... globalAuthOptOut"
+
+  the idle timeout of streams also applies on TLS ports:
+    fleet: {clients: {streamIdleTimeout: 9}}
+    expect:
+      resources: {listener/tcp/443: {options: {streamIdleMs: 9000}}}
+      findings: []
 
   a stream port among the listeners of a ProxyFleet is not silently ignored:
     objects:
