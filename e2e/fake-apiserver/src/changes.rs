@@ -55,7 +55,7 @@ const GATEWAY: &str = "gateway.networking.k8s.io";
 const SCALWS: &str = "scalws.io";
 
 /// Every kind that the controller watches.
-pub static SAMPLES: [Sample; 18] = [
+pub static SAMPLES: [Sample; 19] = [
     sample(NETWORKING, "v1", "Ingress", "ingresses", true, |number| {
         let backend = json!({ "service": { "name": "web", "port": { "number": 80 } } });
         let paths = json!([{ "path": "/", "pathType": "Prefix", "backend": backend }]);
@@ -107,6 +107,14 @@ pub static SAMPLES: [Sample; 18] = [
         "proxyfleets",
         true,
         |number| json!({ "spec": { "workload": { "kind": "DaemonSet", "name": format!("edge-{number}") } } }),
+    ),
+    sample(
+        SCALWS,
+        "v1alpha1",
+        "ProxyFleetTemplate",
+        "proxyfleettemplates",
+        true,
+        |number| json!({ "spec": { "replicas": port(number) } }),
     ),
     sample(GATEWAY, "v1", "ListenerSet", "listenersets", true, |number| {
         let listener = json!({ "name": "web", "port": port(number), "protocol": "HTTP" });

@@ -31,7 +31,7 @@ async fn every_kind_is_listed_once_and_then_watched() {
     controller.until("i0 is gone", async |c| !c.has("Ingress/shop/i0").await).await;
     let counts = controller.api.with(|server| server.counts.clone());
     assert_eq!((counts.of(Verb::Watch, INGRESSES), counts.of(Verb::List, INGRESSES)), (1, 0), "one streaming list");
-    assert_eq!(controller.watch("TCPRoute").state, State::Absent);
+    controller.until("TCPRoute is absent", async |c| c.watch("TCPRoute").state == State::Absent).await;
     assert_eq!(controller.watch("TLSRoute").state, State::Watching, "it is served in an old version only");
 }
 
@@ -188,7 +188,7 @@ async fn an_outage_keeps_the_cached_state() {
     controller.until("it is noticed", async |c| c.watch("Ingress").state == State::Waiting).await;
     assert_eq!(controller.objects().await, before);
     assert!(controller.publisher.fleets.is_published());
-    assert!(controller.watches.errors().contains("Ingress is not watched"));
+    controller.until("it is an error", async |c| c.watches.errors().contains("Ingress is not watched")).await;
     controller.apply(ingress("meanwhile"));
     controller.remove(INGRESSES, "i1");
     controller.api.start_again().await.unwrap();
@@ -255,8 +255,8 @@ async fn a_401_keeps_the_cached_state_and_watches_recover() {
     controller.until("it is reported", async |c| c.restarts("Ingress", "refused") > 4).await;
     controller.apply(ingress("late"));
     assert_eq!(controller.objects().await, before);
-    let troubles = controller.watches.errors();
-    assert!(troubles.contains("Secret is not watched; using cached objects: HTTP 401"), "{troubles}");
+    let error = "Secret is not watched; using cached objects: HTTP 401";
+    controller.until(error, async |c| c.watches.errors().contains(error)).await;
     controller.api.with(|server| server.faults.clear());
     controller.until_has("Ingress/shop/late").await;
     controller.caught_up().await;
