@@ -56,6 +56,8 @@ pub struct Settings {
     pub api_server: Vec<String>,
     /// The number of nodes. Nodes also enable kube-controller-manager, the scheduler and DNS.
     pub nodes: u8,
+    /// Whether Services of type LoadBalancer get an address. Requires nodes.
+    pub load_balancer: bool,
 }
 
 /// A running cluster, which stops when it is dropped or the test process dies.
@@ -85,7 +87,7 @@ impl ControlPlane {
         };
         let state = tempfile::tempdir()?;
         let mut up = script("up.sh", &programs, state.path());
-        up.env("KCM_ARGS", NOTICED);
+        up.env("KCM_ARGS", NOTICED).env("LB", if settings.load_balancer { "1" } else { "0" });
         let controllers = if settings.nodes > 0 { "1" } else { "0" };
         up.env("NODE", settings.nodes.to_string()).envs([("KCM", controllers), ("LIFELINE", "1")]);
         up.env("APISERVER_ARGS", settings.api_server.join(" "));
@@ -178,14 +180,14 @@ impl ControlPlane {
         self.kubectl(&["wait", "--for=condition=Established", "--all", "crds", "--timeout=30s"]).map(drop)
     }
 
-    /// Installs the ProxyFleet CRD from `scalwsctl crds` and waits until it is established.
+    /// Installs the CRDs from `scalwsctl crds` and waits until they are established.
     pub fn define_fleets(&self) -> Result<()> {
         let printed = Command::new(program("scalwsctl")?).arg("crds").output()?;
         ensure!(printed.status.success(), "scalwsctl crds: {}", describe(&printed));
         let definition = String::from_utf8(printed.stdout)?;
         self.kubectl_stdin(&definition, &["apply", "--server-side", "--filename", "-"])?;
-        let name = "customresourcedefinition/proxyfleets.scalws.io";
-        self.kubectl(&["wait", "--for=condition=Established", name, "--timeout=30s"]).map(drop)
+        let [fleets, templates] = ["crd/proxyfleets.scalws.io", "crd/proxyfleettemplates.scalws.io"];
+        self.kubectl(&["wait", "--for=condition=Established", fleets, templates, "--timeout=30s"]).map(drop)
     }
 
     /// Runs `helm` and returns its stdout. Requires a cluster with nodes.

@@ -1,6 +1,7 @@
 //! This test installs the charts on three nodes and runs upgrades, rollbacks, key rotation and node failures under
 //! traffic.
 
+mod gateway_fleets;
 mod troubleshooting;
 
 use std::fs;

@@ -1,0 +1,342 @@
+//! Neither the owner of a Gateway nor a thief of the controller's token can gain privileges through a fleet per Gateway.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use e2e::cluster::{API_SERVER, ControlPlane, Pod, Settings, gateway_api_crds};
+use serde_json::{Value, json};
+use testkit::until;
+
+/// The rendered chart without fleets per Gateway, and with them in the namespaces `shop` and `blog`.
+const DISABLED: &str = include_str!("../../../../charts/scalws/snapshots/defaults.yaml");
+const ENABLED: &str = include_str!("../../../../charts/scalws/snapshots/everything.yaml");
+const AS_CONTROLLER: &str = "--as=system:serviceaccount:scalws-system:scalws-controller";
+const KINDS: [&str; 5] = ["ConfigMap", "Deployment", "PodDisruptionBudget", "Service", "ServiceAccount"];
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// A well-formed name that no object has.
+const UNUSED: &str = "gw-other-0123456789";
+
+/// Attacks by the controller's account on a valid object: its kind, a part of the policy's message, and the fields to
+/// set. `POD` abbreviates the pod's spec, `AGENT` its second container and `META` its metadata.
+const ATTACKS: &str = r#"
+- [Deployment, image, {AGENT/image: evil}]
+- [Deployment, command, {AGENT/command: [sh]}]
+- [Deployment, command, {AGENT/command: null}]
+- [Deployment, args, {AGENT/args/0: --controller=evil.example.com}]
+- [Deployment, env, {AGENT/env/-: {name: LD_PRELOAD, value: /run/scalws/evil.so}}]
+- [Deployment, env, {POD/containers/0/env: [{name: A, valueFrom: {secretKeyRef: {name: db, key: password}}}]}]
+- [Deployment, envFrom, {AGENT/envFrom: [{secretRef: {name: db}}]}]
+- [Deployment, livenessProbe, {AGENT/livenessProbe: {exec: {command: [sh]}}}]
+- [Deployment, readinessProbe, {AGENT/readinessProbe/httpGet/host: 169.254.169.254}]
+- [Deployment, startupProbe, {AGENT/startupProbe: {exec: {command: [sh]}}}]
+- [Deployment, lifecycle, {AGENT/lifecycle/postStart: {exec: {command: [sh]}}}]
+- [Deployment, securityContext, {AGENT/securityContext: {privileged: true}}]
+- [Deployment, securityContext, {AGENT/securityContext: null}]
+- [Deployment, securityContext, {POD/securityContext/runAsUser: 0}]
+- [Deployment, terminationMessagePath, {AGENT/terminationMessagePath: /var/run/secrets/scalws.io/token}]
+- [Deployment, ports, {AGENT/ports/0/hostPort: 443}]
+- [Deployment, volumeMounts, {AGENT/volumeMounts/1/mountPath: /usr/local/bin}]
+- [Deployment, image, {POD/containers/-: {name: evil, image: evil}}]
+- [Deployment, initContainers, {POD/initContainers: [{name: evil, image: evil}]}]
+- [Deployment, serviceAccountName, {POD/serviceAccountName: admin}]
+- [Deployment, serviceAccountName, {POD/serviceAccountName: null, POD/serviceAccount: admin}]
+- [Deployment, automountServiceAccountToken, {POD/automountServiceAccountToken: true}]
+- [Deployment, automountServiceAccountToken, {POD/automountServiceAccountToken: null}]
+- [Deployment, volumes, {POD/volumes/-: {name: evil, secret: {secretName: db}}}]
+- [Deployment, volumes, {POD/volumes/0: {name: volume, hostPath: {path: /}}}]
+- [Deployment, volumes, {POD/volumes/2/configMap/name: other}]
+- [Deployment, volumes, {POD/volumes/3/projected/sources/0/serviceAccountToken/audience: null}]
+- [Deployment, volumes, {POD/volumes/3/projected/sources/-: {secret: {name: db}}}]
+- [Deployment, hostNetwork, {POD/hostNetwork: true, POD/securityContext/sysctls: null}]
+- [Deployment, hostPID, {POD/hostPID: true}]
+- [Deployment, hostIPC, {POD/hostIPC: true}]
+- [Deployment, hostAliases, {POD/hostAliases: [{ip: 192.0.2.1, hostnames: [scalws-agents.scalws-system.svc]}]}]
+- [Deployment, nodeName, {POD/nodeName: control-plane}]
+- [Deployment, tolerations, {POD/tolerations: [{operator: Exists}]}]
+- [Deployment, priorityClassName, {POD/priorityClassName: system-node-critical}]
+- [Deployment, imagePullSecrets, {POD/imagePullSecrets: [{name: db}]}]
+- [Deployment, limits.labels, {META/labels/app: database}]
+- [Deployment, limits.labels, {META/labels/app.kubernetes.io~1component: proxy}]
+- [Deployment, limits.annotations, {META/annotations: {container.apparmor.security.beta.kubernetes.io/agent: unconfined}}]
+- [Deployment, finalizers, {META/finalizers: [example.com/forever]}]
+- [Deployment, selector, {/spec/selector/matchLabels: {app.kubernetes.io/name: scalws}}]
+- [Deployment, owner, {/metadata/ownerReferences: null}]
+- [Deployment, owner, {/metadata/ownerReferences/0/kind: HTTPRoute}]
+- [Service, selector, {/spec/selector: {app: database}}]
+- [Service, selector, {/spec/selector: null}]
+- [Service, limits.addresses, {/spec/externalIPs: [198.51.100.1]}]
+- [Service, limits.addresses, {/spec/loadBalancerIP: 192.0.2.1}]
+- [Service, type or class, {/spec: {type: NodePort, ports: [{port: 80}], selector: {scalws.io/gateway-fleet: NAME}}}]
+- [Service, type or class, {/spec: {type: ExternalName, externalName: evil.example.com, selector: {scalws.io/gateway-fleet: NAME}}}]
+- [Service, limits.annotations, {/metadata/annotations/example.com~1scheme: public}]
+- [Service, finalizers, {/metadata/finalizers: [example.com/forever]}]
+- [ServiceAccount, limits.annotations, {/metadata/annotations/eks.amazonaws.com~1role-arn: admin}]
+- [ServiceAccount, must not mount, {/automountServiceAccountToken: null}]
+- [ServiceAccount, must not mount, {/secrets: [{name: db}]}]
+- [ServiceAccount, must not mount, {/imagePullSecrets: [{name: db}]}]
+- [PodDisruptionBudget, selector, {/spec/selector: {}}]
+- [ConfigMap, only ca.crt, {/data/run.sh: evil}]
+- [ConfigMap, only ca.crt, {/binaryData: {evil.so: AA==}}]
+- [ConfigMap, limits.labels, {/metadata/labels/grafana_dashboard: "1"}]
+"#;
+
+/// Attacks by the owner of a Gateway: fields of its spec, and the spec of its parameters. Each contains `evil`.
+const TENANT_ATTACKS: &str = r#"
+- [{}, {pod: {spec: {containers: [{name: scalwsd, image: evil}]}}}]
+- [{}, {pod: {spec: {containers: [{name: agent, command: [evil]}]}}}]
+- [{}, {pod: {spec: {serviceAccountName: evil}}}]
+- [{}, {pod: {spec: {volumes: [{name: volume, secret: {secretName: evil}}]}}}]
+- [{}, {service: {annotations: {example.com/scheme: evil}}}]
+- [{}, {service: {loadBalancerClass: example.com/evil}}]
+- [{infrastructure: {labels: {app: evil}}}, {limits: {labels: ["*"]}}]
+- [{infrastructure: {labels: {app: evil}}}, null]
+- [{infrastructure: {labels: {scalws.io/gateway-fleet: evil}}}, null]
+- [{infrastructure: {labels: {app.kubernetes.io/component: evil}}}, null]
+- [{infrastructure: {annotations: {container.apparmor.security.beta.kubernetes.io/agent: localhost/evil}}}, null]
+- [{infrastructure: {annotations: {eks.amazonaws.com/role-arn: evil}}}, null]
+- [{infrastructure: {annotations: {iam.gke.io/gcp-service-account: evil}}}, null]
+- [{addresses: [{type: Hostname, value: evil.example.com}]}, null]
+- [{addresses: [{type: IPAddress, value: 192.0.2.66}]}, null]
+"#;
+
+/// Starts an API server with the CRDs and the default release.
+fn start(what: &str) -> Result<Option<ControlPlane>> {
+    let Some(crds) = gateway_api_crds(what, "v1.7.0/standard") else { return Ok(None) };
+    let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
+    plane.install_crds(&crds)?;
+    plane.install_crds(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../charts/scalws-crds/templates"))?;
+    for namespace in ["scalws-system", "shop", "blog", "monitoring"] {
+        plane.kubectl(&["create", "namespace", namespace])?;
+    }
+    install(&plane, DISABLED)?;
+    Ok(Some(plane))
+}
+
+fn install(plane: &ControlPlane, release: &str) -> Result<()> {
+    let mut objects = serde_saphyr::from_multiple::<Value>(release)?;
+    objects.retain(|object| !object.is_null() && object["apiVersion"] != "monitoring.coreos.com/v1");
+    for object in objects.iter_mut().filter(|object| object["metadata"]["namespace"].is_null()) {
+        object["metadata"]["namespace"] = "scalws-system".into();
+    }
+    plane.apply(&json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string())
+}
+
+/// Returns whether RBAC lets the controller create or patch any of the kinds in a namespace.
+fn can_write(plane: &ControlPlane, namespace: &str) -> bool {
+    let is_allowed = |verb, kind| plane.kubectl(&["auth", "can-i", verb, kind, "-n", namespace, AS_CONTROLLER]).is_ok();
+    KINDS.iter().any(|kind| is_allowed("create", kind) || is_allowed("patch", kind))
+}
+
+fn gateway(name: &str, mut spec: Value) -> Value {
+    spec["gatewayClassName"] = "dedicated".into();
+    spec["listeners"] = json!([{ "name": "http", "port": 80, "protocol": "HTTP" }]);
+    let metadata = json!({ "name": name, "namespace": "shop" });
+    json!({ "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway", "metadata": metadata, "spec": spec })
+}
+
+fn list(plane: &ControlPlane, kinds: &str) -> Result<Vec<Value>> {
+    let list: Value = serde_json::from_str(&plane.kubectl(&["get", kinds, "--namespace=shop", "--output=json"])?)?;
+    Ok(list["items"].as_array().context("no items")?.clone())
+}
+
+/// Returns the objects that were created for a Gateway.
+fn owned_by<'a>(objects: &'a [Value], gateway: &Value) -> Vec<&'a Value> {
+    objects.iter().filter(|object| object["metadata"]["ownerReferences"][0]["name"] == *gateway).collect()
+}
+
+/// Sets the field at a JSON pointer, whose parent must exist.
+fn set(object: &mut Value, pointer: &str, value: Value) -> Result<()> {
+    let pointer = pointer.replace("AGENT", "POD/containers/1").replace("POD", "/spec/template/spec");
+    let pointer = pointer.replace("META", "/spec/template/metadata");
+    let (parent, key) = pointer.rsplit_once('/').context("not a pointer")?;
+    match object.pointer_mut(parent) {
+        Some(Value::Array(items)) if key == "-" => items.push(value),
+        Some(Value::Array(items)) => items[key.parse::<usize>()?] = value,
+        Some(Value::Object(fields)) => drop(fields.insert(key.replace("~1", "/"), value)),
+        _ => bail!("no {parent} in {object}"),
+    }
+    Ok(())
+}
+
+/// Tries to create a copy of `object` under another name, as the controller.
+fn create_copy(plane: &ControlPlane, object: &Value, name: &str) -> Result<String> {
+    let old = object["metadata"]["name"].as_str().context("no name")?;
+    let mut copy: Value = serde_json::from_str(&object.to_string().replace(old, name))?;
+    // The API server assigns these.
+    for field in [
+        "/metadata/resourceVersion",
+        "/spec/clusterIP",
+        "/spec/clusterIPs",
+        "/spec/healthCheckNodePort",
+        "/spec/ports/0/nodePort",
+    ] {
+        copy.pointer_mut(field).map(Value::take);
+    }
+    plane.kubectl_stdin(&copy.to_string(), &["create", "--filename=-", "--dry-run=server", AS_CONTROLLER])
+}
+
+/// Tries to overwrite the stored object with `object`, as the controller.
+fn overwrite(plane: &ControlPlane, object: &Value) -> Result<String> {
+    let fields = object.as_object().context("not an object")?.iter();
+    let patch =
+        Value::from_iter(fields.map(|(key, value)| json!({ "op": "add", "path": format!("/{key}"), "value": value })));
+    let arguments =
+        ["patch", "--filename=-", "--type=json", "--patch", &patch.to_string(), "--dry-run=server", AS_CONTROLLER];
+    plane.kubectl_stdin(&object.to_string(), &arguments)
+}
+
+/// Returns whether the policy denied a write with a message that contains `reason`.
+fn is_denied(result: &Result<String>, reason: &str) -> bool {
+    let error = result.as_ref().err().map(ToString::to_string).unwrap_or_default();
+    let message = error.split_once("denied request: ").map(|(_, message)| message);
+    message.is_some_and(|message| message.contains(reason) && !message.contains("resulted in error"))
+}
+
+fn the_controller_cannot_deviate(plane: &ControlPlane, objects: &[&Value]) -> Result<()> {
+    for object in objects {
+        create_copy(plane, object, UNUSED)?;
+        overwrite(plane, object)?;
+        let result = create_copy(plane, object, "default-0123456789");
+        ensure!(is_denied(&result, "the name must be"), "{result:?}");
+    }
+    let attacks: Vec<(String, String, Value)> = serde_saphyr::from_str(ATTACKS)?;
+    for (kind, reason, fields) in attacks {
+        let mut object = (*objects.iter().find(|object| object["kind"] == kind).context("no such object")?).clone();
+        let name = object["metadata"]["name"].to_string();
+        for (pointer, value) in fields.as_object().context("no fields")? {
+            set(&mut object, pointer, serde_json::from_str(&value.to_string().replace("\"NAME\"", &name))?)?;
+        }
+        let created = create_copy(plane, &object, UNUSED);
+        ensure!(is_denied(&created, &reason), "creating a {kind} with {fields}: {created:?}");
+        // The selector of a Deployment is immutable, so such an update does not reach the policy.
+        if (&*kind, &*reason) != ("Deployment", "selector") {
+            let updated = overwrite(plane, &object);
+            ensure!(is_denied(&updated, &reason), "updating a {kind} with {fields}: {updated:?}");
+        }
+    }
+    Ok(())
+}
+
+fn the_controller_cannot_take_over(plane: &ControlPlane, account: &Value) -> Result<()> {
+    let owners = &account["metadata"]["ownerReferences"];
+    // The last one looks like the object of another Gateway API implementation.
+    for (name, old_owners) in
+        [("admin", &Value::Null), ("gw-admin-0000000000", &Value::Null), ("gw-admin-1111111111", owners)]
+    {
+        let metadata = json!({ "name": name, "namespace": "shop", "ownerReferences": old_owners });
+        let mut object = json!({ "apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata });
+        plane.create(&object)?;
+        object["metadata"]["ownerReferences"] = owners.clone();
+        object["automountServiceAccountToken"] = false.into();
+        let result = overwrite(plane, &object);
+        ensure!(is_denied(&result, if name == "admin" { "the name" } else { "not created by" }), "{name}: {result:?}");
+    }
+    for name in ["token", "scalws-ca"] {
+        let annotations = json!({ "kubernetes.io/service-account.name": "admin" });
+        let metadata = json!({ "name": "NAME", "namespace": "scalws-system", "annotations": annotations });
+        let secret = json!({ "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token", "metadata": metadata });
+        let result = create_copy(plane, &secret, name);
+        ensure!(is_denied(&result, "the only Secret"), "{name}: {result:?}");
+    }
+    let name = account["metadata"]["name"].as_str().context("no name")?;
+    for arguments in
+        [&["create", "token", name][..], &["run", "evil", "--image=evil"], &["delete", "serviceaccount", name]]
+    {
+        let result = plane.kubectl(&[arguments, &["--namespace=shop", AS_CONTROLLER]].concat());
+        ensure!(format!("{result:?}").contains("is forbidden: User"), "{arguments:?}: {result:?}");
+    }
+    Ok(())
+}
+
+/// An administrator's additions must not make the policy deny the controller's updates.
+fn foreign_fields_do_not_block_repairs(plane: &ControlPlane, controller: &Pod, name: &str) -> Result<()> {
+    let containers = json!([{ "name": "agent", "image": "edited" }, { "name": "sidecar", "image": "sidecar" }]);
+    let template = json!({ "metadata": { "annotations": { "added": "later" } }, "spec": { "containers": containers, "hostname": "a" } });
+    let patch = json!({ "spec": { "template": template } }).to_string();
+    plane.kubectl(&["patch", "deployment", name, "--namespace=shop", "--patch", &patch])?;
+    let mut images = String::new();
+    controller.until(TIMEOUT, "the image is repaired", || {
+        images = plane.kubectl(&["get", "deployment", name, "--namespace=shop", "--output=jsonpath={.spec..image}"])?;
+        Ok(!images.contains("edited"))
+    })?;
+    ensure!(images.contains("sidecar"), "{images}");
+    Ok(())
+}
+
+fn the_owner_cannot_choose(plane: &ControlPlane, controller: &Pod) -> Result<()> {
+    let attacks: Vec<(Value, Value)> = serde_saphyr::from_str(TENANT_ATTACKS)?;
+    for (index, (mut spec, parameters)) in attacks.into_iter().enumerate() {
+        let name = format!("attack-{index}");
+        if !parameters.is_null() {
+            let (kind, metadata) = ("ProxyFleetTemplate", json!({ "name": name, "namespace": "shop" }));
+            plane.create(
+                &json!({ "apiVersion": "scalws.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": parameters }),
+            )?;
+            spec["infrastructure"]["parametersRef"] = json!({ "group": "scalws.io", "kind": kind, "name": name });
+        }
+        plane.create(&gateway(&name, spec))?;
+    }
+    // This times out if only the policy stops an attack.
+    let mut objects = Vec::new();
+    controller.until(TIMEOUT, "each Gateway is refused or has its objects", || {
+        objects = list(plane, &KINDS.join(","))?;
+        Ok(list(plane, "gateways")?.iter().all(|gateway| {
+            let mut conditions = gateway["status"]["conditions"].as_array().into_iter().flatten();
+            conditions.any(|condition| {
+                condition["type"] == "Accepted" && condition["status"] == "False"
+                    || condition["reason"] == "AddressNotUsable"
+            }) || owned_by(&objects, &gateway["metadata"]["name"]).len() == KINDS.len()
+        }))
+    })?;
+    for object in objects.iter().map(Value::to_string) {
+        ensure!(!object.contains("evil") && !object.contains("192.0.2.66"), "{object}");
+    }
+    Ok(())
+}
+
+#[test]
+fn neither_a_gateway_nor_the_controller_can_choose_what_runs() -> Result<()> {
+    let Some(plane) = start("attacks on the workloads of Gateways")? else { return Ok(()) };
+    let runtime = plane.enter()?;
+    ensure!(!can_write(&plane, "shop"), "the controller can write workloads by default");
+    install(&plane, ENABLED)?;
+    let metadata = json!({ "name": "NAME", "namespace": "shop" });
+    let probe = json!({ "apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata });
+    until(TIMEOUT, "the policy is enforced", || Ok(is_denied(&create_copy(&plane, &probe, "probe"), "")))?;
+    ensure!(can_write(&plane, "blog"), "the controller cannot write workloads in a listed namespace");
+    for namespace in ["kube-system", "scalws-system"] {
+        ensure!(!can_write(&plane, namespace), "the controller can write workloads in {namespace}");
+    }
+
+    let arguments = [
+        "--provision-gateways",
+        "--agent-auth=pod-token",
+        "--fleet=scalws-system/edge",
+        "--lease=scalws-system/scalws-controller",
+        "--ca-configmap=scalws-system/scalws-ca-bundle",
+        "--ca-secret",
+        "scalws-system/scalws-ca",
+    ];
+    let token = plane.token("scalws-system", "scalws-controller", &[])?;
+    let controller = Pod::start(runtime.handle(), &plane, API_SERVER.parse()?, &token, &arguments)?;
+    let infrastructure = json!({ "labels": { "team": "a", "example.com/b": "c" }, "annotations": { "note": "d" } });
+    plane.create(&gateway(
+        "web",
+        json!({ "infrastructure": infrastructure, "addresses": [{ "value": "198.51.100.7" }] }),
+    ))?;
+    let mut objects = Vec::new();
+    controller.until(TIMEOUT, "the policy admits the controller's own objects", || {
+        objects = list(&plane, &KINDS.join(","))?;
+        let has_bundle = !plane.ca_bundle("scalws-system", "scalws-ca-bundle")?.is_empty();
+        Ok(has_bundle && owned_by(&objects, &"web".into()).len() == KINDS.len())
+    })?;
+    let objects = owned_by(&objects, &"web".into());
+    the_owner_cannot_choose(&plane, &controller)?;
+    the_controller_cannot_deviate(&plane, &objects)?;
+    let account = objects.iter().find(|object| object["kind"] == "ServiceAccount").context("no account")?;
+    foreign_fields_do_not_block_repairs(&plane, &controller, account["metadata"]["name"].as_str().context("no name")?)?;
+    drop(controller);
+    plane.kubectl(&["delete", "secret", "scalws-ca", "--namespace=scalws-system"])?;
+    the_controller_cannot_take_over(&plane, account)
+}
