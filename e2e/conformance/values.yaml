@@ -1,10 +1,16 @@
-# The chart values of `cargo xtask conformance`: one shared fleet with every port that a test's listener uses.
+# The chart values of `cargo xtask conformance`: one small proxy for each Gateway, and none in the shared fleet.
 controller: {replicas: 1}
 fleet:
-  extraPorts:
-  - {port: 8080, protocol: HTTP}
-  - {port: 8090, protocol: HTTP}
-  - {port: 6443, protocol: HTTPS}
-  - {port: 7443, protocol: HTTPS}
-  # The Service maps this one to another container port.
-  - {port: 8443, containerPort: 18443, protocol: HTTPS}
+  replicas: 0
+  drain: {delaySeconds: 1, timeoutSeconds: 1}
+  resources:
+    scalwsd: {requests: {cpu: 5m, memory: 16Mi}}
+    agent: {requests: {cpu: 5m, memory: 16Mi}}
+gatewayFleets:
+  enabled: true
+  replicas: 1
+  limits:
+    # The range of e2e/cluster/lb.sh, and the keys that GatewayInfrastructureMetadata uses.
+    addresses: [198.51.100.0/24]
+    labels: [key2]
+    annotations: [key1]

@@ -1,10 +1,10 @@
-//! `cargo xtask ci`: the lints, the default test tier and the cluster tier.
+//! `cargo xtask ci`: the lints, the default test tier, the cluster tier and the conformance suite.
 
 use anyhow::Result;
 use clap::Args;
 
 use crate::steps::{self, Step};
-use crate::{clippy, deny, docs, fmt, test, tidy};
+use crate::{clippy, conformance, deny, docs, fmt, test, tidy};
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -21,6 +21,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         ("docs", &|| docs::run(true)),
         ("test", &|| test::run(&test::Options::default())),
         ("cluster", &|| test::run(&test::Options { cluster: true, ..test::Options::default() })),
+        ("conformance", &|| conformance::run(&conformance::Options::default())),
         ("clippy", &clippy),
     ];
     steps::run(steps, options.fail_fast)

@@ -1,4 +1,4 @@
-//! `cargo xtask conformance`: runs the official Gateway API suite against the chart, with one shared fleet.
+//! `cargo xtask conformance`: runs the official Gateway API suite against the chart, with a fleet per Gateway.
 
 mod results;
 mod suite;
@@ -17,7 +17,9 @@ use crate::command::{self, program_at_root};
 use crate::{binaries, repository};
 
 const NAMESPACE: &str = "--namespace=scalws-system";
-/// An address that no Service has (RFC 5737).
+const CLASS: &str = "scalws-per-gateway";
+/// An address that `lb.sh` assigns only on request, and one that it cannot assign (RFC 5737).
+const USABLE_ADDRESS: &str = "198.51.100.99";
 const UNUSABLE_ADDRESS: &str = "203.0.113.1";
 /// The suite's timeouts for a condition to become true.
 const TIMEOUTS: &str = "GatewayMustHaveAddress GatewayMustHaveCondition GatewayStatusMustHaveListeners \
@@ -27,16 +29,15 @@ const TIMEOUTS: &str = "GatewayMustHaveAddress GatewayMustHaveCondition GatewayS
 
 #[derive(Args, Default)]
 #[command(after_help = "Examples:
-  cargo xtask conformance                                 the GATEWAY-HTTP and GATEWAY-GRPC profiles
+  cargo xtask conformance                                 all five Gateway profiles
   cargo xtask conformance --only 'Redirect|CORS' --timeout 10
   cargo xtask conformance --only HTTPRouteWeight --keep -- -cleanup-test-resources=false
   cargo xtask cluster enter --state target/conformance/cluster -- kubectl get httproutes -A
 
-Every run starts a new cluster with the current binaries. The suite runs all tests of both profiles, except for those
-in e2e/conformance/skipped.txt. Its output, its report and the logs of the controller and the
-proxies are written to target/conformance. Needs root and Go.
+Every run starts a new cluster with the current binaries. The suite's output, its report and the logs of the
+controller and the remaining proxies are written to target/conformance. Needs root and Go.
 
-Exit codes: 0 passed, 1 a test failed, none ran or a prerequisite is missing, 2 invalid arguments.")]
+Exit codes: 0 passed, 1 a test failed or was skipped, none ran or a prerequisite is missing, 2 invalid arguments.")]
 pub(crate) struct Options {
     /// Run only the tests whose name matches this regular expression
     #[arg(long, value_name = "REGEX")]
@@ -63,9 +64,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let began = Instant::now();
     let cluster = Cluster::start(output.join("cluster"), options.keep)?;
     let result = cluster.install(&binaries, &suite).and_then(|()| test(options, &cluster, &suite, &output));
-    for component in ["controller", "proxy"] {
+    for (component, namespace) in
+        [("controller", NAMESPACE), ("gateway-proxy", "--namespace=gateway-conformance-infra")]
+    {
         let selector = format!("--selector=app.kubernetes.io/component={component}");
-        let mut logs = cluster.command("kubectl", &["logs", NAMESPACE, &selector, "--all-containers", "--tail=-1"]);
+        let arguments = ["logs", namespace, &selector, "--all-containers", "--prefix", "--tail=-1"];
+        let mut logs = cluster.command("kubectl", &arguments);
         logs.stdout(File::create(output.join(format!("{component}.log")))?).status()?;
     }
     eprintln!("{} s; the logs and the report are in {}", began.elapsed().as_secs(), output.display());
@@ -104,7 +108,7 @@ impl Cluster {
         command
     }
 
-    /// Loads the images, installs the CRDs and the charts, and waits for the proxies.
+    /// Loads the images, installs the CRDs and the charts, and waits for the controller.
     fn install(&self, binaries: &Path, suite: &Path) -> Result<()> {
         scripts::images(&self.state, binaries)?;
         for name in suite::ECHO_IMAGES {
@@ -114,14 +118,14 @@ impl Cluster {
         }
         let crds = format!("--filename={}/experimental", gateway_api::crds(gateway_api::VERSION).display());
         let values = format!("--values={}/values.yaml", suite::FOLDER);
-        let steps: [(&str, &[&str]); 6] = [
+        let class = format!("gatewayclass/{CLASS}");
+        let steps: [(&str, &[&str]); 5] = [
             ("kubectl", &["apply", "--server-side", &crds]),
             ("helm", &["install", "scalws-crds", "charts/scalws-crds", NAMESPACE, "--create-namespace"]),
             ("kubectl", &["wait", "--for=condition=Established", "--all", "crds"]),
             ("helm", &["install", "scalws", "charts/scalws", NAMESPACE, &values]),
-            // The supported features are read from its status.
-            ("kubectl", &["wait", "--for=condition=Accepted", "gatewayclass/scalws", "--timeout=120s"]),
-            ("kubectl", &["rollout", "status", "deployment/scalws-default", NAMESPACE, "--timeout=120s"]),
+            // The suite reads the supported features from its status.
+            ("kubectl", &["wait", "--for=condition=Accepted", &class, "--timeout=120s"]),
         ];
         steps.into_iter().try_for_each(|(program, arguments)| {
             eprintln!("$ {program} {}", arguments.join(" "));
@@ -131,19 +135,12 @@ impl Cluster {
 }
 
 /// Returns the suite's flags.
-fn flags(options: &Options, cluster: &Cluster, report: &Path) -> Result<Vec<String>> {
-    let address = "--output=jsonpath={.status.loadBalancer.ingress[0].ip}";
-    let address = command::output(cluster.command("kubectl", &["get", "service/scalws-default", NAMESPACE, address]))?;
-    let features = "--output=jsonpath={.status.supportedFeatures[*].name}";
-    let features = command::output(cluster.command("kubectl", &["get", "gatewayclass/scalws", features]))?;
+fn flags(options: &Options, report: &Path) -> Result<Vec<String>> {
     let version = command::output(program_at_root("git", ["describe", "--always", "--dirty"]))?;
     let fixed = [
         "-test.v=test2json",
         "-test.timeout=2h",
-        "-gateway-class=scalws",
-        "-conformance-profiles=GATEWAY-HTTP,GATEWAY-GRPC",
-        // On a shared address, concurrent tests would receive each other's requests.
-        "-disable-parallel-tests",
+        "-conformance-profiles=GATEWAY-HTTP,GATEWAY-GRPC,GATEWAY-TLS,GATEWAY-TCP,GATEWAY-UDP",
         "-cleanup-base-resources=false",
         // The suite writes no report without these.
         "-organization=scalws",
@@ -155,11 +152,9 @@ fn flags(options: &Options, cluster: &Cluster, report: &Path) -> Result<Vec<Stri
     flags.extend([
         format!("-version={}", version.trim()),
         format!("-report-output={}", report.display()),
-        // The class does not claim this feature, but one of its two tests applies to a shared fleet.
-        format!("-supported-features={},GatewayInfrastructure", features.trim().replace(' ', ",")),
-        format!("-usable-address={address}"),
+        format!("-gateway-class={CLASS}"),
+        format!("-usable-address={USABLE_ADDRESS}"),
         format!("-unusable-address={UNUSABLE_ADDRESS}"),
-        format!("-skip-tests={}", suite::skipped().map(|(name, _)| name).collect::<Vec<_>>().join(",")),
     ]);
     flags.extend(options.only.iter().map(|only| format!("-test.run=TestConformance/({only})")));
     flags.extend(options.timeout.map(|seconds| {
@@ -177,7 +172,7 @@ fn test(options: &Options, cluster: &Cluster, suite: &Path, output: &Path) -> Re
     File::create(&report)?;
     let mut log = File::create(output.join("suite.log"))?;
     let mut command = cluster.command(suite.join(suite::SUITE), &[]);
-    command.args(flags(options, cluster, &report)?).stdout(Stdio::piped());
+    command.args(flags(options, &report)?).stdout(Stdio::piped());
     eprintln!("starting the suite and its backends");
     let mut child = command.spawn().context("starting the suite")?;
     let (mut passed, mut failed) = (0, Vec::new());
@@ -185,18 +180,17 @@ fn test(options: &Options, cluster: &Cluster, suite: &Path, output: &Path) -> Re
         let line = String::from_utf8_lossy(&line?).into_owned();
         writeln!(log, "{}", line.trim_start_matches('\u{16}'))?;
         let Some((outcome, name, duration)) = results::outcome(&line) else { continue };
-        match (outcome, suite::skipped().find(|(skipped, _)| *skipped == name)) {
-            ("SKIP", Some((_, reason))) => eprintln!("SKIP {name}: {reason}"),
-            // It needs a feature that is not claimed; most of these belong to other profiles.
-            ("SKIP", None) => {}
-            _ => eprintln!("{outcome} {name} {duration}"),
+        // The Mesh tests are for service meshes. Any other is skipped only if the class does not claim its features.
+        if name.starts_with("Mesh") {
+            continue;
         }
+        eprintln!("{outcome} {name} {duration}");
         passed += usize::from(outcome == "PASS");
-        failed.extend((outcome == "FAIL").then(|| name.to_owned()));
+        failed.extend((outcome != "PASS").then(|| name.to_owned()));
     }
     let status = child.wait()?;
-    eprintln!("\n{}{passed} tests passed, {} failed", results::summary(&fs::read_to_string(report)?), failed.len());
-    ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
+    eprintln!("\n{}{passed} tests passed, {} did not", results::summary(&fs::read_to_string(report)?), failed.len());
+    ensure!(failed.is_empty(), "failed or skipped: {}", failed.join(", "));
     ensure!(status.success(), "the suite failed outside a test ({status}); see suite.log");
     ensure!(passed > 0, "no test ran");
     Ok(())

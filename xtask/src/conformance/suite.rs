@@ -1,4 +1,4 @@
-//! Builds the suite and its backend into the user's cache directory, and lists the tests to skip.
+//! Builds the suite and its backend into the user's cache directory.
 
 use std::path::PathBuf;
 
@@ -50,10 +50,4 @@ pub(super) fn binaries() -> Result<PathBuf> {
         }
     }
     Ok(directory)
-}
-
-/// Returns the name and reason of each test that cannot pass on a shared fleet.
-pub(super) fn skipped() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let lines = include_str!("../../../e2e/conformance/skipped.txt").lines();
-    lines.filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(": "))
 }
