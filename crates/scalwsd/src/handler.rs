@@ -21,6 +21,7 @@ use crate::snapshot::route::{self, Action, Route, Routes};
 use crate::snapshot::{Handshake, Host, Listener, MatchedHost, Protocol, Snapshot, is_gateway_listener};
 use crate::telemetry::{Metrics, RequestRecord, Telemetry};
 use crate::tls::client_auth::{self, ClientAuth, ClientAuthResult};
+use crate::upstream::StreamBudget;
 
 /// The state that all connections share.
 #[derive(Debug)]
@@ -35,6 +36,8 @@ pub struct Proxy {
     pub telemetry: Arc<Telemetry>,
     /// The open client connections.
     pub connections: Arc<OpenConnections>,
+    /// The open TCP and TLS streams.
+    pub streams: Arc<StreamBudget>,
 }
 
 impl Proxy {
@@ -42,7 +45,8 @@ impl Proxy {
     pub fn new(telemetry: Telemetry, drain_timeout: Duration) -> Arc<Proxy> {
         let connections = OpenConnections::new(telemetry.metrics.connections_active.clone());
         let (snapshot, reloads) = (ArcSwap::default(), watch::Sender::new(()));
-        Arc::new(Proxy { snapshot, reloads, drain_timeout, telemetry: Arc::new(telemetry), connections })
+        let streams = StreamBudget::for_this_process();
+        Arc::new(Proxy { snapshot, reloads, drain_timeout, telemetry: Arc::new(telemetry), connections, streams })
     }
 
     /// Returns the metrics.
@@ -88,6 +92,7 @@ impl Handler {
         let Listener { protocol, options } = &**snapshot.listeners.get(&peer.listener).unwrap_or(&self.accepted_by);
         // Looked up for each request, because the name may have moved between an Ingress and a Gateway.
         let sni_host = peer.tls.then(|| snapshot.router.find_host(peer.listener, &peer.server_name)).flatten();
+        let sni_host = sni_host.filter(|host| !is_unrouted_stream(host));
         let is_gateway_sni = sni_host.as_ref().is_some_and(is_gateway_listener);
         let client = peer.first_hop(&options.forwarding, &head.headers);
         let mut record = RequestRecord::new(
@@ -207,6 +212,13 @@ fn check_connection(
         }
         _ => Ok(None),
     }
+}
+
+/// Returns whether a name reaches only a stream host `*` that has no route for it. Such a name counts as unknown, so
+/// that a TLS listener without a hostname does not take health checks and clients without SNI from a shared port.
+pub(crate) fn is_unrouted_stream(host: &MatchedHost<'_>) -> bool {
+    let is_stream = matches!(host.host().and_then(|host| host.handshake()), Some(Handshake::Stream { .. }));
+    is_stream && host.is_catch_all() && host.stream().is_none()
 }
 
 fn client_auth_of<'t>(host: &MatchedHost<'t>) -> Option<&'t ClientAuth> {

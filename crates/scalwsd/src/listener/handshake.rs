@@ -14,7 +14,7 @@ use tokio_rustls::server::{StartHandshake, TlsStream};
 use super::client_hello;
 use super::connection::{Accepted, Version, serve_tls, stopped};
 use super::stream::Stream;
-use crate::handler::Proxy;
+use crate::handler::{Proxy, is_unrouted_stream};
 use crate::snapshot::{Handshake, Protocol};
 use crate::tls::client_auth::{ClientAuth, PresentedChain};
 use crate::upstream::SendError;
@@ -57,6 +57,7 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
         return None;
     };
     let host = snapshot.router.find_host(accepted.listener, name);
+    let host = host.filter(|host| !matches!(unknown, Handshake::Terminate { .. }) || !is_unrouted_stream(host));
     let handshake = match &host {
         None => unknown,
         // Never fall back to another host.

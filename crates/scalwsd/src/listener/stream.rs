@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use config::AccessLogFormat;
+use config::{AccessLogFormat, Transport};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -91,8 +91,12 @@ impl Stream {
         is_plaintext: bool,
         accepted: Accepted,
     ) {
+        let Some(_permit) = proxy.streams.acquire(&self.backend.name.namespace) else {
+            return self.fail(&Refusal::unavailable("the backend's namespace has too many open streams").into());
+        };
+        let is_own = |address| proxy.snapshot.load().is_own_listener(Transport::Tcp, address);
         // Boxed, so that the memory is freed after the handshake.
-        let connected = Box::pin(self.backend.pool.stream(CONNECT_MS, is_plaintext, &mut self.record)).await;
+        let connected = Box::pin(self.backend.pool.stream(CONNECT_MS, is_plaintext, is_own, &mut self.record)).await;
         let (member, _load) = match connected {
             Ok(connected) => connected,
             Err(error) => return self.fail(&error),

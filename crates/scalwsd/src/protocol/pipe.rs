@@ -1,15 +1,24 @@
 //! Copies bytes between a client and a member in both directions, with half-close support.
 
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::Notify;
+use tokio::time::timeout;
 
 use crate::clock;
 
 /// The buffer size per direction.
 const BUFFER: usize = 16 * 1024;
+/// The longest idle timeout once one end has closed its half. No read reports it if that end disappears later.
+const HALF_CLOSED_MS: u64 = 300_000;
+/// How long the remaining end has to receive the last data of one that is gone, as nginx's `lingering_time`.
+const LINGER_MS: u64 = 30_000;
+/// How much data for an end that is gone is discarded before the sender is disconnected.
+const LINGER_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct PipeOutcome {
@@ -21,7 +30,37 @@ pub(crate) struct PipeOutcome {
     pub(crate) why: Option<String>,
 }
 
-/// Copies until both directions close, an error occurs, or the pipe is idle for `idle_ms` (0 disables this).
+/// What is known about one end of a pipe.
+#[derive(Default)]
+struct End {
+    /// The bytes that were written to it.
+    written: AtomicU64,
+    /// Whether everything that it sent has been passed on.
+    is_drained: AtomicBool,
+    error: OnceLock<String>,
+}
+
+/// When data last moved, in milliseconds.
+struct Activity {
+    last_ms: AtomicU64,
+    /// Notified when an [`End`] is drained or fails, which shortens the timeout.
+    closing: Notify,
+}
+
+impl Activity {
+    fn touch(&self) {
+        self.last_ms.store(clock::now_ms(), Ordering::Relaxed);
+    }
+
+    fn fail(&self, end: &End, error: &io::Error) {
+        end.error.get_or_init(|| error.to_string());
+        self.closing.notify_one();
+    }
+}
+
+/// Copies until both directions close or the pipe is idle for `idle_ms` (0 disables this until one end has closed).
+///
+/// An error in one direction does not stop the other, because an end that is gone may have sent more before.
 pub(crate) async fn pipe(
     client: impl AsyncRead + AsyncWrite,
     member: impl AsyncRead + AsyncWrite,
@@ -29,51 +68,79 @@ pub(crate) async fn pipe(
 ) -> PipeOutcome {
     let (client_read, client_write) = tokio::io::split(client);
     let (member_read, member_write) = tokio::io::split(member);
-    let last = AtomicU64::new(clock::now_ms());
-    let (received, sent) = (AtomicU64::new(0), AtomicU64::new(0));
+    let activity = Activity { last_ms: AtomicU64::new(clock::now_ms()), closing: Notify::new() };
+    let (client, member) = (End::default(), End::default());
     let both = async {
-        tokio::try_join!(
-            copy(client_read, member_write, &last, &received),
-            copy(member_read, client_write, &last, &sent)
+        tokio::join!(
+            copy((client_read, &client), (member_write, &member), &activity),
+            copy((member_read, &member), (client_write, &client), &activity)
         )
     };
-    let why = tokio::select! {
-        result = both => result.err().map(|e| e.to_string()),
-        () = idle_timeout(&last, idle_ms) => Some(format!("idle timeout after {idle_ms} ms")),
+    let timed_out = tokio::select! {
+        _ = both => None,
+        ms = idle_timeout([&client, &member], &activity, idle_ms) => Some(format!("idle timeout after {ms} ms")),
     };
-    PipeOutcome { sent: sent.into_inner(), received: received.into_inner(), why }
+    let why = client.error.into_inner().or(member.error.into_inner()).or(timed_out);
+    PipeOutcome { sent: client.written.into_inner(), received: member.written.into_inner(), why }
 }
 
 async fn copy(
-    mut from: impl AsyncRead + Unpin,
-    mut to: impl AsyncWrite + Unpin,
-    last: &AtomicU64,
-    bytes: &AtomicU64,
-) -> io::Result<()> {
-    let mut buffer = vec![0; BUFFER];
-    loop {
-        let read = from.read(&mut buffer).await?;
-        last.store(clock::now_ms(), Ordering::Relaxed);
+    (mut reader, from): (impl AsyncRead + Unpin, &End),
+    (mut writer, to): (impl AsyncWrite + Unpin, &End),
+    activity: &Activity,
+) {
+    let (mut buffer, mut discarded) = (vec![0; BUFFER], 0);
+    while discarded <= LINGER_BYTES {
+        let read = reader.read(&mut buffer).await.unwrap_or_else(|error| {
+            // Many TLS clients close their half without `close_notify`.
+            if error.kind() != io::ErrorKind::UnexpectedEof {
+                activity.fail(from, &error);
+            }
+            0
+        });
         if read == 0 {
-            return to.shutdown().await;
+            break;
+        } else if to.error.get().is_some() {
+            // Closing a socket with unread data resets it, which drops what it has not sent yet.
+            discarded += read;
+            continue;
         }
-        to.write_all(buffer.get(..read).unwrap_or_default()).await?;
-        to.flush().await?;
-        bytes.fetch_add(read as u64, Ordering::Relaxed);
-        last.store(clock::now_ms(), Ordering::Relaxed);
+        activity.touch();
+        let write = async { writer.write_all(buffer.get(..read).unwrap_or_default()).await.and(writer.flush().await) };
+        match write.await {
+            Ok(()) => drop(to.written.fetch_add(read as u64, Ordering::Relaxed)),
+            Err(error) => activity.fail(to, &error),
+        }
+        activity.touch();
     }
+    if to.error.get().is_none()
+        && let Err(error) = writer.shutdown().await
+    {
+        activity.fail(to, &error);
+    }
+    from.is_drained.store(true, Ordering::Relaxed);
+    activity.touch();
+    activity.closing.notify_one();
 }
 
-async fn idle_timeout(last: &AtomicU64, idle_ms: u64) {
-    if idle_ms == 0 {
-        return std::future::pending().await;
-    }
+fn timeout_ms(ends: [&End; 2], idle_ms: u64) -> Option<u64> {
+    let drained = ends.into_iter().filter(|end| end.is_drained.load(Ordering::Relaxed));
+    let of_ends = drained.map(|end| if end.error.get().is_some() { LINGER_MS } else { HALF_CLOSED_MS });
+    of_ends.chain((idle_ms > 0).then_some(idle_ms)).min()
+}
+
+/// Returns the timeout that expired, in milliseconds.
+async fn idle_timeout(ends: [&End; 2], activity: &Activity, idle_ms: u64) -> u64 {
     loop {
-        let quiet = clock::now_ms().saturating_sub(last.load(Ordering::Relaxed));
-        if quiet >= idle_ms {
-            return;
+        let Some(timeout_ms) = timeout_ms(ends, idle_ms) else {
+            activity.closing.notified().await;
+            continue;
+        };
+        let quiet_ms = clock::now_ms().saturating_sub(activity.last_ms.load(Ordering::Relaxed));
+        if quiet_ms >= timeout_ms {
+            return timeout_ms;
         }
-        tokio::time::sleep(Duration::from_millis(idle_ms - quiet)).await;
+        let _changed = timeout(Duration::from_millis(timeout_ms - quiet_ms), activity.closing.notified()).await;
     }
 }
 
@@ -97,6 +164,45 @@ mod tests {
         client.read_to_string(&mut text).await.unwrap();
         assert_eq!(text, "to the client");
         assert_eq!(piping.await.unwrap(), PipeOutcome { sent: 13, received: 13, why: None });
+    }
+
+    #[tokio::test]
+    async fn a_failed_write_loses_nothing_in_the_other_direction() {
+        for is_client_gone in [true, false] {
+            let ((client, near), (far, member)) = (tokio::io::duplex(64), tokio::io::duplex(1 << 20));
+            let (mut slow, mut gone) = (client, member);
+            let piping = tokio::spawn(if is_client_gone { pipe(far, near, 0) } else { pipe(near, far, 0) });
+            gone.write_all(&[1; 100_000]).await.unwrap();
+            drop(gone);
+            let (mut buffer, mut received) = ([0; 64], 0);
+            while let read @ 1.. = slow.read(&mut buffer).await.unwrap() {
+                received += read;
+                slow.write_all(b"ack").await.unwrap();
+            }
+            assert_eq!(received, 100_000);
+            drop(slow);
+            assert!(piping.await.unwrap().why.is_some());
+        }
+    }
+
+    #[tokio::test]
+    async fn an_endless_sender_is_disconnected_when_the_receiver_is_gone() {
+        let ((client, near), (far, mut member)) = (tokio::io::duplex(64), tokio::io::duplex(BUFFER));
+        drop(client);
+        let mut endless = tokio::io::repeat(1);
+        let (outcome, sent) = tokio::join!(pipe(near, far, 0), tokio::io::copy(&mut endless, &mut member));
+        assert!(outcome.why.is_some() && sent.is_err());
+    }
+
+    #[test]
+    fn the_timeout_shortens_when_an_end_has_closed_and_again_when_it_is_gone() {
+        let (end, other) = (End::default(), End::default());
+        let timeouts = || [0, 10, 3_600_000].map(|idle_ms| timeout_ms([&end, &other], idle_ms));
+        assert_eq!(timeouts(), [None, Some(10), Some(3_600_000)]);
+        end.is_drained.store(true, Ordering::Relaxed);
+        assert_eq!(timeouts(), [HALF_CLOSED_MS, 10, HALF_CLOSED_MS].map(Some));
+        end.error.set(String::new()).unwrap();
+        assert_eq!(timeouts(), [LINGER_MS, 10, LINGER_MS].map(Some));
     }
 
     #[tokio::test]

@@ -1,9 +1,9 @@
 //! Selects the pool of a TCP stream or UDP flow, and decides whether an open one may continue.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
-use config::{ListenerName, Name, PoolName};
+use config::{ListenerName, Name, PoolName, Transport};
 use http::StatusCode;
 
 use super::route::{Action, Route, StreamAction};
@@ -56,6 +56,20 @@ pub(crate) struct Backend {
 }
 
 impl Snapshot {
+    /// Returns whether traffic to `address` would come back to this proxy. A stream would then loop, or reach another
+    /// route with the proxy's address as its client.
+    pub(crate) fn is_own_listener(&self, transport: Transport, address: SocketAddr) -> bool {
+        let ip = address.ip().to_canonical();
+        // The kernel sends to a local address from that address. Connecting a UDP socket sends nothing.
+        let source = || {
+            let any = if ip.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { IpAddr::from(Ipv6Addr::UNSPECIFIED) };
+            let socket = UdpSocket::bind((any, 0))?;
+            socket.connect((ip, address.port())).and_then(|()| socket.local_addr())
+        };
+        self.listeners.contains_key(&ListenerName { transport, port: address.port() })
+            && (ip.is_loopback() || source().is_ok_and(|source| source.ip() == ip))
+    }
+
     /// Returns the route for the streams of a raw listener, or for those of a TLS listener with this `server_name`.
     pub(crate) fn stream_route(
         &self,

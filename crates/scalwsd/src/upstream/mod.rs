@@ -11,6 +11,7 @@ mod retry;
 pub(crate) mod ring;
 mod sender;
 mod stream;
+mod stream_budget;
 mod timeouts;
 mod tls;
 
@@ -33,6 +34,7 @@ use member_sets::Targets;
 use retry::DEFAULT_RETRIES;
 pub use retry::{AttemptObserver, Attempts, UpstreamResponse};
 pub(crate) use stream::STREAM_KEEPALIVE;
+pub use stream_budget::StreamBudget;
 pub use timeouts::Timeouts;
 pub use tls::MemberTls;
 

@@ -1,5 +1,6 @@
 //! Selects and connects to the member of a TCP stream or UDP flow.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio_rustls::client::TlsStream;
@@ -19,25 +20,31 @@ type Connection = Either<MemberStream, Box<TlsStream<MemberStream>>>;
 
 impl Pool {
     /// Connects to a member, and to another if that fails. `connect_ms` applies to each attempt. The pool's TLS
-    /// settings apply only `with_tls`.
+    /// settings apply only `with_tls`. A member that `is_own_listener` counts as failed.
     pub(crate) async fn stream(
         &self,
         connect_ms: u64,
         with_tls: bool,
+        is_own_listener: impl Fn(SocketAddr) -> bool,
         observer: &mut impl AttemptObserver,
     ) -> Result<(Connection, Load), SendError> {
         let mut tried = Vec::new();
         loop {
             let load = self.choose(Strategy::LeastLoaded, &tried).ok_or_else(SendError::no_member)?;
-            observer.on_attempt(load.member().address);
-            match connect(load.member(), self.tls.as_deref().filter(|_| with_tls), connect_ms).await {
+            let address = load.member().address;
+            observer.on_attempt(address);
+            let connected = match is_own_listener(address) {
+                true => Err(ConnectError::Refused { address, why: "it is a listener of this proxy".to_owned() }),
+                false => connect(load.member(), self.tls.as_deref().filter(|_| with_tls), connect_ms).await,
+            };
+            match connected {
                 Ok(connection) => return Ok((connection, load)),
                 Err(error) => {
                     observer.on_connect_error();
                     if tried.len() >= usize::from(DEFAULT_RETRIES) {
                         return Err(error.into());
                     }
-                    tried.push(load.member().address);
+                    tried.push(address);
                 }
             }
         }

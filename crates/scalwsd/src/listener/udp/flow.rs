@@ -4,9 +4,10 @@ use std::io::{self, ErrorKind};
 use std::net::UdpSocket;
 use std::sync::{Arc, Weak};
 
-use config::PoolName;
+use config::{PoolName, Transport};
 use http::StatusCode;
 
+use crate::snapshot::Snapshot;
 use crate::snapshot::route::Route;
 use crate::snapshot::stream::{Backend, Refusal, StreamRoute};
 use crate::telemetry::StreamRecord;
@@ -42,10 +43,14 @@ pub(super) const SOCKET_ERROR: Refusal = Refusal { status: StatusCode::BAD_GATEW
 
 impl Flow {
     /// Selects a backend and a member. `record` is called only if a flow results.
-    pub(super) fn open(route: StreamRoute<'_>, record: impl FnOnce() -> StreamRecord) -> Result<Flow, Refusal> {
+    pub(super) fn open(
+        snapshot: &Snapshot,
+        route: StreamRoute<'_>,
+        record: impl FnOnce() -> StreamRecord,
+    ) -> Result<Flow, Refusal> {
         // A pool gains members without a reload, so a failure to connect is not remembered.
         let connected = match route.pick() {
-            Ok(backend) => Ok(Upstream::connect(backend)?),
+            Ok(backend) => Ok(Upstream::connect(snapshot, backend)?),
             Err(refusal) => Err(refusal),
         };
         let mut record = record();
@@ -81,11 +86,14 @@ impl Flow {
 }
 
 impl Upstream {
-    fn connect(Backend { name, pool }: Backend) -> Result<Upstream, Refusal> {
+    fn connect(snapshot: &Snapshot, Backend { name, pool }: Backend) -> Result<Upstream, Refusal> {
         if pool.tls.is_some() {
             return Err(Refusal::unavailable("the pool requires TLS, which UDP cannot carry"));
         }
         let load = pool.datagram_member().ok_or(Refusal::NO_MEMBER)?;
+        if snapshot.is_own_listener(Transport::Udp, load.member().address) {
+            return Err(Refusal::unavailable("the member is a listener of this proxy"));
+        }
         let socket = load.member().connect_udp().map_err(|_| SOCKET_ERROR)?;
         Ok(Upstream { socket, load, pool: name, awaits_reply: false })
     }

@@ -192,7 +192,7 @@ impl Flows {
                 Err(refusal) => self.end(id, refusal),
             };
         }
-        let flow = Flow::open(route, || {
+        let flow = Flow::open(snapshot, route, || {
             let listener = snapshot.listeners.get(&self.listener).filter(|_| route.is_logged());
             let format = listener.map_or(AccessLogFormat::Off, |listener| listener.options.access_log);
             let telemetry = Arc::clone(&self.proxy.telemetry);

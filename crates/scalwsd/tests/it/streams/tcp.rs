@@ -229,3 +229,14 @@ async fn requests_and_streams_never_use_each_others_routes() {
     assert_eq!(greeting(&route).await, None);
     assert_eq!(send(&mut older, request).await.status, 421);
 }
+
+#[tokio::test]
+async fn a_stream_is_never_sent_to_a_listener_of_the_proxy() {
+    let mut fixture = Fixture::new().await;
+    let (other, route) = (serve(&mut fixture, "a").await, serve(&mut fixture, "b").await);
+    for port in [route.listener.port, other.listener.port] {
+        fixture.members("b", &[&format!("127.0.0.1:{port}")]);
+        assert_eq!(greeting(&route).await, None);
+    }
+    assert_eq!(metric(&fixture, r#"streams_total{protocol="tcp",result="forwarded"}"#), 0);
+}

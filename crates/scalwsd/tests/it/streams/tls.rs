@@ -181,3 +181,38 @@ async fn a_stream_survives_the_renewal_of_its_certificate() {
     let stream = postgres.connect(fixture.https, Some("kept.x")).await.unwrap();
     assert_eq!((served(&stream), stream.get_ref().1.alpn_protocol()), (renewed, Some(&b"postgresql"[..])));
 }
+
+#[tokio::test]
+async fn a_listener_without_a_hostname_leaves_unknown_names_to_https() {
+    let mut fixture = Fixture::new().await;
+    add_pools(&mut fixture, &["a"]).await;
+    fixture.self_signed("own").await;
+    let port = fixture.https;
+    let edits = [
+        stream_host(&fixture, "*", Some("own")),
+        Route { hostname: Some("stream.x"), ..route(&fixture, "a", "*") }.put(),
+        host(port, "ingress.x", terminate(&["own"])),
+        fragment(&[port], "ingress.x", vec![("/", act(Action::Respond(204)))]),
+    ];
+    assert_eq!(fixture.commit(edits).await.not_live, []);
+    assert_eq!(greeting(&fixture, "stream.x").await, Some('a'));
+    for name in [None, Some("unknown.x")] {
+        for (host, path, status) in [("127.0.0.1", "/healthz", 200), ("ingress.x", "/", 204), ("stream.x", "/", 421)] {
+            let mut stream = Tls::default().connect(port, name).await.unwrap();
+            let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n");
+            assert_eq!(send(&mut stream, &request).await.status, status, "{name:?} {host}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_response_follows_a_half_close_without_close_notify() {
+    let mut fixture = Fixture::new().await;
+    add_pools(&mut fixture, &["a"]).await;
+    fixture.self_signed("own").await;
+    fixture.commit([stream_host(&fixture, "end.x", Some("own")), route(&fixture, "a", "end.x").put()]).await;
+    let mut stream = Tls::default().connect(fixture.https, Some("end.x")).await.unwrap();
+    assert_eq!(read(&mut stream).await, Some('a'));
+    stream.get_mut().0.shutdown().await.unwrap();
+    assert_eq!(read(&mut stream).await, Some('.'));
+}

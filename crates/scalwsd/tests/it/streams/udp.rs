@@ -254,3 +254,12 @@ async fn a_shutdown_delivers_outstanding_replies_and_leaves_new_datagrams_to_the
     until(|| next.proxy.metrics().text().contains(&sample)).await;
     assert_eq!(metric(&fixture, REFUSED), 0);
 }
+
+#[tokio::test]
+async fn a_datagram_is_never_sent_to_a_listener_of_the_proxy() {
+    let mut fixture = Fixture::new().await;
+    let route = serve(&mut fixture).await;
+    fixture.members("a", &[&format!("127.0.0.1:{}", route.listener.port)]);
+    assert_eq!(ask(&fixture, &client(&route).await).await, None);
+    assert_eq!((metric(&fixture, REFUSED), metric(&fixture, ACTIVE)), (1, 0));
+}
