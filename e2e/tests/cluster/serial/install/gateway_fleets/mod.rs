@@ -44,7 +44,8 @@ fn pods(fixture: &Fixture, [namespace, name, _]: [&str; 3], field: &str) -> Resu
 /// Returns the names of the keys and hosts on a pod's volume, which holds all that its agent has received.
 fn received(pod_uid: &str, secrets: &Secrets) -> Result<BTreeSet<String>> {
     let pid = programs_of(pod_uid)?.pop().context("the pod has no processes")?;
-    let (search, files) = (secrets.search()?, files(Path::new(&format!("/proc/{pid}/root/run/scalws")))?);
+    let volume = Path::new(&format!("/proc/{pid}/root")).join("run/scalws");
+    let (search, files) = (secrets.search()?, files(&volume)?);
     Ok(files.iter().flat_map(|(_, bytes)| search.found(bytes)).map(str::to_owned).collect())
 }
 
