@@ -194,13 +194,21 @@ impl ConfigLane {
         let changed: Vec<Key> = pending.changes.keys().cloned().collect();
         for (key, change) in pending.changes {
             self.live += change.as_ref().map_or(0, |new| compaction::put_len(&key, new));
+            for secret in change.iter().flat_map(|new| new.secrets.iter()) {
+                *self.references.entry(*secret).or_default() += 1;
+            }
             let old = match change {
                 Some(stored) => self.resources.insert(key.clone(), stored),
                 None => self.resources.remove(&key),
             };
             if let Some(old) = old {
                 self.live = self.live.saturating_sub(compaction::put_len(&key, &old));
-                released.extend(old.secrets.iter().copied());
+                for secret in old.secrets.iter() {
+                    match self.references.get_mut(secret) {
+                        Some(count @ 2..) => *count -= 1,
+                        _ => released.extend(self.references.remove_entry(secret).map(|(secret, _)| secret)),
+                    }
+                }
             }
         }
         self.find_absent(changed);
@@ -212,9 +220,7 @@ impl ConfigLane {
         } else {
             out.push(Effect::Report(Report::LocalStateChanged));
         }
-        if !released.is_empty() {
-            self.unlink_unreferenced(out);
-        }
+        self.unlink_among(released.into_iter().collect(), out);
         self.advance(out);
     }
 

@@ -13,12 +13,15 @@ impl ConfigLane {
     /// Deletes secret files that neither the accepted state nor the open commit references.
     pub(super) fn unlink_unreferenced(&mut self, out: &mut Vec<Effect>) {
         let open = self.pending.iter().flat_map(|pending| pending.changes.values().flatten());
-        let referenced: BTreeSet<Digest> =
-            self.resources.values().chain(open).flat_map(|stored| stored.secrets.iter().copied()).collect();
-        let gone: Vec<Digest> = self.keys.difference(&referenced).copied().collect();
-        if !gone.is_empty() {
-            self.keys.retain(|key| referenced.contains(key));
-            out.push(Effect::UnlinkKeys(gone));
+        let needed: BTreeSet<Digest> = open.flat_map(|stored| stored.secrets.iter().copied()).collect();
+        self.unlink_among(self.keys.difference(&needed).copied().collect(), out);
+    }
+
+    /// Deletes those of `candidates` that the accepted state does not reference.
+    pub(super) fn unlink_among(&mut self, mut candidates: Vec<Digest>, out: &mut Vec<Effect>) {
+        candidates.retain(|key| !self.references.contains_key(key) && self.keys.remove(key));
+        if !candidates.is_empty() {
+            out.push(Effect::UnlinkKeys(candidates));
         }
     }
 

@@ -75,6 +75,8 @@ pub struct ConfigLane {
     /// Resources in the journal that are not in the tree.
     absent: BTreeSet<Key>,
     keys: BTreeSet<Digest>,
+    /// How often `resources` reference each secret, so that replacing one does not scan them all.
+    references: BTreeMap<Digest, u32>,
     /// Leaves that crashed `scalwsd`, newest first.
     quarantined: Vec<Digest>,
     /// Whether `quarantined` must still be journaled.
@@ -106,6 +108,10 @@ impl ConfigLane {
     pub(super) fn open(text: &[u8], keys: BTreeSet<Digest>, boot_id: &str, out: &mut Vec<Effect>) -> ConfigLane {
         let replay = Replay::of(text);
         let len = text.len() as u64;
+        let mut references = BTreeMap::new();
+        for secret in replay.resources.values().flat_map(|stored| stored.secrets.iter()) {
+            *references.entry(*secret).or_default() += 1;
+        }
         let mut lane = ConfigLane {
             boot_id: boot_id.to_owned(),
             journals: 0,
@@ -116,6 +122,7 @@ impl ConfigLane {
             tree: replay.tree,
             absent: BTreeSet::new(),
             keys,
+            references,
             quarantined: replay.quarantined.into_iter().collect(),
             quarantined_unwritten: false,
             highest_epoch: replay.highest_epoch,
