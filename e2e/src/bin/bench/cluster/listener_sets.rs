@@ -51,6 +51,9 @@ enum Change {
 /// The time until the acknowledgment, and the CPU time of controller, agent and `scalwsd`.
 type Cost = [Duration; 4];
 
+/// The channels to the thread of a cluster.
+type Cluster = (Sender<(Change, u64)>, Receiver<Cost>);
+
 fn certificate(set: u64) -> Result<Value> {
     let pair = rcgen::generate_simple_self_signed([format!("set-{set}.example.com")])?;
     Ok(json!({ "tls.crt": pair.cert.pem(), "tls.key": pair.signing_key.serialize_pem() }))
@@ -135,7 +138,7 @@ impl Fixture<'_> {
         }
     }
 
-    /// Returns when the status was complete. Listing all routes is slow, so it waits for the writes to end first.
+    /// Returns when all statuses and Events were written. Listing all routes is slow, so it comes last.
     fn wait_for_status(&self, replica: &Replica) -> Result<Instant> {
         let metric = |name, labels| self.environment.runtime.block_on(replica.metric(name, labels));
         let mut at = Instant::now();
@@ -203,14 +206,14 @@ fn serve(sets: u64, routes: u64, spare: u64, changes: &Receiver<(Change, u64)>, 
 }
 
 /// Makes each change on both clusters in turn. Fails if one of them has ended.
-fn compare(clusters: &[(Sender<(Change, u64)>, Receiver<Cost>)], changes: u64) -> Result<()> {
+fn compare(clusters: &[Cluster], changes: u64) -> Result<()> {
     let cost = |at: usize, change, number| -> Result<Cost> {
         clusters[at].0.send((change, number))?;
         Ok(clusters[at].1.recv()?)
     };
     clusters.iter().try_for_each(|(_, costs)| costs.recv().map(drop))?;
     println!(
-        "\n| ListenerSets | routes | until served s | until the status is complete s | controller MiB (peak) | agent | scalwsd |\n\
+        "\n| ListenerSets | routes | until served s | until statuses and Events are written s | controller MiB (peak) | agent | scalwsd |\n\
          | --- | --- | --- | --- | --- | --- | --- |"
     );
     (0..2).try_for_each(|at| cost(at, Change::NewRoute, 0).map(drop))?;
