@@ -1576,7 +1576,9 @@ spec:
                       type: string
                     type: array
                   gateways:
-                    description: The maximum number of Gateways. The oldest are accepted. Unset means no limit.
+                    description: >-
+                      The maximum number of Gateways. Those that have proxies keep them if it is
+                      lowered. Unset means no limit.
                     format: int32
                     minimum: 0
                     type: integer
@@ -1630,7 +1632,9 @@ spec:
                 minimum: 0
                 type: integer
               resources:
-                description: The resources of the scalwsd container. They replace those in the pod template.
+                description: >-
+                  The resources of the scalwsd container. Each value overrides that in the pod
+                  template.
                 properties:
                   limits:
                     description: What the container may use at most.

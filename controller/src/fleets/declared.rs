@@ -48,7 +48,7 @@ impl Declared {
         matches!(kind, "ProxyFleet" | "ProxyFleetTemplate" | "IngressClass" | "GatewayClass" | "Gateway")
     }
 
-    /// Like [`Declared::depends_on`], and also true for a Gateway's own Service, which gives it priority under a limit.
+    /// Like [`Declared::depends_on`], and also true for a Gateway's own Service, which counts against the limits of its class.
     pub(crate) fn depends_on_object(object: &ObjectId) -> bool {
         Declared::depends_on(object.kind())
             || object.kind() == "Service" && FleetName::is_gateway_workload(&object.key().name)

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use http::{Request, header, request};
 use parking_lot::Mutex;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 use translate::Infrastructure;
@@ -164,7 +164,10 @@ impl Context {
             Ok(current) => match Observed::of(&current).difference(planned) {
                 Difference::None => return Ok(()),
                 Difference::Owner => return Err(RequestError::Foreign),
-                Difference::Fields => (current["metadata"]["resourceVersion"].clone(), "updated"),
+                Difference::Fields => {
+                    let ports = plan::with_edited_ports_renamed(planned, &current);
+                    (self.set_ports(&path, &current, ports).await?, "updated")
+                }
             },
         };
         if !self.term.holds() {
@@ -182,9 +185,19 @@ impl Context {
             Err(_) => "failed",
         };
         self.metrics.count(kind.name, result);
-        response?;
+        let applied = response?;
+        self.set_ports(&path, &applied, plan::without_edited_ports(&applied)).await?;
         tracing::info!(gateway = %infrastructure.gateway, kind = kind.name, result, "applied an object of a Gateway");
         Ok(())
+    }
+
+    /// Replaces the ports of a Service if `ports` is set. Returns the object's resourceVersion afterwards.
+    async fn set_ports(&self, path: &str, current: &Value, ports: Option<Vec<Value>>) -> Result<Value, RequestError> {
+        let version = &current["metadata"]["resourceVersion"];
+        let Some(ports) = ports.filter(|_| self.term.holds()) else { return Ok(version.clone()) };
+        let patch = json!({ "metadata": { "resourceVersion": version }, "spec": { "ports": ports } });
+        let request = Request::patch(path).header(header::CONTENT_TYPE, "application/merge-patch+json");
+        Ok(self.send(request, patch.to_string().into_bytes()).await?["metadata"]["resourceVersion"].clone())
     }
 
     async fn send(&self, request: request::Builder, body: Vec<u8>) -> Result<Value, RequestError> {

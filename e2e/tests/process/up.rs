@@ -205,13 +205,10 @@ async fn stream_routes_are_served_listed_and_explained() -> Result<()> {
         assert!(banner.contains(&wanted), "{wanted:?} is not in {banner}");
     }
     for (command, wanted) in [
-        ("explain tls://db.test", "75%: is passed through to shop/web:80"),
+        ("explain tls://db.test", "75%: is forwarded to shop/web:80"),
         ("explain https://db.test", "25%: gets no response: the route has no usable backend"),
         (&format!("explain tcp://localhost:{port}"), "route stream TCPRoute/shop/web"),
-        (
-            &format!("explain udp://localhost:{port}"),
-            &*format!("is passed through to shop/dns:53 (127.0.0.1:{backend})"),
-        ),
+        (&format!("explain udp://localhost:{port}"), &*format!("is forwarded to shop/dns:53 (127.0.0.1:{backend})")),
         ("explain udp://localhost:1", "the fleet has no udp listener on this port"),
         ("status", "TLSRoute/shop/db degraded 2/2"),
         ("why udproute/dns -n shop", "live on 2 of 2"),

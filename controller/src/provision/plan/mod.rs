@@ -13,8 +13,10 @@ use crate::source::cluster::{FIELD_MANAGER, Kind, OWNED_KINDS};
 pub(super) const DIGEST: &str = "scalws.io/applied-digest";
 /// The volume of the pod template that holds the CA bundle.
 const CA_VOLUME: &str = "ca-bundle";
-/// The container whose resources a Gateway's parameters replace.
+/// The container whose resources a Gateway's parameters override.
 const PROXY_CONTAINER: &str = "scalwsd";
+/// The prefix of the name of a Service port that is being replaced.
+const EDITED_PORT: &str = "edited-";
 /// The longest label value.
 const LABEL_BYTES: usize = 63;
 /// The digits of the hash that ends a shortened label value.
@@ -56,6 +58,29 @@ pub(super) fn objects(infrastructure: &Infrastructure, ca_bundle: &str) -> [Plan
         fields["metadata"]["annotations"][DIGEST] = digest[..32].into();
         Planned { kind, fields }
     })
+}
+
+/// Returns a Service's ports with those renamed that have a planned name but another number or protocol, if any.
+///
+/// Number and protocol are the key of a port, so an apply adds the planned port beside an edited one, and would fail
+/// on their equal names. Removing the edited one first could leave the Service without a port.
+pub(super) fn with_edited_ports_renamed(planned: &Planned, current: &Value) -> Option<Vec<Value>> {
+    let (planned, current) = (planned.fields["spec"]["ports"].as_array()?, current["spec"]["ports"].as_array()?);
+    let key = |port: &Value| (port["port"].clone(), port["protocol"].clone());
+    let mut ports = current.clone();
+    for port in &mut ports {
+        if planned.iter().any(|own| own["name"] == port["name"] && key(own) != key(port)) {
+            port["name"] = format!("{EDITED_PORT}{}", port["name"].as_str()?).into();
+        }
+    }
+    (ports != *current).then_some(ports)
+}
+
+/// Returns a Service's ports without those that [`with_edited_ports_renamed`] has renamed, if any.
+pub(super) fn without_edited_ports(current: &Value) -> Option<Vec<Value>> {
+    let current = current["spec"]["ports"].as_array()?;
+    let is_edited = |port: &Value| port["name"].as_str().is_some_and(|name| name.starts_with(EDITED_PORT));
+    current.iter().any(is_edited).then(|| current.iter().filter(|port| !is_edited(port)).cloned().collect())
 }
 
 /// Returns the labels that no one else may set (GEP-1762).
@@ -135,7 +160,16 @@ fn pod_spec(infrastructure: &Infrastructure, name: &str, selector: &Value) -> Ma
     }
     if let Some(resources) = &infrastructure.resources {
         for container in entries(&mut spec, "containers").filter(|container| is_named(container, PROXY_CONTAINER)) {
-            container.insert("resources".to_owned(), json!(resources));
+            let mut merged = json!(resources);
+            for part in ["requests", "limits"] {
+                let of_template = container.get("resources").and_then(|resources| resources[part].as_object());
+                for (name, quantity) in of_template.into_iter().flatten() {
+                    if merged[part][name].is_null() {
+                        merged[part][name] = quantity.clone();
+                    }
+                }
+            }
+            container.insert("resources".to_owned(), merged);
         }
     }
     spec

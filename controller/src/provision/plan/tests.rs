@@ -101,7 +101,7 @@ fn pods_use_the_account_and_the_ca_bundle_of_their_gateway() {
     assert_eq!(pod["volumes"], volumes);
     let requests = Quantities { memory: json!("1Gi"), ..Quantities::default() };
     web.resources = Some(Resources { requests, ..Resources::default() });
-    let resources = json!({ "requests": { "memory": "1Gi" }, "limits": {} });
+    let resources = json!({ "requests": { "memory": "1Gi" }, "limits": { "cpu": 1 } });
     assert_eq!(
         planned(&web, "Deployment")["spec"]["template"]["spec"]["containers"],
         json!([{ "name": "scalwsd", "resources": resources }, { "name": "agent" }])

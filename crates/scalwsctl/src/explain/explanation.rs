@@ -41,7 +41,7 @@ pub enum Outcome {
         #[serde(skip_serializing_if = "Option::is_none")]
         instead_of: Option<Box<Outcome>>,
     },
-    /// The connection or UDP flow is passed through to a backend.
+    /// The connection or UDP flow is forwarded to a backend.
     Stream {
         /// The pool.
         pool: String,

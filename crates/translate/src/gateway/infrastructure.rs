@@ -34,7 +34,7 @@ pub(crate) fn parameters_name(namespace: &str, reference: &LocalReference) -> Op
 pub(crate) fn read(
     view: &dyn GatewayClassView,
     fleet: &FleetName,
-    template: &FleetTemplate,
+    (template, is_address_taken): (&FleetTemplate, bool),
     (metadata, spec): (&ObjectMeta, &GatewaySpec),
     findings: &mut Vec<Finding>,
 ) -> Result<Infrastructure, Problem> {
@@ -60,11 +60,19 @@ pub(crate) fn read(
     let annotations = allowed("annotations", asked.annotations, &limits.annotations);
     let kind = own.service.kind.or(base.service.kind).unwrap_or_default();
     let policy = own.service.external_traffic_policy.or(base.service.external_traffic_policy);
+    let address = address(&spec.addresses, &limits)?;
+    let unusable = [
+        (kind != ServiceType::LoadBalancer, "needs a Service of type LoadBalancer; remove it"),
+        (is_address_taken, "belongs to a Gateway in another namespace; use another"),
+    ];
+    if let Some((ip, (_, why))) = address.zip(unusable.into_iter().find(|(applies, _)| *applies)) {
+        return Err(Problem::new(ADDRESS_NOT_USABLE, "spec.addresses", format!("{ip} {why}")));
+    }
     let service = GatewayService {
         kind,
         external_traffic_policy: (kind != ServiceType::ClusterIP).then(|| policy.unwrap_or_default()),
         load_balancer_class: base.service.load_balancer_class.clone().filter(|_| kind == ServiceType::LoadBalancer),
-        address: address(&spec.addresses, kind, &limits)?,
+        address,
         annotations: base.service.annotations.clone(),
         ports: Vec::new(),
     };
@@ -150,11 +158,7 @@ pub(crate) fn named_addresses(requested: &[GatewayAddress]) -> Result<Vec<(Strin
 
 /// Returns the address to ask the load balancer for. It never becomes an external IP of the Service, which would
 /// capture the traffic to that address (CVE-2020-8554).
-fn address(
-    requested: &[GatewayAddress],
-    kind: ServiceType,
-    limits: &TemplateLimits,
-) -> Result<Option<IpAddr>, Problem> {
+pub(super) fn address(requested: &[GatewayAddress], limits: &TemplateLimits) -> Result<Option<IpAddr>, Problem> {
     let mut found = None;
     for (field, value) in named_addresses(requested)? {
         let refuse = |why: &str| Err(Problem::new(ADDRESS_NOT_USABLE, &field, format!("{value:?} {why}; remove it")));
@@ -162,8 +166,6 @@ fn address(
         let mut networks = limits.addresses.iter().filter_map(|text| text.parse::<Network>().ok());
         if !networks.any(|network| network.addresses().contains(&ip)) {
             return refuse(&format!("is outside the networks that the class allows ({:?})", limits.addresses));
-        } else if kind != ServiceType::LoadBalancer {
-            return refuse("needs a Service of type LoadBalancer");
         } else if found.replace(ip).is_some_and(|other| other != ip) {
             return refuse("is a second address, but a Service can ask for only one");
         }

@@ -1,12 +1,21 @@
 //! A Gateway whose class names a ProxyFleetTemplate gets its own fleet, as far as the template's limits allow (ADR 0072).
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
+use gateway_types::GatewaySpec;
+
 use super::class::{self, Target};
+use super::infrastructure;
 use super::problem::Problem;
 use crate::cluster::{ClusterState, FleetName};
-use crate::objects::{FleetTemplate, GatewayObjectSpec, NamespacedName, Object, TemplateLimits};
+use crate::objects::{
+    FleetTemplate, GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectMeta, TemplateLimits,
+};
+
+/// The label of a created object that names the class of its Gateway (GEP-1762).
+const CLASS_LABEL: &str = "gateway.networking.k8s.io/gateway-class-name";
 
 /// The fleet of a Gateway whose class names a usable template.
 #[derive(Clone, Debug, PartialEq)]
@@ -14,6 +23,8 @@ pub(crate) struct Placement {
     template: Arc<Object>,
     /// The fleet, or the limit that denies it.
     pub(crate) fleet: Result<FleetName, Problem>,
+    /// Whether the address that the Gateway asks for belongs to another namespace.
+    pub(crate) is_address_taken: bool,
 }
 
 impl Placement {
@@ -29,40 +40,71 @@ impl Placement {
 /// The placements by Gateway.
 pub(crate) type Placements = BTreeMap<NamespacedName, Placement>;
 
+/// A Gateway and what already exists of its own fleet.
+struct Candidate<'a> {
+    metadata: &'a ObjectMeta,
+    spec: &'a GatewaySpec,
+    fleet: FleetName,
+    /// The template of its class.
+    template: Option<&'a Arc<Object>>,
+    /// The template from which its Service was created.
+    provisioned_from: Option<&'a Arc<Object>>,
+    /// The addresses that the load balancer has given to its Service.
+    addresses: Vec<IpAddr>,
+}
+
+/// Returns the template of a class, if it is usable.
+fn template_of<'a>(cluster: &'a ClusterState, class: &str) -> Option<&'a Arc<Object>> {
+    let Ok(Target::Template(name)) = class::select(cluster.settings(), class, cluster.gateway_class(class))? else {
+        return None;
+    };
+    let is_usable = |object: &&Arc<Object>| matches!(&***object, Object::FleetTemplate(template) if class::template_problem(template).is_none());
+    cluster.fleet_template_object(&name).filter(is_usable)
+}
+
+fn candidate<'a>(cluster: &'a ClusterState, gateway: &'a GatewayObject) -> Option<Candidate<'a>> {
+    let (metadata, GatewayObjectSpec::Gateway(spec)) = (&gateway.metadata, &gateway.spec) else { return None };
+    let (fleet, template) =
+        (FleetName::of_gateway(&metadata.key, &metadata.uid), template_of(cluster, &spec.gateway_class_name));
+    let service = cluster.service(&NamespacedName::new(&fleet.namespace, fleet.workload_name()));
+    let provisioned_from = service.and_then(|service| {
+        service.metadata.labels.get(CLASS_LABEL).and_then(|class| template_of(cluster, class)).or(template)
+    });
+    let points = service.into_iter().flat_map(|service| &service.status.load_balancer.ingress);
+    let addresses = points.filter_map(|point| point.ip.parse().ok()).collect();
+    Some(Candidate { metadata, spec, fleet, template, provisioned_from, addresses })
+}
+
 /// Places all Gateways, in time proportional to their number.
 ///
-/// A Gateway that has its Service keeps its place, so an older one that switches to the class cannot displace it.
+/// Like a ResourceQuota, the limits on their number apply only to new fleets. A Gateway counts for as long as it has
+/// its Service, even in another class, so switching classes neither frees a place nor displaces anyone.
 pub(crate) fn place(cluster: &ClusterState) -> Placements {
-    let mut candidates = Vec::new();
-    for gateway in cluster.gateways() {
-        let GatewayObjectSpec::Gateway(spec) = &gateway.spec else { continue };
-        let name = &spec.gateway_class_name;
-        let Some(Ok(Target::Template(template))) = class::select(cluster.settings(), name, cluster.gateway_class(name))
-        else {
-            continue;
-        };
-        let Some(object) = cluster.fleet_template_object(&template) else { continue };
-        let fleet = FleetName::of_gateway(&gateway.metadata.key, &gateway.metadata.uid);
-        let service = cluster.service(&NamespacedName::new(&fleet.namespace, fleet.workload_name()));
-        let served_since = service.map_or(i64::MAX, |service| service.metadata.creation_timestamp);
-        candidates.push(((served_since, gateway.metadata.creation_timestamp, &gateway.metadata.key), fleet, object));
+    let mut candidates: Vec<_> = cluster.gateways().filter_map(|gateway| candidate(cluster, gateway)).collect();
+    candidates.sort_by_key(|candidate| (candidate.metadata.creation_timestamp, &candidate.metadata.key));
+    let (mut usages, mut address_owners) = (BTreeMap::<_, Usage>::new(), BTreeMap::new());
+    for Candidate { metadata, provisioned_from, addresses, .. } in &candidates {
+        provisioned_from.iter().for_each(|from| usages.entry(from.key()).or_default().add(metadata.namespace()));
+        addresses.iter().for_each(|ip| _ = address_owners.entry(*ip).or_insert(metadata.namespace()));
     }
-    candidates.sort_by_key(|(order, ..)| *order);
 
-    let (mut placements, mut usages) = (Placements::new(), BTreeMap::<_, Usage>::new());
-    for ((.., gateway), fleet, object) in candidates {
+    let (mut placements, no_limits) = (Placements::new(), TemplateLimits::default());
+    for Candidate { metadata, spec, fleet, template: object, provisioned_from, addresses } in candidates {
+        let Some(object) = object else { continue };
         let Object::FleetTemplate(template) = &**object else { continue };
-        if class::template_problem(template).is_some() {
-            continue;
-        }
-        let usage = usages.entry(object.key()).or_default();
-        let admitted = template.spec.limits.as_ref().map_or(Ok(()), |limits| usage.add(limits, &gateway.namespace));
+        let (limits, namespace) = (template.spec.limits.as_ref().unwrap_or(&no_limits), metadata.namespace());
+        let is_new = provisioned_from.is_none_or(|from| from.key() != object.key());
+        let admitted = usages.entry(object.key()).or_default().admit(limits, namespace, is_new);
         let fleet = admitted.map(|()| fleet).map_err(|(field, why)| {
             let message =
                 format!("{why}; its owner can change spec.limits.{field} of ProxyFleetTemplate {}", object.key());
             Problem::new("InvalidParameters", "spec.gatewayClassName", message)
         });
-        placements.insert(gateway.clone(), Placement { template: Arc::clone(object), fleet });
+        // An address belongs to the namespace that has it, or else to the oldest Gateway that may ask for it.
+        let asked = infrastructure::address(&spec.addresses, limits).ok().flatten().filter(|_| fleet.is_ok());
+        let is_address_taken = asked
+            .is_some_and(|ip| !addresses.contains(&ip) && *address_owners.entry(ip).or_insert(namespace) != namespace);
+        placements.insert(metadata.key.clone(), Placement { template: Arc::clone(object), fleet, is_address_taken });
     }
     placements
 }
@@ -75,19 +117,31 @@ struct Usage<'a> {
 }
 
 impl<'a> Usage<'a> {
-    /// Counts a Gateway, or returns the limit that it exceeds and a message.
-    fn add(&mut self, limits: &TemplateLimits, namespace: &'a str) -> Result<(), (&'static str, String)> {
-        let own = self.by_namespace.entry(namespace).or_default();
+    fn add(&mut self, namespace: &'a str) {
+        self.total += 1;
+        *self.by_namespace.entry(namespace).or_default() += 1;
+    }
+
+    /// Counts a new fleet, or returns the limit that denies it and a message.
+    fn admit(
+        &mut self,
+        limits: &TemplateLimits,
+        namespace: &'a str,
+        is_new: bool,
+    ) -> Result<(), (&'static str, String)> {
         if !limits.namespaces.is_empty() && !limits.namespaces.iter().any(|allowed| allowed == namespace) {
             return Err(("namespaces", format!("the class does not serve namespace {namespace}")));
+        } else if !is_new {
+            return Ok(());
         }
-        if let Some(limit) = limits.gateways_per_namespace.filter(|limit| *own >= *limit) {
+        let own = self.by_namespace.get(namespace).copied().unwrap_or(0);
+        if let Some(limit) = limits.gateways_per_namespace.filter(|limit| own >= *limit) {
             return Err(("gatewaysPerNamespace", format!("the class serves at most {limit} Gateways per namespace")));
         }
         if let Some(limit) = limits.gateways.filter(|limit| self.total >= *limit) {
             return Err(("gateways", format!("the class serves at most {limit} Gateways")));
         }
-        (*own, self.total) = (*own + 1, self.total + 1);
+        self.add(namespace);
         Ok(())
     }
 }

@@ -92,7 +92,7 @@ pub enum GatewayStatus {
         attached_listener_sets: u32,
         /// Those addresses of the fleet that `spec.addresses` asks for. If empty, it has all of them.
         addresses: Vec<String>,
-        /// What to create for its own fleet. `None` if it shares a fleet or is refused.
+        /// What to create for its own fleet. `None` if it shares a fleet, is refused or is being deleted.
         infrastructure: Option<Arc<Infrastructure>>,
     },
     /// A ListenerSet.

@@ -28,7 +28,7 @@ pub struct Infrastructure {
     pub pod: Arc<Map<String, Value>>,
     /// `None` leaves the field to others, such as an autoscaler.
     pub replicas: Option<u32>,
-    /// Replaces the resources of the `scalwsd` container.
+    /// Overrides single requests and limits of the `scalwsd` container.
     pub resources: Option<Resources>,
     /// The Service.
     pub service: GatewayService,

@@ -34,7 +34,7 @@ pub struct FleetTemplateSpec {
     /// The number of proxies. If unset, the Deployment starts with one and may be scaled by others.
     #[schemars(with = "u32", extend("format" = "int32"))]
     pub replicas: Option<u32>,
-    /// The resources of the scalwsd container. They replace those in the pod template.
+    /// The resources of the scalwsd container. Each value overrides that in the pod template.
     #[schemars(with = "Resources")]
     pub resources: Option<Resources>,
     /// The Service that exposes the proxies.
@@ -114,7 +114,7 @@ pub enum TrafficPolicy {
 pub struct TemplateLimits {
     /// The namespaces whose Gateways get proxies. Empty means all.
     pub namespaces: Vec<String>,
-    /// The maximum number of Gateways. The oldest are accepted. Unset means no limit.
+    /// The maximum number of Gateways. Those that have proxies keep them if it is lowered. Unset means no limit.
     #[schemars(with = "u32", extend("format" = "int32"))]
     pub gateways: Option<u32>,
     /// The maximum number of Gateways in one namespace. Unset means no limit.

@@ -71,6 +71,8 @@ pub struct ObjectMeta {
     pub creation_timestamp: i64,
     /// The generation of its spec; 0 without an API server.
     pub generation: i64,
+    /// Whether the object is being deleted and waits for its finalizers.
+    pub is_terminating: bool,
     /// Labels.
     pub labels: StringMap,
     /// Annotations.
@@ -90,6 +92,8 @@ struct RawMeta {
     creation_timestamp: i64,
     #[serde(default, deserialize_with = "or_default")]
     generation: i64,
+    #[serde(default)]
+    deletion_timestamp: Option<serde::de::IgnoredAny>,
     #[serde(default, deserialize_with = "or_default")]
     labels: BTreeMap<String, String>,
     #[serde(default, deserialize_with = "or_default")]
@@ -103,6 +107,7 @@ impl From<RawMeta> for ObjectMeta {
             uid: written.uid,
             creation_timestamp: written.creation_timestamp,
             generation: written.generation,
+            is_terminating: written.deletion_timestamp.is_some(),
             labels: written.labels.into(),
             annotations: written.annotations.into(),
         }

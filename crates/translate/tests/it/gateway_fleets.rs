@@ -215,6 +215,47 @@ fn the_template_limits_namespaces_and_numbers_and_a_served_gateway_keeps_its_pla
 }
 
 #[test]
+fn switching_classes_neither_frees_a_place_nor_displaces_another_gateway() {
+    let mut fixture = Fixture::new(&json!({"limits": {"gateways": 1}}));
+    let (tenant, parked) = (gateway("a/web", 0, &Value::Null), gateway("a/web", 0, &json!({"gatewayClassName": "x"})));
+    fixture.put([tenant.clone()]);
+    let unlabelled = service("a", &fixture.infrastructure("a/web").unwrap().fleet.workload_name(), 1);
+    let mut labelled = unlabelled.clone();
+    labelled["metadata"]["labels"] = json!({"gateway.networking.k8s.io/gateway-class-name": "scalws"});
+    fixture.put([labelled, parked, gateway("b/web", 2, &Value::Null)]);
+    assert!(fixture.infrastructure("b/web").unwrap_err().contains("at most 1"));
+    fixture.put([unlabelled]);
+    fixture.put([service("b", &fixture.infrastructure("b/web").unwrap().fleet.workload_name(), 3)]);
+    fixture.put([tenant, fleet_template(&json!({"limits": {"gateways": 0}}))]);
+    assert!(fixture.infrastructure("b/web").is_ok());
+}
+
+#[test]
+fn an_address_belongs_to_the_namespace_that_has_it_or_else_to_the_oldest_gateway() {
+    let mut fixture = Fixture::new(&json!({"limits": {"addresses": ["192.0.2.0/24"]}}));
+    let asking = |name, created| gateway(name, created, &json!({"addresses": [{"value": "192.0.2.1"}]}));
+    fixture.put([asking("a/web", 1), asking("b/web", 2)]);
+    assert!(fixture.infrastructure("b/web").unwrap_err().contains("another namespace"));
+    let mut assigned = service("a", &fixture.infrastructure("a/web").unwrap().fleet.workload_name(), 3);
+    assigned["status"] = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
+    // The address may also have been assigned without a request.
+    fixture.put([assigned, gateway("a/web", 1, &Value::Null), asking("c/older", 0)]);
+    assert_eq!(["a/web", "b/web", "c/older"].map(|name| fixture.infrastructure(name).is_ok()), [true, false, false]);
+}
+
+#[test]
+fn nothing_is_created_for_a_gateway_that_is_being_deleted() {
+    let mut fixture = Fixture::new(&json!({}));
+    for (timestamp, expected) in [(Value::Null, true), (json!("2024-01-02T00:00:00Z"), false)] {
+        let mut gateway = gateway("a/web", 0, &Value::Null);
+        gateway["metadata"]["deletionTimestamp"] = timestamp;
+        fixture.put([gateway]);
+        let status = fixture.draft("Gateway", "a/web").gateway.clone().unwrap().status;
+        assert_eq!(matches!(status, GatewayStatus::Gateway { infrastructure: Some(_), .. }), expected);
+    }
+}
+
+#[test]
 fn parameters_set_only_replicas_resources_and_allowed_service_fields() {
     let mut fixture = Fixture::new(&json!({"replicas": 2, "limits": {"replicas": 5, "serviceTypes": ["ClusterIP"]}}));
     let reference = json!({"group": "scalws.io", "kind": "ProxyFleetTemplate", "name": "own"});

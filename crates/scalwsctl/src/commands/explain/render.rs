@@ -52,7 +52,7 @@ fn sentence(outcome: &Outcome, wide: bool) -> String {
                 .unwrap_or_default();
             format!("{error}goes to {pool} ({}) as {target} with Host {host}", listed(endpoints))
         }
-        Outcome::Stream { pool, endpoints } => format!("is passed through to {pool} ({})", listed(endpoints)),
+        Outcome::Stream { pool, endpoints } => format!("is forwarded to {pool} ({})", listed(endpoints)),
         Outcome::Redirect { status, location } => format!("gets {status} to {location}"),
         Outcome::Response { status, why } => format!("gets {status}: {why}"),
         Outcome::Closed { why } => format!("gets no response: {why}"),

@@ -118,6 +118,7 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
     let addresses =
         fleet.clone().and_then(|fleet| match placement.and_then(|placement| placement.template_of(&fleet)) {
             Some(template) => {
+                let template = (template, placement.is_some_and(|placement| placement.is_address_taken));
                 let own = infrastructure::read(view, &fleet, template, (&object.metadata, spec), &mut findings)?;
                 Ok(infrastructure.insert(Arc::new(own)).service.address.iter().map(IpAddr::to_string).collect())
             }
@@ -145,7 +146,8 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
         frontend: tls.frontend,
         client_certificate: tls.backend.and_then(|backend| backend.client_certificate_ref),
         addresses: addresses.unwrap_or_default(),
-        infrastructure,
+        // Objects that were created again would outlast a foreground deletion.
+        infrastructure: infrastructure.filter(|_| !object.metadata.is_terminating),
         findings,
     })
 }

@@ -64,6 +64,11 @@ fn objects_follow_the_gateway_and_the_ca_and_only_owned_fields_are_repaired() ->
     ensure!(spec["replicas"] == 3 && restarted.is_string(), "a foreign field was reset: {spec}");
     ensure!(get("service")?["metadata"]["annotations"]["foreign"] == "kept", "a foreign annotation was removed");
 
+    let edit = json!([{ "op": "replace", "path": "/spec/ports/0/port", "value": 82 }]).to_string();
+    fixture.plane.kubectl(&["patch", "service", &name, "--namespace=team", "--type=json", "--patch", &edit])?;
+    let ports = || Ok::<_, anyhow::Error>(get("service")?["spec"]["ports"].clone());
+    fixture.until("the port is restored", || Ok(ports()?[0]["port"] == 81 && ports()?[1].is_null()))?;
+
     for value in [json!("blue"), Value::Null] {
         fixture.patch(&gateway, &json!({ "spec": { "infrastructure": { "labels": { "color": value } } } }))?;
         for resource in OWNED {
@@ -71,6 +76,9 @@ fn objects_follow_the_gateway_and_the_ca_and_only_owned_fields_are_repaired() ->
             fixture.until(&format!("the label of {resource} is {value}"), has)?;
         }
     }
+    let listeners = json!([{ "name": "other", "port": 83, "protocol": "HTTP" }]);
+    fixture.patch(&gateway, &json!({ "spec": { "listeners": listeners } }))?;
+    fixture.until("a restored port is removed with its listener", || Ok(column(&ports()?, "name") == ["tcp-83"]))?;
     Ok(())
 }
 
