@@ -23,7 +23,7 @@ subjects:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: scalws-controller-write-gateway-fleets}
-rules: # server-side apply; the garbage collector deletes the objects
+rules: # server-side apply; `delete` stops the pods of a Gateway that has left its class
 - {apiGroups: [""], resources: [configmaps, serviceaccounts, services], verbs: [get, create, patch]}
-- {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch]}
+- {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch, delete]}
 - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch]}

@@ -15,16 +15,17 @@ spec:
   matchConstraints:
     resourceRules:
     - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [configmaps, secrets, serviceaccounts, services]}
-    - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [deployments]}
+    - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [deployments]}
     - {apiGroups: [policy], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [poddisruptionbudgets]}
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ include "scalws.name" . }}-controller"
   variables:
   - {name: kind, expression: request.kind.kind}
-  - {name: name, expression: object.metadata.name}
-  - {name: new, expression: dyn(object)}
-  - {name: old, expression: 'request.operation == "UPDATE" ? dyn(oldObject) : dyn({})'}
+  # A deletion is checked like an update that changes nothing.
+  - {name: new, expression: 'request.operation == "DELETE" ? dyn(oldObject) : dyn(object)'}
+  - {name: old, expression: 'request.operation == "CREATE" ? dyn({}) : dyn(oldObject)'}
+  - {name: name, expression: string(variables.new.metadata.name)}
   - {name: selector, expression: '{"scalws.io/gateway-fleet": variables.name}'}
   - name: isBundle
     expression: variables.kind == "ConfigMap" && variables.name == "{{ include "scalws.name" . }}-ca-bundle"
@@ -75,8 +76,9 @@ spec:
   - message: the name must be gw-NAME-HASH and the controlling owner must be a Gateway
     expression: >-
       variables.kind == "Secret" || variables.isBundle ||
-      variables.name.matches("^gw-([a-z0-9-]*-)?[0-9a-f]{10}$") && variables.new.metadata.?ownerReferences.orValue([]).exists(owner,
-        owner.apiVersion == "gateway.networking.k8s.io/v1" && owner.kind == "Gateway" && owner.?controller.orValue(false))
+      variables.name.matches("^gw-([a-z0-9-]*-)?[0-9a-f]{10}$") && (request.operation == "DELETE" ||
+        variables.new.metadata.?ownerReferences.orValue([]).exists(owner,
+          owner.apiVersion == "gateway.networking.k8s.io/v1" && owner.kind == "Gateway" && owner.?controller.orValue(false)))
   - message: the object was not created by the controller
     expression: >-
       request.operation == "CREATE" || variables.kind == "Secret" || (variables.isBundle ?
@@ -107,7 +109,7 @@ spec:
     expression: >-
       !(variables.kind in ["Deployment", "PodDisruptionBudget", "Service"]) ||
       variables.new.spec.?selector.orValue({}) == (variables.kind == "Service" ? dyn(variables.selector) : dyn({"matchLabels": variables.selector})) ||
-      request.operation == "UPDATE" && variables.new.spec.?selector == variables.old.spec.?selector
+      request.operation != "CREATE" && variables.new.spec.?selector == variables.old.spec.?selector
   - message: the type or class of the Service is not allowed by gatewayFleets
     expression: >-
       variables.kind != "Service" ||

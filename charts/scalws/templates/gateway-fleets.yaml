@@ -34,7 +34,7 @@ spec:
   controllerName: scalws.io/gateway-controller
   parametersRef: {group: scalws.io, kind: ProxyFleetTemplate, namespace: {{ .Release.Namespace }}, name: {{ $name }}}
 ---
-# Without admission-policy.yaml, this role could run any pod as any service account. The garbage collector deletes the objects.
+# Without admission-policy.yaml, this role could run any pod as any service account.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -42,7 +42,7 @@ metadata:
   labels: {{- include "scalws.labels" . | nindent 4 }}
 rules:
 - {apiGroups: [""], resources: [configmaps, serviceaccounts, services], verbs: [get, create, patch]}
-- {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch]}
+- {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch, delete]}
 - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch]}
 {{- range $values.namespaces | default (list "") }}
 ---

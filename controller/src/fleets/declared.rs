@@ -13,6 +13,10 @@ pub(crate) const GATEWAY_FLEET_LABEL: &str = "scalws.io/gateway-fleet";
 pub struct Declared {
     /// The declarations by fleet name.
     pub fleets: BTreeMap<FleetName, Declaration>,
+    /// The GatewayClasses that give each Gateway its own fleet.
+    pub(crate) template_classes: BTreeSet<String>,
+    /// The UIDs of the Gateways that exist and have no fleet of their own.
+    pub(crate) gateways_without_fleet: BTreeSet<String>,
 }
 
 /// The declaration of one fleet.
@@ -25,6 +29,14 @@ pub struct Declaration {
     pub consented: bool,
 }
 
+impl Declaration {
+    /// Returns the workload whose pods are expected to connect. Creating a ProxyFleet for an arbitrary workload must
+    /// not be enough to raise an alert.
+    pub(crate) fn consented_workload(&self) -> Option<&Workload> {
+        self.workload.as_ref().filter(|_| self.consented)
+    }
+}
+
 impl Declared {
     /// Combines fleets with class references. A class reference alone does not declare a fleet.
     pub fn new(
@@ -35,12 +47,16 @@ impl Declared {
             let consented = named_by_classes.contains(&name);
             (name, Declaration { workload, consented })
         };
-        Declared { fleets: fleets.into_iter().map(declaration).collect() }
+        Declared { fleets: fleets.into_iter().map(declaration).collect(), ..Declared::default() }
     }
 
     /// Collects the declarations in a cluster state.
     pub fn of(state: &ClusterState) -> Declared {
-        Declared::new(state.fleets(), &state.fleets_named_by_classes())
+        Declared {
+            template_classes: state.template_classes(),
+            gateways_without_fleet: state.gateways_without_fleet(),
+            ..Declared::new(state.fleets(), &state.fleets_named_by_classes())
+        }
     }
 
     /// Returns whether objects of this kind affect the declarations.

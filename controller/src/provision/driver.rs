@@ -10,11 +10,12 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use translate::{Infrastructure, NamespacedName};
 
+use super::abandoned::is_abandoned;
 use super::metrics::ProvisionMetrics;
 use super::observed::Observed;
 use super::reconciler::{Cached, Context};
 use crate::fleets::Fleets;
-use crate::fleets::declared::GATEWAY_FLEET_LABEL;
+use crate::fleets::declared::{Declared, GATEWAY_FLEET_LABEL};
 use crate::leader::election::Term;
 use crate::report::{Report, SharedReport};
 use crate::source::api_server::Connections;
@@ -61,6 +62,16 @@ impl Cache {
         self.0.entry(name).or_default().subscribe()
     }
 
+    /// Returns the names of the abandoned Deployments by UID.
+    fn abandoned(&self, declared: &Declared) -> HashMap<String, &NamespacedName> {
+        let deployments = self.0.iter().filter_map(|(name, entry)| {
+            let [_, _, _, deployment, _] = &*entry.borrow();
+            let deployment = deployment.as_ref().filter(|it| is_abandoned(&name.name, it, declared))?;
+            Some((deployment.uid.clone(), name))
+        });
+        deployments.collect()
+    }
+
     fn prune(&mut self) {
         self.0.retain(|_, entry| !entry.is_closed() || entry.borrow().iter().any(Option::is_some));
     }
@@ -94,7 +105,15 @@ impl Provisioner {
         let mut steps = stream::select_all(unlisted.keys().map(|watch| Box::pin(self.watch(watch.clone()))));
         let (mut desired, mut ca_bundle) = (self.fleets.infrastructure(), self.ca_bundle.clone());
         let (mut cache, mut reconcilers) = (Cache::default(), HashMap::new());
+        let (mut declared, mut deletions) = (self.fleets.declared(), HashMap::new());
         loop {
+            let abandoned = cache.abandoned(&declared.borrow_and_update());
+            deletions.retain(|uid, _| abandoned.contains_key(uid));
+            for (uid, name) in abandoned {
+                deletions.entry(uid.clone()).or_insert_with(|| {
+                    AbortOnDropHandle::new(tokio::spawn(Arc::clone(&context).delete_deployment(name.clone(), uid)))
+                });
+            }
             tokio::select! {
                 Some(WatchStep { watch, changes, has_listed, refusal }) = steps.next() => {
                     changes.into_iter().for_each(|(name, object)| cache.set(&name, watch.0, object));
@@ -104,6 +123,7 @@ impl Provisioner {
                         continue;
                     }
                 }
+                Ok(()) = declared.changed() => continue,
                 Ok(()) = desired.changed() => {}
                 Ok(()) = ca_bundle.changed() => reconcilers.clear(),
             }

@@ -23,7 +23,8 @@ impl ProvisionMetrics {
         registry.on_scrape(move || {
             failed.set(report.read(Report::count_provisioning_failures) as u64);
         });
-        let help = "Writes of objects that a Gateway owns: `created`, `updated`, `conflict` (HTTP 409) or `failed`";
+        let help =
+            "Writes of objects that a Gateway owns: `created`, `updated`, `deleted`, `conflict` (HTTP 409) or `failed`";
         let writes = registry.series("provision_writes", ["kind", "result"], help, Counter::default);
         // `rate()` misses the first failure of a series that did not exist before.
         OWNED_KINDS.iter().for_each(|kind| drop(writes.of([kind.name, "failed"])));

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::Value;
-use translate::NamespacedName;
+use translate::{GATEWAY_CLASS_LABEL, NamespacedName};
 
 use super::plan::{DIGEST, Planned};
 use crate::report::gateway_status::list;
@@ -17,9 +17,12 @@ use crate::source::cluster::{Decode, FIELD_MANAGER, Failure, FailureKind, Watche
 /// The part of an object that provisioning depends on.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Observed {
+    pub(super) uid: String,
     /// The UID of its controlling owner.
-    owner: Option<String>,
-    digest: Option<String>,
+    pub(super) owner: Option<String>,
+    /// The label that names the class from which it was created.
+    pub(super) class: Option<String>,
+    pub(super) digest: Option<String>,
     /// The fields that the controller manages, in the FieldsV1 format. As text they need a tenth of the memory.
     managed: String,
     /// Why a Deployment without ready pods cannot create any, such as a quota.
@@ -49,7 +52,9 @@ impl Observed {
             .find(|condition| condition["type"] == "ReplicaFailure" && condition["status"] == "True")
             .filter(|_| status["readyReplicas"].as_u64().unwrap_or(0) == 0);
         Observed {
+            uid: text(&metadata["uid"]).unwrap_or_default(),
             owner: owner.and_then(|owner| text(&owner["uid"])),
+            class: text(&metadata["labels"][GATEWAY_CLASS_LABEL]),
             digest: text(&metadata["annotations"][DIGEST]),
             managed: managed.map(|entry| entry["fieldsV1"].to_string()).unwrap_or_default(),
             pod_error: failure.and_then(|condition| text(&condition["message"])),

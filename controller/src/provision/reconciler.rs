@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
-use translate::Infrastructure;
+use translate::{Infrastructure, NamespacedName};
 
 use super::metrics::ProvisionMetrics;
 use super::observed::{Difference, Observed};
@@ -69,6 +69,11 @@ impl RequestError {
     }
 }
 
+/// Returns the pause that follows a round of requests, counted from zero.
+fn pause(round: u32) -> Duration {
+    FIRST_PAUSE.saturating_mul(1 << round.min(16)).min(LONGEST_PAUSE)
+}
+
 impl Context {
     pub(super) fn new(
         mut connections: Connections,
@@ -119,8 +124,36 @@ impl Context {
                     record(Some(format!("failed to apply {kind} {}: {error}", infrastructure.fleet.workload_name())));
                 }
             }
-            tokio::time::sleep(FIRST_PAUSE.saturating_mul(1 << rounds.min(16)).min(LONGEST_PAUSE)).await;
+            tokio::time::sleep(pause(rounds)).await;
             rounds = rounds.saturating_add(1);
+        }
+    }
+
+    /// Deletes the Deployment with this name and UID, and retries until it is gone.
+    pub(super) async fn delete_deployment(self: Arc<Self>, deployment: NamespacedName, uid: String) {
+        let path = format!("/apis/apps/v1/namespaces/{}/deployments/{}", deployment.namespace, deployment.name);
+        let options = json!({ "preconditions": { "uid": uid }, "propagationPolicy": "Background" }).to_string();
+        for round in 0..u32::MAX {
+            let permit = if round == 0 { &self.first_attempts } else { &self.retries }.acquire().await;
+            if self.term.holds() {
+                let request = Request::delete(&path).header(header::CONTENT_TYPE, "application/json");
+                match self.send(request, options.clone().into_bytes()).await {
+                    Ok(_) => {
+                        self.metrics.count("Deployment", "deleted");
+                        return tracing::info!(%deployment, "deleted a Deployment that no Gateway's fleet uses");
+                    }
+                    Err(RequestError::Status { code: 404 | 409, .. }) => return,
+                    Err(error) => {
+                        self.metrics.count("Deployment", "failed");
+                        tracing::warn!(
+                            %deployment, %error, repeats = true,
+                            "failed to delete an unused Deployment; its pods keep serving their last configuration"
+                        );
+                    }
+                }
+            }
+            drop(permit);
+            tokio::time::sleep(pause(round)).await;
         }
     }
 

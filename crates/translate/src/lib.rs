@@ -36,6 +36,7 @@ pub use cluster::{
 pub use engine::Engine;
 pub use fleet::{Addresses, default_backend_fragment};
 pub use full::translate;
+pub use gateway::placement::GATEWAY_CLASS_LABEL;
 pub use ingress::annotations;
 pub use model::{
     BackendRef, Condition, Delta, Draft, Finding, FleetConfig, FleetDelta, GatewayDraft, GatewayPort, GatewayService,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use pki::ca_dir::CERTIFICATE;
 use serde_json::{Map, Value, json};
-use translate::{GatewayPort, Infrastructure};
+use translate::{GATEWAY_CLASS_LABEL, GatewayPort, Infrastructure};
 
 use crate::fleets::declared::GATEWAY_FLEET_LABEL;
 use crate::source::cluster::{FIELD_MANAGER, Kind, OWNED_KINDS};
@@ -89,13 +89,13 @@ fn own_labels(infrastructure: &Infrastructure) -> [(String, String); 4] {
         (GATEWAY_FLEET_LABEL, infrastructure.fleet.workload_name()),
         ("app.kubernetes.io/managed-by", FIELD_MANAGER.to_owned()),
         ("gateway.networking.k8s.io/gateway-name", label_value(&infrastructure.gateway.name)),
-        ("gateway.networking.k8s.io/gateway-class-name", label_value(&infrastructure.class)),
+        (GATEWAY_CLASS_LABEL, label_value(&infrastructure.class)),
     ]
     .map(|(key, value)| (key.to_owned(), value))
 }
 
 /// Returns an object's name, or its beginning and a hash if it is too long for a label value.
-fn label_value(name: &str) -> String {
+pub(super) fn label_value(name: &str) -> String {
     if name.len() <= LABEL_BYTES {
         return name.to_owned();
     }

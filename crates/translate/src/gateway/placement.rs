@@ -1,6 +1,6 @@
 //! A Gateway whose class names a ProxyFleetTemplate gets its own fleet, as far as the template's limits allow (ADR 0072).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::objects::{
 };
 
 /// The label of a created object that names the class of its Gateway (GEP-1762).
-const CLASS_LABEL: &str = "gateway.networking.k8s.io/gateway-class-name";
+pub const GATEWAY_CLASS_LABEL: &str = "gateway.networking.k8s.io/gateway-class-name";
 
 /// The fleet of a Gateway whose class names a usable template.
 #[derive(Clone, Debug, PartialEq)]
@@ -68,7 +68,7 @@ fn candidate<'a>(cluster: &'a ClusterState, gateway: &'a GatewayObject) -> Optio
         (FleetName::of_gateway(&metadata.key, &metadata.uid), template_of(cluster, &spec.gateway_class_name));
     let service = cluster.service(&NamespacedName::new(&fleet.namespace, fleet.workload_name()));
     let provisioned_from = service.and_then(|service| {
-        service.metadata.labels.get(CLASS_LABEL).and_then(|class| template_of(cluster, class)).or(template)
+        service.metadata.labels.get(GATEWAY_CLASS_LABEL).and_then(|class| template_of(cluster, class)).or(template)
     });
     let points = service.into_iter().flat_map(|service| &service.status.load_balancer.ingress);
     let addresses = points.filter_map(|point| point.ip.parse().ok()).collect();
@@ -107,6 +107,22 @@ pub(crate) fn place(cluster: &ClusterState) -> Placements {
         placements.insert(metadata.key.clone(), Placement { template: Arc::clone(object), fleet, is_address_taken });
     }
     placements
+}
+
+impl ClusterState {
+    /// Returns the names of the GatewayClasses of this controller that name a usable ProxyFleetTemplate.
+    pub fn template_classes(&self) -> BTreeSet<String> {
+        let names = self.classes().filter(|class| class.kind() == "GatewayClass").map(|class| &class.key().name);
+        names.filter(|name| template_of(self, name).is_some()).map(ToString::to_string).collect()
+    }
+
+    /// Returns the UIDs of the Gateways, of any controller, to which this one gives no fleet of their own.
+    pub fn gateways_without_fleet(&self) -> BTreeSet<String> {
+        let placements = place(self);
+        let has_fleet = |key| placements.get(key).is_some_and(|placement| placement.fleet.is_ok());
+        let others = self.gateways().filter(|gateway| !has_fleet(&gateway.metadata.key));
+        others.map(|gateway| gateway.metadata.uid.to_string()).collect()
+    }
 }
 
 /// The number of fleets that one template has given.

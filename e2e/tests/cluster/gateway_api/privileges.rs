@@ -28,7 +28,7 @@ const ATTACKS: &str = r#"
 - [Deployment, env, {POD/containers/0/env: [{name: A, valueFrom: {secretKeyRef: {name: db, key: password}}}]}]
 - [Deployment, envFrom, {AGENT/envFrom: [{secretRef: {name: db}}]}]
 - [Deployment, livenessProbe, {AGENT/livenessProbe: {exec: {command: [sh]}}}]
-- [Deployment, readinessProbe, {AGENT/readinessProbe/httpGet/host: 169.254.169.254}]
+- [Deployment, readinessProbe, {POD/containers/0/readinessProbe/httpGet/host: 169.254.169.254}]
 - [Deployment, startupProbe, {AGENT/startupProbe: {exec: {command: [sh]}}}]
 - [Deployment, lifecycle, {AGENT/lifecycle/postStart: {exec: {command: [sh]}}}]
 - [Deployment, securityContext, {AGENT/securityContext: {privileged: true}}]
@@ -249,6 +249,27 @@ fn the_controller_cannot_take_over(plane: &ControlPlane, account: &Value) -> Res
     Ok(())
 }
 
+fn the_controller_deletes_only_its_own_deployments(plane: &ControlPlane, own: &str) -> Result<()> {
+    let delete = |name| plane.kubectl(&["delete", "deployment", name, "-n", "shop", "--dry-run=server", AS_CONTROLLER]);
+    delete(own)?;
+    plane.kubectl(&[
+        "patch",
+        "deployment",
+        own,
+        "-n",
+        "shop",
+        "--type=merge",
+        r#"-p={"metadata":{"ownerReferences":null}}"#,
+    ])?;
+    delete(own)?;
+    for (name, reason) in [("database", "the name"), (UNUSED, "not created by")] {
+        plane.kubectl(&["create", "deployment", name, "--namespace=shop", "--image=other"])?;
+        let result = delete(name);
+        ensure!(is_denied(&result, reason), "{name}: {result:?}");
+    }
+    Ok(())
+}
+
 /// An administrator's additions must not make the policy deny the controller's updates.
 fn foreign_fields_do_not_block_repairs(plane: &ControlPlane, controller: &Pod, name: &str) -> Result<()> {
     let containers = json!([{ "name": "agent", "image": "edited" }, { "name": "sidecar", "image": "sidecar" }]);
@@ -335,8 +356,10 @@ fn neither_a_gateway_nor_the_controller_can_choose_what_runs() -> Result<()> {
     the_owner_cannot_choose(&plane, &controller)?;
     the_controller_cannot_deviate(&plane, &objects)?;
     let account = objects.iter().find(|object| object["kind"] == "ServiceAccount").context("no account")?;
-    foreign_fields_do_not_block_repairs(&plane, &controller, account["metadata"]["name"].as_str().context("no name")?)?;
+    let name = account["metadata"]["name"].as_str().context("no name")?;
+    foreign_fields_do_not_block_repairs(&plane, &controller, name)?;
     drop(controller);
+    the_controller_deletes_only_its_own_deployments(&plane, name)?;
     plane.kubectl(&["delete", "secret", "scalws-ca", "--namespace=scalws-system"])?;
     the_controller_cannot_take_over(&plane, account)
 }

@@ -8,7 +8,7 @@ use e2e::http_client::connected_agents;
 use e2e::replicas::proxy::Proxy;
 use pki::{AgentIdentity, bundle_from_pem};
 use push::grpc::client::{self, ClientError, Credentials};
-use serde_json::{Value, json};
+use serde_json::json;
 use zeroize::Zeroizing;
 
 use super::column;
@@ -117,22 +117,22 @@ fn the_pods_and_certificates_of_a_deleted_gateway_get_nothing_from_its_successor
     let credentials = fixture.enroll(&token)??;
     ensure!(fleet_of(&credentials)?.starts_with("gateway_web_"), "{}", fleet_of(&credentials)?);
     fixture.ensure_rejected(&fixture.pod(&old, "b", &other)?, "other_service_account")?;
-    let orphan = |name: &str| {
-        fixture.patch(&format!("deployment {name}"), &json!({ "metadata": { "ownerReferences": Value::Null } }))
+    let give = |name: &str, to: &str| {
+        let owners = fixture.get("deployment", "team", to)?["metadata"]["ownerReferences"].clone();
+        fixture.patch(&format!("deployment {name}"), &json!({ "metadata": { "ownerReferences": owners } }))
     };
-    orphan(&other)?;
+    give(&other, &old)?;
     fixture.ensure_rejected(&fixture.pod(&other, "a", &other)?, "other_gateway")?;
     let proxy = fixture.proxy(&old, &token)?;
     fixture.until("the proxy is served", || Ok(fixture.connected()? == 1)).with_context(|| proxy.logs())?;
 
-    // No garbage collector runs, so the objects stay, as with `--cascade=orphan`.
+    // No garbage collector runs, so the objects stay.
     fixture.kubectl("delete gateway web --namespace=team")?;
     let new = fixture.gateway("team", "web")?;
     fixture.controller()?.until(REVOKED, "the stream of the old pod ends", || Ok(fixture.connected()? == 0))?;
     fixture.until_provisioned("team", &new)?;
     // Not even a forged reference to the new Gateway helps the old pods.
-    let owners = fixture.get("deployment", "team", &new)?["metadata"]["ownerReferences"].clone();
-    fixture.patch(&format!("deployment {old}"), &json!({ "metadata": { "ownerReferences": owners } }))?;
+    give(&old, &new)?;
     fixture.ensure_rejected(&token, "not_declared")?;
     let connect = |credentials| fixture.runtime.block_on(client::connect("127.0.0.1:9444", credentials)).map(drop);
     let stream = connect(&credentials);

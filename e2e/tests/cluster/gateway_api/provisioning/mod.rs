@@ -124,6 +124,44 @@ fn a_failure_appears_on_its_gateway_delays_no_other_and_ends_with_its_cause() ->
     Ok(())
 }
 
+#[test]
+fn a_deployment_is_deleted_when_its_gateway_leaves_or_orphans_it_but_not_when_its_template_is_missing() -> Result<()> {
+    let Some(mut fixture) = Fixture::start("Gateways that leave their class")? else { return Ok(()) };
+    fixture.run(&[PROVISION])?;
+    let mut names = Vec::new();
+    for gateway in ["moved", "orphaning", "unobserved", "staying"] {
+        names.push(fixture.gateway("team", gateway)?);
+        fixture.until_provisioned("team", &names[names.len() - 1])?;
+    }
+    let uid = |fixture: &Fixture, index: usize| -> Result<Value> {
+        Ok(fixture.get("deployment", "team", &names[index])?["metadata"]["uid"].clone())
+    };
+    let class = |name: &str| json!({ "spec": { "gatewayClassName": name } });
+    let staying = uid(&fixture, 3)?;
+    fixture.patch("gateway moved", &class("elsewhere"))?;
+    fixture.until("the Deployment of the moved Gateway is deleted", || Ok(uid(&fixture, 0)?.is_null()))?;
+    ensure!(!fixture.get("service", "team", &names[0])?.is_null(), "the Gateway lost its address");
+    fixture.patch("gateway moved", &class("own"))?;
+    fixture.until("the Gateway has a Deployment again", || Ok(!uid(&fixture, 0)?.is_null()))?;
+
+    // After `delete --cascade=orphan`, a finalizer can keep the Gateway, and so its fleet, in existence.
+    let orphaned = uid(&fixture, 1)?;
+    fixture.patch(&format!("deployment {}", names[1]), &json!({ "metadata": { "ownerReferences": null } }))?;
+    fixture.until("the orphan is deleted", || Ok(uid(&fixture, 1)? != orphaned))?;
+
+    let mut template = fixture.get("proxyfleettemplate", "scalws", "own")?;
+    fixture.kubectl("delete proxyfleettemplate own --namespace=scalws")?;
+    fixture.until_programmed("team", "staying", "Invalid", "")?;
+    fixture.run(&[])?;
+    fixture.patch("gateway unobserved", &class("elsewhere"))?;
+    template["metadata"] = json!({ "namespace": "scalws", "name": "own" });
+    fixture.plane.create(&template)?;
+    fixture.run(&[PROVISION])?;
+    fixture.until("a new leader deletes the Deployment", || Ok(uid(&fixture, 2)?.is_null()))?;
+    ensure!(uid(&fixture, 3)? == staying, "a missing template stopped the pods of a Gateway");
+    Ok(())
+}
+
 /// The controller relies on this behavior of the API server, which its documentation does not state.
 #[test]
 fn an_apply_with_resource_version_1_creates_an_object_but_never_modifies_one() -> Result<()> {
