@@ -86,7 +86,13 @@ fn add_shared(fleet: &mut FleetConfig, stages: &Stages, shared: &SharedResources
             fleet.resources.insert(resource.id.clone(), resource);
         }
         if info.external.is_none() {
-            fleet.members.insert(pool::set_name(pool), stages.members(&service, pool::transport(pool), pool.port));
+            let name = pool::set_name(pool);
+            for (set, members) in
+                stages.derived(&service, name.transport, name.port).into_iter().flat_map(|sets| sets.iter())
+            {
+                fleet.members.insert(set.name(&name), members.clone());
+            }
+            fleet.members.insert(name, stages.members(&service, pool::transport(pool), pool.port));
         }
     }
     let Some(extras) = &shared.extras else { return };

@@ -413,6 +413,26 @@ impl PolicyName {
 }
 
 impl MemberSetName {
+    /// Names the set with the Service's cluster IP, which replaces this set while it is stale.
+    pub fn fallback(&self) -> MemberSetName {
+        self.derived("fallback")
+    }
+
+    /// Names the subset of the members that are hinted for a zone (EndpointSlice `hints.forZones`).
+    pub fn for_zone(&self, zone: &str) -> MemberSetName {
+        self.derived(&format!("zone.{zone}"))
+    }
+
+    /// Names the subset of the members that are hinted for a node (EndpointSlice `hints.forNodes`).
+    pub fn for_node(&self, node: &str) -> MemberSetName {
+        self.derived(&format!("node.{node}"))
+    }
+
+    /// Service names cannot contain dots, so the result cannot name another Service's set.
+    fn derived(&self, suffix: &str) -> MemberSetName {
+        MemberSetName { service: format!("{}.{suffix}", self.service), namespace: self.namespace.clone(), ..*self }
+    }
+
     /// Encodes the name.
     pub fn to_name(&self) -> Name {
         Name::encode(&[&self.namespace, &format!("{}:{}", self.service, self.port), self.transport.as_str()])

@@ -11,6 +11,7 @@ use crate::collections::{SmallMap, Table};
 use crate::model::{BackendRef, Members, SharedResources};
 use crate::objects::{NamespacedName, SecretBytes};
 use crate::references::certificate::{self, CertificateState};
+use crate::references::derived::DerivedSets;
 use crate::references::pool;
 use crate::stages::Stages;
 
@@ -27,6 +28,8 @@ pub(crate) struct RefCounts {
     backends: Counts<BackendRef>,
     /// The private key that each certificate was last emitted with.
     keys: Table<(CertificateName, FleetName), SecretDigest>,
+    /// The derived sets that each member set was last emitted with.
+    derived: Table<(MemberSetName, FleetName), DerivedSets>,
     secrets: Counted<SecretDigest, SecretBytes>,
     resources: Counted<ResourceId, Resource>,
     sets: Counted<MemberSetName, Members>,
@@ -149,7 +152,7 @@ impl RefCounts {
         }
     }
 
-    fn flush_pool(&self, key: &(PoolName, FleetName), stages: &Stages, ledger: &mut Ledger) {
+    fn flush_pool(&mut self, key: &(PoolName, FleetName), stages: &Stages, ledger: &mut Ledger) {
         let (pool, fleet) = key;
         let service = NamespacedName::new(&pool.namespace, &pool.service);
         let info = stages.backends.get(&service).and_then(|state| state.info.as_ref());
@@ -162,11 +165,17 @@ impl RefCounts {
         let has_port = |other: &PoolName| other.port == pool.port && pool::transport(other) == pool::transport(pool);
         let in_use = named || all(&self.pools, &service).any(|(other, of)| has_port(other) && of == fleet);
         let set = info.filter(|info| in_use && info.external.is_none());
-        ledger.members(
-            fleet,
-            &pool::set_name(pool),
-            set.map(|_| stages.members(&service, pool::transport(pool), pool.port)),
-        );
+        let name = pool::set_name(pool);
+        ledger.members(fleet, &name, set.map(|_| stages.members(&service, name.transport, name.port)));
+        let new = set.and_then(|_| stages.derived(&service, name.transport, name.port));
+        let old = self.derived.set(&(name.clone(), fleet.clone()), new.cloned());
+        // The ledger cancels a removal against a write of the same members.
+        for (set, _) in old.iter().flat_map(|sets| sets.iter()) {
+            ledger.members(fleet, &set.name(&name), None);
+        }
+        for (set, members) in new.iter().flat_map(|sets| sets.iter()) {
+            ledger.members(fleet, &set.name(&name), Some(members.clone()));
+        }
     }
 
     fn flush_certificate(&mut self, key: &(CertificateName, FleetName), stages: &Stages, ledger: &mut Ledger) {

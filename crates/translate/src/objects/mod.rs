@@ -44,8 +44,8 @@ pub use proxy_fleet::{
 };
 pub use secret::{ConfigMap, Namespace, Secret, SecretBytes};
 pub use service::{
-    AddressType, Endpoint, EndpointConditions, EndpointPort, EndpointSlice, IntOrString, LoadBalancerIngress,
-    LoadBalancerStatus, Service, ServicePort, ServiceSpec, ServiceStatus, TargetRef,
+    AddressType, Endpoint, EndpointConditions, EndpointHints, EndpointPort, EndpointSlice, Hint, IntOrString,
+    LoadBalancerIngress, LoadBalancerStatus, Service, ServicePort, ServiceSpec, ServiceStatus, TargetRef,
 };
 pub use settings_check::remove_bad_settings;
 pub use settings_reference::settings_markdown;

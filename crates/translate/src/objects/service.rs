@@ -1,7 +1,10 @@
 //! These types model Service (`v1`) and EndpointSlice (`discovery.k8s.io/v1`).
 
+use std::collections::BTreeMap;
+
 use config::Transport;
-use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Deserializer};
 
 use super::meta::{NamespacedName, ObjectMeta, or_default};
 
@@ -71,6 +74,16 @@ pub struct ServiceSpec {
     /// Additional addresses on which nodes accept traffic for the Service.
     #[serde(default, rename = "externalIPs", deserialize_with = "or_default")]
     pub external_ips: Box<[String]>,
+    /// Whether there is a `selector`, so that Kubernetes maintains the EndpointSlices.
+    #[serde(default, rename = "selector", deserialize_with = "has_entries")]
+    pub has_selector: bool,
+    /// `Cluster` or `Local`. Defaults to `Cluster`.
+    #[serde(default, deserialize_with = "or_default")]
+    pub internal_traffic_policy: String,
+}
+
+fn has_entries<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+    or_default(deserializer).map(|map: BTreeMap<String, IgnoredAny>| !map.is_empty())
 }
 
 /// A port of a Service.
@@ -171,6 +184,30 @@ pub struct Endpoint {
     /// The object behind the endpoint, for display only.
     #[serde(default, rename = "targetRef")]
     pub target_ref: Option<TargetRef>,
+    /// Which clients should use the endpoint. Kubernetes derives this from the Service's `trafficDistribution` or its
+    /// `service.kubernetes.io/topology-mode` annotation.
+    #[serde(default)]
+    pub hints: Option<Box<EndpointHints>>,
+}
+
+/// `Endpoint.hints`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EndpointHints {
+    /// The zones whose clients should use the endpoint.
+    #[serde(default, deserialize_with = "or_default")]
+    pub for_zones: Box<[Hint]>,
+    /// The nodes whose clients should use the endpoint.
+    #[serde(default, deserialize_with = "or_default")]
+    pub for_nodes: Box<[Hint]>,
+}
+
+/// A zone or node in [`EndpointHints`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+pub struct Hint {
+    /// The name.
+    #[serde(default, deserialize_with = "or_default")]
+    pub name: String,
 }
 
 /// The object behind an endpoint, usually a Pod.

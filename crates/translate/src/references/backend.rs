@@ -7,10 +7,12 @@ use std::sync::Arc;
 use config::Transport;
 
 use super::address;
+use super::derived::{self, DerivedSet, DerivedSets};
 use crate::collections::SmallMap;
 use crate::model::{Finding, Members, reasons};
 use crate::objects::{
-    AddressType, EndpointConditions, EndpointSlice, IntOrString, NamespacedName, PortRef, Service, ServicePort,
+    AddressType, EndpointConditions, EndpointHints, EndpointSlice, IntOrString, NamespacedName, PortRef, Service,
+    ServicePort,
 };
 
 /// Identifies a port within a Service.
@@ -23,6 +25,8 @@ pub(crate) struct BackendState {
     pub(crate) info: Option<Arc<ServiceInfo>>,
     /// By Service port.
     pub(crate) members: SmallMap<PortKey, Members>,
+    /// By Service port, for those that have any.
+    pub(crate) derived: SmallMap<PortKey, DerivedSets>,
 }
 
 /// The part of a Service that routes depend on.
@@ -136,7 +140,7 @@ pub(crate) fn read<'a>(
         excluded: BTreeMap::new(),
         mismatched: BTreeSet::new(),
     };
-    let mut members = SmallMap::default();
+    let (mut members, mut derived) = (SmallMap::default(), SmallMap::default());
     if info.external.is_none() {
         let allowed = |ip: &IpAddr| address::refused(*ip, allow_loopback).is_none();
         info.cluster_ip = spec.cluster_ip.parse().ok().filter(allowed);
@@ -144,6 +148,13 @@ pub(crate) fn read<'a>(
         for port in &spec.ports {
             let Some(key) = port.transport().map(|transport| (transport, port.port)) else { continue };
             let gathered = gather(&slices, port, allow_loopback);
+            // The cluster IP would also reach the forbidden endpoints.
+            let cluster_ip = info.cluster_ip.filter(|_| gathered.excluded.is_empty());
+            let fallback = cluster_ip.and_then(|cluster_ip| derived::fallback(spec, cluster_ip, port.port));
+            let sets: DerivedSets = fallback.into_iter().chain(gathered.hinted).collect();
+            if !sets.is_empty() {
+                derived.insert(key, sets);
+            }
             if !gathered.excluded.is_empty() {
                 info.excluded.insert(key, gathered.excluded);
             }
@@ -153,11 +164,12 @@ pub(crate) fn read<'a>(
             members.insert(key, gathered.members);
         }
     }
-    BackendState { info: Some(Arc::new(info)), members }
+    BackendState { info: Some(Arc::new(info)), members, derived }
 }
 
 struct Gathered {
     members: Members,
+    hinted: Vec<(DerivedSet, Members)>,
     excluded: BTreeMap<String, &'static str>,
     mismatched: bool,
 }
@@ -182,7 +194,7 @@ fn state(conditions: EndpointConditions) -> State {
 }
 
 fn gather(slices: &[&EndpointSlice], port: &ServicePort, allow_loopback: bool) -> Gathered {
-    let mut best: BTreeMap<SocketAddr, State> = BTreeMap::new();
+    let mut best: BTreeMap<SocketAddr, (State, Option<&EndpointHints>)> = BTreeMap::new();
     let mut excluded = BTreeMap::new();
     let (mut joined, mut endpoints) = (false, false);
     for slice in slices {
@@ -200,17 +212,21 @@ fn gather(slices: &[&EndpointSlice], port: &ServicePort, allow_loopback: bool) -
                 match address::refused(address, allow_loopback) {
                     Some(why) => drop(excluded.insert(socket.to_string(), why)),
                     None => {
-                        let known = best.entry(socket).or_insert(state);
-                        *known = (*known).max(state);
+                        // Comparing the hints too makes the result independent of the order of the slices.
+                        let new = (state, endpoint.hints.as_deref());
+                        let known = best.entry(socket).or_insert(new);
+                        *known = (*known).max(new);
                     }
                 }
             }
         }
     }
-    let wanted = best.values().max().copied().filter(|best| *best > State::NotReady);
-    let chosen = best.iter().filter(|(_, state)| Some(**state) == wanted);
-    let members: BTreeSet<Arc<str>> = chosen.map(|(address, _)| address.to_string().into()).collect();
-    Gathered { members: members.into_iter().collect(), excluded, mismatched: endpoints && !joined }
+    let wanted = best.values().map(|(state, _)| *state).max().filter(|best| *best > State::NotReady);
+    let chosen = best.iter().filter(|(_, (state, _))| Some(*state) == wanted);
+    let members: BTreeMap<Arc<str>, _> =
+        chosen.map(|(address, (_, hints))| (address.to_string().into(), *hints)).collect();
+    let hinted = if wanted == Some(State::Ready) { derived::hinted(&members) } else { Vec::new() };
+    Gathered { members: members.into_keys().collect(), hinted, excluded, mismatched: endpoints && !joined }
 }
 
 /// Returns the endpoint ports for a Service port, matched by name.

@@ -3,6 +3,7 @@
 pub(crate) mod address;
 pub(crate) mod backend;
 pub(crate) mod certificate;
+pub(crate) mod derived;
 pub(crate) mod files;
 mod pem;
 pub(crate) mod policy;

@@ -20,6 +20,7 @@ use crate::model::{HostKey, Members};
 use crate::objects::NamespacedName;
 use crate::references::backend::BackendState;
 use crate::references::certificate::CertificateState;
+use crate::references::derived::DerivedSets;
 use crate::references::files::Files;
 use crate::tenancy::caps::Tenant;
 use crate::tenancy::claims::Claims;
@@ -66,6 +67,11 @@ impl Stages {
     pub(crate) fn members(&self, service: &NamespacedName, transport: Transport, port: u16) -> Members {
         let known = self.backends.get(service).and_then(|state| state.members.get(&(transport, port)));
         known.cloned().unwrap_or_else(|| Members::from([]))
+    }
+
+    /// Returns the sets that are derived from a Service port, if there are any.
+    pub(crate) fn derived(&self, service: &NamespacedName, transport: Transport, port: u16) -> Option<&DerivedSets> {
+        self.backends.get(service)?.derived.get(&(transport, port))
     }
 
     pub(crate) fn parsed(&self, key: &NamespacedName) -> Option<&Arc<Parsed>> {

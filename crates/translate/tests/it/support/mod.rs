@@ -191,7 +191,7 @@ fn ingress() -> impl Strategy<Value = Value> {
 fn service() -> impl Strategy<Value = Value> {
     (prop::sample::select(NAMESPACES.to_vec()), 0..4u8, 0..4u8).prop_map(|(namespace, name, form)| {
         let spec = match form {
-            0 => json!({"ports": [{"port": 80, "targetPort": 8080}]}),
+            0 => json!({"selector": {"app": "a"}, "clusterIP": "10.96.0.9", "ports": [{"port": 80, "targetPort": 8080}]}),
             1 => json!({"ports": [{"name": "http", "port": 80, "targetPort": "web"}, {"name": "alt", "port": 8080}]}),
             2 => json!({"type": "ExternalName", "externalName": "ext.example.net", "ports": [{"name": "http", "port": 80, "targetPort": 443}]}),
             _ => json!({"type": "ExternalName", "externalName": "localhost"}),
@@ -201,7 +201,7 @@ fn service() -> impl Strategy<Value = Value> {
 }
 
 fn slice() -> impl Strategy<Value = Value> {
-    let endpoint = (0..5u8, 0..4u8).prop_map(|(address, state)| {
+    let endpoint = (0..5u8, 0..4u8, 0..4u8).prop_map(|(address, state, hint)| {
         let address = match address {
             4 => "127.0.0.1".to_owned(),
             n => format!("10.0.0.{}", n + 1),
@@ -212,7 +212,9 @@ fn slice() -> impl Strategy<Value = Value> {
             2 => json!({"ready": false}),
             _ => json!({"ready": false, "serving": true, "terminating": true}),
         };
-        json!({"addresses": [address], "conditions": conditions})
+        let names = json!([{"name": format!("h{}", hint % 2)}]);
+        let hints = (hint > 0).then(|| json!({"forZones": names, "forNodes": (hint > 1).then_some(&names)}));
+        json!({"addresses": [address], "conditions": conditions, "hints": hints})
     });
     let who = (prop::sample::select(NAMESPACES.to_vec()), 0..3u8, 0..4u8);
     (who, prop::collection::vec(endpoint, 0..4), 0..3u8).prop_map(|((namespace, name, service), endpoints, ports)| {
