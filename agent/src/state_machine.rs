@@ -12,6 +12,7 @@ use push::agent_session::{self as session, AgentMessage, AgentSession, Close, Co
 use push::{Stopwatch, Version, limits};
 
 use crate::core::{self, AgentCore, Effect, MemberChange, Report, ScalwsdState, VolumeImage};
+use crate::served_roots::ServedRoots;
 
 /// How long a new stream waits for [`Agent::is_ready_for_hello`].
 pub const HELLO_WAIT_MS: u64 = 2_000;
@@ -88,6 +89,7 @@ pub struct Agent {
     pub core: AgentCore,
     boot_id: String,
     proxy: Proxy,
+    served: ServedRoots,
     stream: Option<Stream>,
     jobs: VecDeque<Job>,
     core_effects: VecDeque<Effect>,
@@ -104,6 +106,7 @@ impl Agent {
             core,
             boot_id: boot_id.to_owned(),
             proxy: Proxy::default(),
+            served: ServedRoots::default(),
             stream: None,
             jobs: VecDeque::new(),
             core_effects: effects.into(),
@@ -122,6 +125,11 @@ impl Agent {
     pub fn deadline_ms(&self) -> u64 {
         let session = self.stream.as_ref().and_then(|stream| stream.session.deadline());
         session.unwrap_or(u64::MAX).min(self.poll_at).min(self.compare_at)
+    }
+
+    /// Returns until when the member sets count as current, or `None` if they are stale.
+    pub fn current_until_ms(&self) -> Option<u64> {
+        self.stream.as_ref()?.session.current_until()
     }
 
     /// Returns the trace ID of the transfer in progress, if it is traced.
@@ -168,15 +176,18 @@ impl Agent {
             }
             match self.jobs.pop_front().or_else(|| self.proxy_health_change()) {
                 Some(Job::Core(input)) => self.core_effects = self.core.step(input).into(),
-                Some(Job::Session(input)) => {
+                Some(Job::Session(mut input)) => {
                     let Some(stream) = &mut self.stream else { continue };
-                    if let session::Input::Received(message) = &input {
-                        stream.stopwatch.received(message, now_us);
+                    match &mut input {
+                        session::Input::Received(message) => stream.stopwatch.received(message, now_us),
+                        session::Input::Connected(facts) => facts.served = self.served.ages(now),
+                        _ => {}
                     }
                     self.session_effects = stream.session.step(now, input, &self.core).into();
                 }
                 Some(Job::Timers) => self.fire_timers(now),
                 None => {
+                    self.observe_served_root(now);
                     if self.core.not_live().iter().any(|entry| codes::is_environment(&entry.code)) {
                         self.poll_at = self.poll_at.min(now + FAST_POLL_MS);
                     }
@@ -199,7 +210,15 @@ impl Agent {
             quarantined: facts.quarantined,
             scalwsd_version: self.proxy.version.clone(),
             scalwsd_state: facts.scalwsd.as_str().to_owned(),
+            // Set in `step`, which knows the time.
+            served: Vec::new(),
         })));
+    }
+
+    fn observe_served_root(&mut self, now: u64) {
+        let facts = self.core.facts();
+        let serves_all = facts.scalwsd == ScalwsdState::Ready && !self.proxy.hangs && self.core.not_live().is_empty();
+        self.served.observe(facts.applied.filter(|_| serves_all).map(|(_, root)| root), now);
     }
 
     fn fire_timers(&mut self, now: u64) {

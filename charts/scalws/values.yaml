@@ -19,7 +19,8 @@ controller:
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 1Gi}
-  # Leader election timing, as in client-go.
+  # Leader election timing, as in client-go. Followers also probe the leader: they replace it at once if it has exited, and
+  # after 1.5 times retryPeriod (at least 3s) if it neither responds nor renews (docs/guides/replicas.md#failover).
   lease: {duration: 15s, renewDeadline: 10s, retryPeriod: 2s}
   # Validity of a generated CA, which is rotated after half of it, and of agent certificates.
   caLifetime: 8760h
@@ -84,6 +85,9 @@ fleet:
   volumeSize: 256Mi
   # Node disk space per proxy for request bodies that are being buffered. One namespace can use up to 3/8 of it (docs/reference/http.md).
   requestBufferMiB: 4096
+  # Forward to the cluster IPs of Services while a proxy has no controller (docs/guides/controller-outage.md). Disable this if proxy
+  # pods cannot reach cluster IPs.
+  serviceFallback: true
   # After the initial load, 10,000 routes use 120 MiB in scalwsd and 55 MiB in the agent (docs/performance.md).
   resources:
     scalwsd:

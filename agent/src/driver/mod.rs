@@ -3,7 +3,9 @@
 mod compaction;
 #[cfg(all(feature = "faults", debug_assertions))]
 mod faults;
+mod freshness;
 mod health;
+mod integrity;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -11,21 +13,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proxy_api::Compacted;
+use proxy_api::admin::Checker;
 use push::agent_session::{AgentMessage, Close};
 use push::grpc::client::Link;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::connection::{Ended, Opened};
-use crate::core::{self, Effect, Report};
-use crate::crash_check::Checker;
+use crate::core::{self, CallError, Effect, File, Report};
 use crate::proxy_client::{self, Call, Event};
 use crate::state_machine::{Agent, HELLO_WAIT_MS, Input, Output};
 use crate::status::Status;
 use crate::volume::Volume;
+use freshness::FreshnessReporter;
 
 /// Maximum queued outgoing messages. Beyond this, the controller is considered unresponsive.
 const OUTBOX: usize = 1_024;
+/// Interval at which the loop reports progress and checks the volume.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The reason for which the driver exited.
 #[derive(Debug, PartialEq, Eq)]
@@ -54,6 +59,8 @@ pub struct Driver {
     #[cfg(all(feature = "faults", debug_assertions))]
     faults: faults::Faults,
     checker: Checker,
+    /// For the configuration journal, the member journal and the key files.
+    repairs: [integrity::RepairBackoff; 3],
     status: Arc<Status>,
     began: Instant,
     stream: Option<Stream>,
@@ -66,6 +73,7 @@ pub struct Driver {
     member_calls: mpsc::Sender<Call>,
     reconnect: watch::Sender<u64>,
     events: mpsc::Receiver<Event>,
+    freshness: FreshnessReporter,
     hangs: watch::Receiver<bool>,
     checked: (mpsc::Sender<Vec<proxy_api::Key>>, mpsc::Receiver<Vec<proxy_api::Key>>),
     compacted: (mpsc::Sender<std::io::Result<Compacted>>, mpsc::Receiver<std::io::Result<Compacted>>),
@@ -106,6 +114,7 @@ impl Driver {
             #[cfg(all(feature = "faults", debug_assertions))]
             faults: faults::Faults::from_environment(),
             checker: Checker { scalwsd: options.scalwsd.clone(), volume: options.volume.clone() },
+            repairs: Default::default(),
             status,
             began: Instant::now(),
             stream: None,
@@ -117,6 +126,7 @@ impl Driver {
             member_calls,
             reconnect,
             events,
+            freshness: FreshnessReporter::spawn(options.admin.clone()),
             hangs: health::watch_for_hangs(options.admin.clone()),
             checked: mpsc::channel(1),
             compacted: mpsc::channel(1),
@@ -130,6 +140,8 @@ impl Driver {
 
     /// Runs until a restart is required or `opened` closes.
     pub async fn run(mut self, mut opened: mpsc::Receiver<Opened>) -> End {
+        let mut checks = tokio::time::interval(CHECK_INTERVAL);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             if let Some(end) = self.end.take() {
                 return end;
@@ -137,10 +149,15 @@ impl Driver {
             self.send_hello();
             self.update_status();
             self.flush();
+            self.freshness.set(self.agent.current_until_ms().map(|ms| self.began + Duration::from_millis(ms)));
             let due = self.began + Duration::from_millis(self.agent.deadline_ms());
             let due = self.opening.as_ref().map_or(due, |(_, hello)| due.min(*hello));
             tokio::select! {
                 biased;
+                _ = checks.tick() => {
+                    self.status.record_progress();
+                    self.check_volume();
+                }
                 event = self.events.recv() => match event {
                     Some(event) => self.on_proxy_event(event),
                     None => return End::Restart("the scalwsd client tasks exited".to_owned()),
@@ -182,7 +199,12 @@ impl Driver {
                 self.status.scalwsd_up.set(0);
                 self.complete(core::Input::Down);
             }
-            Event::Response { connection, input } if self.connection == Some(connection) => self.complete(input),
+            Event::Response { connection, input } if self.connection == Some(connection) => {
+                if matches!(input, core::Input::Reloaded { result: Err(CallError::Journal(_)), .. }) {
+                    self.volume.set_damaged(File::Config);
+                }
+                self.complete(input);
+            }
             // Reconnect, so that both lanes restart from the state that scalwsd reports.
             Event::MembersGone { connection } if self.connection == Some(connection) => {
                 self.reconnect.send_modify(|n| *n += 1)

@@ -54,7 +54,7 @@ impl Bootstrap for Fixed {
 /// An agent among several controllers.
 struct Agent {
     _dir: tempfile::TempDir,
-    _fake: FakeProxy,
+    fake: FakeProxy,
     tasks: Vec<tokio::task::AbortHandle>,
 }
 
@@ -70,7 +70,7 @@ impl Agent {
         let driver = tokio::spawn(driver.run(opened)).abort_handle();
         let link =
             tokio::spawn(connection::run(Fixed { list, ca: ca.clone() }, hand_over, Arc::default())).abort_handle();
-        Agent { _dir: dir, _fake: fake, tasks: vec![driver, link] }
+        Agent { _dir: dir, fake, tasks: vec![driver, link] }
     }
 }
 
@@ -255,4 +255,25 @@ async fn applies_publications_and_reconnects_after_a_controller_restart() {
     assert_eq!(fake.scalwsd.lock().unwrap().root(), published.root);
     driver.abort();
     link.abort();
+}
+
+#[tokio::test]
+async fn scalwsd_is_told_whether_its_members_are_current() {
+    let (_, ca) = crate::fake_controller::ca();
+    let leader = Controller::replica(&ca, "127.0.0.3", 1, Role::Standby, 200);
+    leader.handler.fleet.publish(members("ns/web:80/tcp", &["10.0.0.1:80"]));
+    let mut agent = Agent::start(vec![leader.addresses.clone()], &ca);
+    let scalwsd = agent.fake.scalwsd.clone();
+    let is_current = || scalwsd.lock().unwrap().valid_ms.map(|ms| ms > 0);
+    until("a follower confirms nothing", || is_current() == Some(false)).await;
+    for (role, expected) in [(Role::Leading, true), (Role::Unsure, false), (Role::Leading, true)] {
+        leader.handler.role.send_replace(role);
+        until("the role is reported", || is_current() == Some(expected)).await;
+    }
+    agent.fake.kill();
+    scalwsd.lock().unwrap().valid_ms = None;
+    agent.fake.start();
+    until("a restarted scalwsd is told", || is_current() == Some(true)).await;
+    drop(leader);
+    until("the loss of the leader is reported", || is_current() == Some(false)).await;
 }

@@ -12,7 +12,9 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use proxy_api::admin::{ErrorResponse, MembersResponse, PatchMembers, PutMembers, ReloadRequest, UpstreamsResponse};
+use proxy_api::admin::{
+    ErrorResponse, MembersResponse, PatchMembers, PutFreshness, PutMembers, ReloadRequest, UpstreamsResponse,
+};
 use proxy_api::members::MemberSet;
 use proxy_api::{Digest, digest};
 use serde::Serialize;
@@ -106,7 +108,7 @@ async fn response(directory: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<I
             let volume = read_volume(directory);
             match scalwsd.reload(&volume, &request.journal.unwrap(), request.commit.unwrap()) {
                 Ok(response) => json(StatusCode::OK, &response),
-                Err(CallError::Refused(why)) => {
+                Err(CallError::Refused(why) | CallError::Journal(why)) => {
                     json(StatusCode::UNPROCESSABLE_ENTITY, &ErrorResponse { errors: vec![why] })
                 }
                 Err(_) => {
@@ -116,6 +118,10 @@ async fn response(directory: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<I
                     panic!("this connection breaks");
                 }
             }
+        }
+        (&Method::PUT, "/v1/freshness") => {
+            scalwsd.valid_ms = Some(serde_json::from_slice::<PutFreshness>(&body).unwrap().valid_ms);
+            Response::default()
         }
         (&Method::GET, "/v1/upstreams") => {
             let sets = scalwsd.sets.iter().map(|(name, set)| (name.to_string(), set.digest)).collect();

@@ -36,7 +36,7 @@ impl Volume {
         }
     }
 
-    fn file(&mut self, file: File) -> &mut Vec<u8> {
+    pub fn file(&mut self, file: File) -> &mut Vec<u8> {
         match file {
             File::Config => &mut self.config,
             File::Members => &mut self.members,
@@ -106,6 +106,8 @@ impl Volume {
 pub struct Scalwsd {
     pub starts: u64,
     pub crashes: u64,
+    /// The validity in the last `PUT /v1/freshness`.
+    pub valid_ms: Option<u32>,
     journal: Option<String>,
     commit: u64,
     pub state: BTreeMap<Key, Bytes>,
@@ -184,7 +186,7 @@ impl Scalwsd {
 
     pub fn reload(&mut self, volume: &Volume, journal: &str, commit: u64) -> Result<ReloadResponse, CallError> {
         let Some((state, _)) = Scalwsd::read(volume, journal, commit) else {
-            return Err(CallError::Refused(format!("no commit {commit}")));
+            return Err(CallError::Journal(format!("no commit {commit}")));
         };
         if state.values().any(|body| self.crashing.contains(body)) {
             return Err(CallError::Gone);
@@ -398,6 +400,9 @@ impl Model {
             Effect::ListUpstreams => {
                 let sets = self.scalwsd.sets.iter().map(|(name, set)| (name.clone(), set.digest)).collect();
                 responses.push_back(Input::Upstreams(Ok(sets)));
+            }
+            Effect::GetMembers { set } => {
+                responses.push_back(Input::MembersRead(self.scalwsd.sets.get(&set).map(|set| set.members.to_vec())));
             }
             Effect::PutMembers { set, members } => {
                 if self.scalwsd.crashing_member.as_ref().is_some_and(|m| members.contains(m)) {

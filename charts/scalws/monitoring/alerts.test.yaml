@@ -204,3 +204,18 @@ tests:
         summary: Hosts are served with expiring certificates.
         description: Renew them. `scalwsctl status` names the Secrets.
   - {alertname: ScalwsHostCertificateExpiring, eval_time: 6m, exp_alerts: []}
+- name: endpoints stay stale, and a failover does not fire
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_endpoints_stale_seconds{fleet="a/b",pod="edge-1"}', values: 0 30 90 0}
+  - {series: 'scalwsd_endpoints_stale_seconds{fleet="a/b",pod="edge-2"}', values: 0 0 5 0}
+  alert_rule_test:
+  - {alertname: ScalwsEndpointsStale, eval_time: 1m, exp_alerts: []}
+  - alertname: ScalwsEndpointsStale
+    eval_time: 2m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b, pod: edge-1}
+      exp_annotations:
+        summary: Proxy edge-1 of fleet a/b has had no current endpoints for over a minute.
+        description: It forwards to cluster IPs, without session affinity. Run `scalwsctl check`.
+  - {alertname: ScalwsEndpointsStale, eval_time: 3m, exp_alerts: []}

@@ -88,3 +88,9 @@ groups:
     annotations:
       summary: Fleet {{ $labels.fleet }} fails {{ $value | humanizePercentage }} of requests with 5xx.
       description: This includes backend errors. The access log names the hosts.
+  - alert: ScalwsEndpointsStale
+    expr: max by (fleet, pod) (scalwsd_endpoints_stale_seconds) > 60
+    labels: {severity: warning}
+    annotations:
+      summary: Proxy {{ $labels.pod }} of fleet {{ $labels.fleet }} has had no current endpoints for over a minute.
+      description: It forwards to cluster IPs, without session affinity. Run `scalwsctl check`.

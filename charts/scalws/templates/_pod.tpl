@@ -38,13 +38,33 @@ spec:
     - --drain-timeout={{ .Values.fleet.drain.timeoutSeconds }}s
     - --buffer-dir=/var/cache/scalws
     - --buffer-size-mib={{ int .Values.fleet.requestBufferMiB }}
+    {{- if .Values.fleet.serviceFallback }}
+    - --service-fallback
+    {{- end }}
+    - --probe-port=9447
     - --access-log=stdout
     - --log=json
+    env:
+    # For topology hints. Kubernetes 1.35 and later copy the zone label from the node; without it the value is empty.
+    - name: SCALWS_NODE
+      valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+    - name: SCALWS_ZONE
+      valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
     {{- if $shared }}
     ports:
     - {name: http, containerPort: {{ .Values.fleet.ports.http }}}
     - {name: https, containerPort: {{ .Values.fleet.ports.https }}}
     {{- end }}
+    # Ready once the proxy has a configuration and listens. Lagging or losing the agent or the controller never makes it unready.
+    readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, failureThreshold: 2}
+    # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.
+    livenessProbe:
+      httpGet: {path: /healthz, port: 9447}
+      initialDelaySeconds: 4
+      periodSeconds: 2
+      timeoutSeconds: 2
+      failureThreshold: 4
+      terminationGracePeriodSeconds: 1
     # Keep serving until load balancers have removed the pod.
     lifecycle: {preStop: {sleep: {seconds: {{ .Values.fleet.drain.delaySeconds }}}}}
     resources: {{- toYaml .Values.fleet.resources.scalwsd | nindent 6 }}
@@ -62,6 +82,7 @@ spec:
     - --token=/var/run/secrets/scalws.io/token
     - --volume=/run/scalws
     - --admin=/run/scalws/admin.sock
+    - --auto-restart
     - --metrics-listen=0.0.0.0:9446
     - --name=$(POD_NAME)
     - --log=json
@@ -70,9 +91,8 @@ spec:
       valueFrom: {fieldRef: {fieldPath: metadata.name}}
     ports:
     - {name: metrics, containerPort: 9446}
-    # Ready once the proxy has a configuration and listens. Lagging or losing the controller never makes it unready.
-    readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2}
-    livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
+    # A pod is unready while any container is down, so --auto-restart handles hangs and crashes and this is the last resort.
+    livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6, terminationGracePeriodSeconds: 1}
     # Keep applying endpoint changes while the proxy drains.
     lifecycle: {preStop: {sleep: {seconds: {{ .Values.fleet.drain.delaySeconds }}}}}
     resources: {{- toYaml .Values.fleet.resources.agent | nindent 6 }}

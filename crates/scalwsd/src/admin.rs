@@ -9,7 +9,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::{FromRequestParts, State};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
+use axum::routing::{get, post, put};
 use bytes::Bytes;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
@@ -18,14 +18,18 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use percent_encoding::percent_decode_str;
 use proxy_api::Digest;
-use proxy_api::admin::{ErrorResponse, MembersResponse, PatchMembers, PutMembers, UpstreamResponse, UpstreamsResponse};
+use proxy_api::admin::{
+    ErrorResponse, JOURNAL_UNREADABLE, MembersResponse, PatchMembers, PutFreshness, PutMembers, UpstreamResponse,
+    UpstreamsResponse,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::net::UnixListener;
 use tower::ServiceExt as _;
 
+use crate::clock;
 use crate::handler::Proxy;
-use crate::reload::Loader;
+use crate::reload::{Cause, Loader, ReloadError};
 use crate::upstream::member_sets::{Members, MembersError};
 
 /// The request body limit in bytes, enough for a set of 100,000 members.
@@ -68,6 +72,7 @@ impl Admin {
             .route("/v1/reload", post(reload))
             .route("/v1/drain", post(drain))
             .route("/v1/config", get(async |admin: State<Admin>| json(StatusCode::OK, &admin.loader.config())))
+            .route("/v1/freshness", put(put_freshness))
             .route("/v1/upstreams", get(list_sets))
             .route("/v1/upstreams/", set.clone())
             .route("/v1/upstreams/{*set}", set)
@@ -110,7 +115,8 @@ impl Admin {
 async fn reload(admin: State<Admin>, body: Body) -> Result<Response, Response> {
     Ok(match admin.loader.reload(&read(body).await?).await {
         Ok(response) => json(StatusCode::OK, &response),
-        Err(rejected) => json(StatusCode::UNPROCESSABLE_ENTITY, &ErrorResponse { errors: rejected.0 }),
+        Err(ReloadError(errors, Cause::Invalid)) => json(StatusCode::UNPROCESSABLE_ENTITY, &ErrorResponse { errors }),
+        Err(ReloadError(errors, Cause::Journal)) => json(JOURNAL_UNREADABLE, &ErrorResponse { errors }),
     })
 }
 
@@ -125,12 +131,20 @@ async fn ready(admin: State<Admin>) -> impl IntoResponse {
     } else if admin.loader.is_draining() {
         (StatusCode::SERVICE_UNAVAILABLE, "draining\n")
     } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "no configuration is loaded yet\n")
+        (StatusCode::SERVICE_UNAVAILABLE, "no configuration is loaded yet, or no listener is open\n")
     }
 }
 
 async fn metrics(admin: State<Admin>) -> impl IntoResponse {
+    let stale = std::time::Duration::from_millis(admin.members.freshness.stale_ms(clock::now_ms()));
+    admin.proxy.metrics().endpoints_stale_seconds.set(stale.as_secs_f64());
     ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], admin.proxy.metrics().text())
+}
+
+async fn put_freshness(admin: State<Admin>, body: Body) -> Result<StatusCode, Response> {
+    let PutFreshness { valid_ms } = read(body).await?;
+    admin.members.freshness.confirm(clock::now_ms(), valid_ms);
+    Ok(StatusCode::NO_CONTENT)
 }
 
 async fn list_sets(admin: State<Admin>) -> Response {

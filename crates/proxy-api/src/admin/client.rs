@@ -14,8 +14,8 @@ use tokio::net::UnixStream;
 use tokio::sync::watch;
 
 use crate::admin::{
-    ConfigResponse, ErrorResponse, MembersResponse, PatchMembers, PutMembers, ReloadRequest, ReloadResponse,
-    UpstreamResponse, UpstreamsResponse,
+    ConfigResponse, ErrorResponse, MembersResponse, PatchMembers, PutFreshness, PutMembers, ReloadRequest,
+    ReloadResponse, UpstreamResponse, UpstreamsResponse,
 };
 use crate::{Digest, MemberTree};
 
@@ -97,7 +97,8 @@ impl AdminClient {
     /// Reloads the configuration.
     ///
     /// # Errors
-    /// Returns [`AdminError::Refused`] with status 422 if the whole configuration is rejected.
+    /// Returns [`AdminError::Refused`] with status 422 if the whole configuration is rejected, or with
+    /// [`super::JOURNAL_UNREADABLE`].
     pub async fn reload(&mut self, request: &ReloadRequest) -> Result<ReloadResponse, AdminError> {
         self.json(Method::POST, "/v1/reload", Some(request)).await
     }
@@ -130,6 +131,17 @@ impl AdminClient {
         match self.call(Method::DELETE, &path, None::<&()>).await? {
             (status, _) if status.is_success() || status == StatusCode::NOT_FOUND => Ok(()),
             (status, body) => Err(refused(&format!("DELETE {path}"), status, &body)),
+        }
+    }
+
+    /// Confirms that the member sets are current for `valid_ms`, or reports with 0 that they are stale.
+    ///
+    /// # Errors
+    /// Fails if `scalwsd` is unreachable, or is too old to know the call.
+    pub async fn put_freshness(&mut self, valid_ms: u32) -> Result<(), AdminError> {
+        match self.call(Method::PUT, "/v1/freshness", Some(&PutFreshness { valid_ms })).await? {
+            (status, _) if status.is_success() => Ok(()),
+            (status, body) => Err(refused("PUT /v1/freshness", status, &body)),
         }
     }
 

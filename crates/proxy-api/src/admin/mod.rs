@@ -2,9 +2,11 @@
 
 mod check;
 mod client;
+mod crash_check;
 
 pub use check::CheckLine;
 pub use client::{AdminClient, AdminError, upstream_path};
+pub use crash_check::Checker;
 use serde::{Deserialize, Serialize};
 
 use crate::Digest;
@@ -20,6 +22,9 @@ pub struct ReloadRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<u64>,
 }
+
+/// The status of the response to `POST /v1/reload` if the commit cannot be read from the journal.
+pub const JOURNAL_UNREADABLE: http::StatusCode = http::StatusCode::FAILED_DEPENDENCY;
 
 /// The 200 response to `POST /v1/reload`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +56,8 @@ pub mod codes {
     pub const UNSUPPORTED: &str = "unsupported";
     /// A referenced resource is missing.
     pub const MISSING: &str = "missing";
+    /// The resource crashed this `scalwsd` at startup and is quarantined until it changes.
+    pub const CRASHED: &str = "crashed";
     /// Environment: the port cannot be bound.
     pub const PORT_TAKEN: &str = "port_taken";
     /// Environment: the key file is missing or wrong.
@@ -91,6 +98,13 @@ pub struct PatchMembers {
     /// Members to remove.
     #[serde(default)]
     pub remove: Vec<String>,
+}
+
+/// The body of `PUT /v1/freshness`, with which the agent confirms that the member sets are current.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PutFreshness {
+    /// For how long they count as current without another confirmation. 0 reports that they are stale.
+    pub valid_ms: u32,
 }
 
 /// The set's current digest: the 200 response to PUT and PATCH, and the 409 response to PATCH.

@@ -3,6 +3,7 @@
 //! The session validates pushes and responds to the controller. The agent's core owns the local state and applies them.
 
 mod config_lane;
+mod freshness;
 mod member_lane;
 mod staging;
 mod types;
@@ -13,7 +14,7 @@ use proto::v1::agent_message::Message as ToController;
 use proto::v1::controller_message::Message as FromController;
 use proto::v1::{
     Heartbeat, HeartbeatReply, Hello, MemberBuckets, MemberSet, MemberSets, MembersAck, MembersRefused, MembersResync,
-    Refused, Welcome,
+    Refused, ServedRoot, Welcome,
 };
 use proxy_api::Digest;
 
@@ -22,6 +23,7 @@ use crate::wire::{self, ProtocolError};
 use crate::{limits, rejection};
 
 use config_lane::{ConfigLane, Stop};
+use freshness::Freshness;
 use member_lane::{Decoded, MemberLane};
 pub use types::*;
 
@@ -47,6 +49,7 @@ pub struct AgentSession {
     responded: bool,
     config: ConfigLane,
     members: MemberLane,
+    freshness: Freshness,
     /// The root reported in Hello, which may be stale by the time Welcome arrives.
     hello_root: Option<Digest>,
     proxy_down: bool,
@@ -54,6 +57,8 @@ pub struct AgentSession {
 
 /// Bounds for the heartbeat interval that a controller announces, in milliseconds.
 const HEARTBEAT_RANGE: (u64, u64) = (100, 60_000);
+/// How late a heartbeat may be before the member sets count as stale, in milliseconds.
+const HEARTBEAT_GRACE_MS: u64 = 1_000;
 
 impl AgentSession {
     /// Creates a session that buffers at most `staging_limit` bytes per transfer (see [`limits::STAGING`]).
@@ -66,6 +71,7 @@ impl AgentSession {
             responded: false,
             config: ConfigLane::new(staging_limit),
             members: MemberLane::default(),
+            freshness: Freshness::Stale,
             hello_root: None,
             proxy_down: false,
         }
@@ -81,6 +87,13 @@ impl AgentSession {
     /// Returns whether the controller is serving this stream.
     pub fn is_live(&self) -> bool {
         self.phase == Phase::Live
+    }
+
+    /// Returns until when the member sets count as current if nothing more arrives, or `None` if they are stale.
+    pub fn current_until(&self) -> Option<u64> {
+        // A busy controller delays a heartbeat by up to a fifth of the interval.
+        let silence = self.heartbeat_ms + self.heartbeat_ms / 5 + HEARTBEAT_GRACE_MS;
+        (self.is_live() && self.freshness == Freshness::Current).then(|| self.last_received.saturating_add(silence))
     }
 
     /// Returns when the next [`Input::Tick`] is due.
@@ -123,6 +136,7 @@ impl AgentSession {
         }
         if self.phase == Phase::Live {
             self.config.proceed(now, self.members.applied(), local, &mut out);
+            self.freshness.advance(self.members.applied(), || member_root(local));
         }
         out
     }
@@ -192,6 +206,7 @@ impl AgentSession {
         self.config.connected(facts.highest_epoch, facts.applied);
         let root = local.tree().root_after(&BTreeMap::new());
         self.hello_root = Some(root);
+        let served = facts.served.iter().map(|&(root, age_ms)| ServedRoot { root: root.0.to_vec().into(), age_ms });
         send(
             ToController::Hello(Hello {
                 protocol_min: limits::protocol().0,
@@ -205,6 +220,7 @@ impl AgentSession {
                 quarantined: facts.quarantined.iter().take(limits::QUARANTINED).map(wire::raw).collect(),
                 scalwsd_version: facts.scalwsd_version,
                 scalwsd_state: facts.scalwsd_state,
+                served: served.collect(),
             }),
             out,
         );
@@ -253,6 +269,7 @@ impl AgentSession {
             }
             FromController::RetryAfter(retry) => Err(Stop::Close(Close::RetryAfter { ms: u64::from(retry.ms) })),
             FromController::Unsure(_) => {
+                self.freshness = Freshness::Stale;
                 out.push(Effect::LeaderUnsure);
                 Ok(())
             }
@@ -319,7 +336,7 @@ impl AgentSession {
     ) -> Result<(), Stop> {
         let target = welcome.target.as_ref().ok_or(ProtocolError("Welcome without a target"))?;
         let root = wire::digest(&target.root)?;
-        wire::digest(&welcome.member_root)?;
+        let member_root = wire::digest(&welcome.member_root)?;
         let (lowest, highest) = limits::protocol();
         if !(lowest..=highest).contains(&welcome.protocol) {
             return Err(ProtocolError("Welcome selects a protocol version that Hello did not offer").into());
@@ -332,6 +349,7 @@ impl AgentSession {
         }
         self.set_heartbeat(welcome.heartbeat_ms);
         self.phase = Phase::Live;
+        self.freshness = Freshness::welcomed(member_root, local.members());
         out.push(Effect::Welcomed { version, root });
         // The controller would otherwise compute its delta from the stale root in Hello.
         if self.hello_root.take().is_some_and(|hello| hello != local.tree().root_after(&BTreeMap::new())) {
@@ -359,6 +377,7 @@ impl AgentSession {
             let expected =
                 if heartbeat.member_root.is_empty() { None } else { Some(wire::digest(&heartbeat.member_root)?) };
             self.members.expect(heartbeat.member_seq, expected)?;
+            self.freshness.heartbeat(heartbeat.member_seq, expected.is_some());
             if self.members.differs(member_root(local)) {
                 send_member_buckets(local, out);
             }

@@ -795,3 +795,65 @@ fn member_sets_are_listed_in_bounded_messages() {
     }
     assert_eq!(sizes, [(1_024, false), (1_024, false), (952, true)]);
 }
+
+/// Returns a welcomed session whose member sets differ from the leader's, unless they are `same`.
+fn resyncing(same: bool) -> Fixture {
+    let mut fixture = Fixture::before_welcome();
+    fixture.volume.member_tree.insert("s".into(), members("s", ["10.0.0.1:80"]));
+    assert_eq!(fixture.session.current_until(), None);
+    let target = Some(Target { generation: 1, root: raw(fixture.volume.tree.root()) });
+    let member_root = raw(if same { fixture.volume.member_tree.root() } else { MemberTree::default().root() });
+    let welcome = Welcome { epoch: 5, protocol: 1, heartbeat_ms: 5_000, target, member_root, ..Welcome::default() };
+    fixture.receive(Down::Welcome(welcome));
+    fixture
+}
+
+fn heartbeat_at(fixture: &mut Fixture, member_seq: u64, member_root: Bytes) {
+    let target = Some(Target { generation: 1, root: raw(fixture.volume.tree.root()) });
+    fixture.receive(Down::Heartbeat(Heartbeat { epoch: 5, target, member_seq, member_root }));
+}
+
+#[test]
+fn members_are_current_only_while_a_leader_is_heard_and_sure() {
+    for message in [Down::Unsure(Unsure {}), Down::Standby(Standby::default()), Down::Superseded(Superseded {})] {
+        let mut fixture = resyncing(true);
+        assert_eq!(fixture.session.current_until(), Some(8_000));
+        fixture.now = 6_000;
+        heartbeat_at(&mut fixture, 0, Bytes::new());
+        assert_eq!(fixture.session.current_until(), Some(13_000));
+        fixture.receive(message);
+        fixture.receive(Down::Heartbeat(Heartbeat::default()));
+        assert_eq!(fixture.session.current_until(), None);
+    }
+}
+
+#[test]
+fn members_are_stale_until_the_missed_changes_are_applied() {
+    // The resync ends at the root of Welcome or, if the fleet has changed since, at that of a heartbeat.
+    for has_changed in [false, true] {
+        let mut fixture = resyncing(false);
+        heartbeat_at(&mut fixture, 0, Bytes::new());
+        fixture.receive(Down::Drop(Drop { epoch: 5, seq: 1, set_name: "s".to_owned() }));
+        fixture.volume.member_tree.insert("t".into(), members("t", []));
+        if has_changed {
+            heartbeat_at(&mut fixture, 1, raw(Digest::of(b"newer")));
+        }
+        assert_eq!(fixture.session.current_until(), None);
+        if !has_changed {
+            fixture.volume.member_tree = MemberTree::default();
+        }
+        let root = fixture.volume.member_tree.root();
+        fixture.input(Input::MembersApplied { seq: 1, root });
+        assert!(fixture.session.current_until().is_some());
+    }
+}
+
+#[test]
+fn a_rejected_set_does_not_keep_members_stale() {
+    let mut fixture = resyncing(false);
+    for _ in 0..=limits::MISSES {
+        assert_eq!(fixture.session.current_until(), None);
+        heartbeat_at(&mut fixture, 0, Bytes::new());
+    }
+    assert!(fixture.session.current_until().is_some());
+}

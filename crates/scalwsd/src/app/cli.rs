@@ -85,9 +85,21 @@ pub(super) struct Run {
     /// worker.
     #[arg(long, value_name = "SOCK")]
     pub keeper: Option<PathBuf>,
-    /// Exit when the parent process exits or standard input closes.
+    /// Serve /healthz and /readyz on this TCP port, without authentication. Ignored with --keeper.
+    #[arg(long, value_name = "PORT")]
+    pub probe_port: Option<u16>,
+    /// Exit when the parent process exits or standard input closes, and send heartbeats if that input is a socket.
     #[arg(long)]
     pub supervised: bool,
+    /// Name of this proxy's node. Endpoints with a topology hint for it are preferred.
+    #[arg(long, value_name = "NAME", env = "SCALWS_NODE", default_value = "", hide_default_value = true)]
+    pub node: String,
+    /// Zone of this proxy's node. Endpoints with a topology hint for it are preferred.
+    #[arg(long, value_name = "NAME", env = "SCALWS_ZONE", default_value = "", hide_default_value = true)]
+    pub zone: String,
+    /// Use the cluster IPs of Services while the agent does not confirm that their endpoints are current.
+    #[arg(long)]
+    pub service_fallback: bool,
     #[command(flatten)]
     pub common: Common,
 }

@@ -1,7 +1,7 @@
 //! Assembles the proxy, serves until shutdown, and drains connections.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -16,6 +16,7 @@ use crate::admin::{self, Admin};
 use crate::handler::Proxy;
 use crate::listener::{Listeners, Sockets};
 use crate::protocol::body::Buffers;
+use crate::reload::quarantine::Startup;
 use crate::reload::standalone::ConfigFile;
 use crate::reload::state::Builder;
 use crate::reload::{Loader, Source};
@@ -23,6 +24,7 @@ use crate::resource::Keys;
 use crate::telemetry::Telemetry;
 use crate::telemetry::access_log::Destination;
 use crate::tls::Tls;
+use crate::upstream::Locality;
 use crate::upstream::dns::{AddressRules, Resolver};
 use crate::upstream::member_sets::Members;
 
@@ -58,6 +60,7 @@ impl Worker {
             resolver: Arc::new(Resolver::new(rules)),
             keys,
             buffers,
+            outliers: Arc::clone(&proxy.metrics().outliers),
         };
         let listeners = Listeners::new(Arc::clone(&proxy), sockets);
         let loader = Arc::new(Loader::new(source, builder, listeners, Arc::clone(&proxy)));
@@ -83,12 +86,25 @@ impl Worker {
 /// Serves a volume with sockets from the keeper.
 pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
     let common = &options.common;
+    let loader = Arc::new(OnceLock::<Arc<Loader>>::new());
+    if options.supervised {
+        // A spawned task runs on the threads that serve requests, and continues during the initial load.
+        let loader = Arc::clone(&loader);
+        tokio::spawn(process::heartbeat::send(move || Some(loader.get().is_some_and(|loader| loader.is_ready()))));
+    }
     let default = if options.supervised { Destination::Off } else { Destination::Stdout };
     let telemetry = open_telemetry(common, default)?;
     let keeper = options.keeper.as_deref().context("a worker needs --keeper")?;
     let sockets = Sockets::Keeper(process::sockets::Client::connect(keeper).await?);
     let journal = options.volume.join(CONFIG_FILE);
-    let (reader, accepted) = JournalReader::open(&journal).with_context(|| journal.display().to_string())?;
+    let admin = common.admin.clone().unwrap_or_else(|| options.volume.join("admin.sock"));
+    // Bind first: a process that fails to start must not accept connections.
+    let admin = open_admin(Some(&admin))?;
+    let (mut reader, mut accepted) = JournalReader::open(&journal).with_context(|| journal.display().to_string())?;
+    let startup = Startup::begin(&options.volume, &reader).await;
+    if startup.quarantine.is_none() {
+        (reader, accepted) = (JournalReader::empty(&journal), None);
+    }
     let keys = Keys::Directory(options.volume.join(KEYS_DIR));
     let rules = AddressRules::for_this_host(common.allow_loopback);
     let worker = Worker::new(
@@ -100,15 +116,19 @@ pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
         buffers(common),
         common.drain_timeout,
     )?;
-    let admin = common.admin.clone().unwrap_or_else(|| options.volume.join("admin.sock"));
-    // Bind first: a process that fails to start must not accept connections.
-    let admin = open_admin(Some(&admin))?;
+    if options.service_fallback {
+        worker.members.freshness.track();
+    }
+    worker.members.set_locality(Locality { node: options.node.clone(), zone: options.zone.clone() });
+    loader.get_or_init(|| Arc::clone(&worker.loader));
+    worker.loader.set_quarantine(startup.quarantine.clone().unwrap_or_default()).await;
     // Once listeners are open, SIGTERM must drain them.
     let signals = ShutdownSignals::new(options.supervised)?;
     // Keep running: the agent detects the mismatch and sends another configuration.
     if let Err(error) = worker.loader.load_volume(accepted, Some(options.volume.join(MEMBERS_FILE))).await {
         tracing::error!(%error, "failed to load the last accepted configuration");
     }
+    startup.finish();
     serve(&worker, admin, common.drain_timeout, signals, None).await
 }
 

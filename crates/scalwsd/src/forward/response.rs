@@ -27,6 +27,8 @@ impl ForwardContext<'_> {
             share.response_headers.apply(response.headers_mut());
         }
         if let (Some(session), Ok(pool)) = (plan.destination.session, plan.destination.pool)
+            // A session that is bound to the cluster IP would lose its member for good.
+            && !pool.is_cluster_ip(lease.member())
             && let Some((name, value)) = session.header(lease.member().address, &pool.targets.load())
         {
             if name != SET_COOKIE {

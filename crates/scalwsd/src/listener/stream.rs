@@ -69,7 +69,7 @@ impl Stream {
     pub(super) async fn prepare(&mut self, socket: &TcpStream) -> bool {
         // This fails only if the client has disconnected, which the first read reports.
         let _disconnected = enable_keepalive(socket, STREAM_KEEPALIVE);
-        let has_members = self.backend.pool.has_members().await;
+        let has_members = self.backend.pool.has_destination().await;
         if !has_members {
             self.record.set_refused(&Refusal::NO_MEMBER.into());
         }

@@ -1,6 +1,7 @@
 //! Defines the proxy's metrics. There are no host, route or pool labels, so tenants cannot raise the cardinality.
 
 use std::fmt::Write;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use prometheus_client::encoding::EncodeLabelSet;
@@ -13,6 +14,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 use super::stream_metrics::StreamMetrics;
 use crate::policy::Reason;
+use crate::upstream::OutlierMetrics;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Class {
@@ -71,12 +73,17 @@ pub struct Metrics {
     pub not_live: Gauge,
     /// Member set updates.
     pub member_updates: Counter,
+    /// For how long the member sets have been stale. Set when the metrics are scraped.
+    pub endpoints_stale_seconds: Gauge<f64, AtomicU64>,
+    /// Requests and streams that were sent to a cluster IP.
+    pub service_fallbacks: Counter,
     /// Open upgraded (WebSocket) connections.
     pub tunnels_active: Gauge,
     /// Response body bytes.
     pub bytes_sent: Counter,
     /// Request body bytes.
     pub bytes_received: Counter,
+    pub(crate) outliers: Arc<OutlierMetrics>,
     pub(crate) streams: StreamMetrics,
 }
 
@@ -124,6 +131,10 @@ impl Metrics {
             registry.register(name, help, gauge.clone());
             gauge
         };
+        let endpoints_stale_seconds = Gauge::<f64, AtomicU64>::default();
+        let help =
+            "Time since the endpoints were last known to be current; 0 while they are, or without `--service-fallback`";
+        registry.register_with_unit("endpoints_stale", help, Unit::Seconds, endpoints_stale_seconds.clone());
         let r = &mut registry;
         Metrics {
             by_class,
@@ -158,9 +169,16 @@ impl Metrics {
             resources: gauge(r, "resources", "Loaded resources"),
             not_live: gauge(r, "resources_not_live", "Loaded resources that are not live"),
             member_updates: counter(r, "member_updates", "Member set updates"),
+            endpoints_stale_seconds,
+            service_fallbacks: counter(
+                r,
+                "service_fallbacks",
+                "Requests, streams and UDP flows sent to a Service's cluster IP because its endpoints were stale",
+            ),
             tunnels_active: gauge(r, "tunnels_active", "Open upgraded (WebSocket) connections"),
             bytes_sent: counter(r, "response_bytes", "Response body bytes sent"),
             bytes_received: counter(r, "request_bytes", "Request body bytes received"),
+            outliers: OutlierMetrics::register(r),
             streams: StreamMetrics::register(r),
             registry,
         }

@@ -241,6 +241,11 @@ impl AttemptObserver for RequestRecord {
         self.telemetry.metrics.retries.inc();
     }
 
+    fn on_fallback(&mut self, cluster_ip: SocketAddr) {
+        self.member = Some(cluster_ip);
+        self.telemetry.metrics.service_fallbacks.inc();
+    }
+
     fn on_connect_error(&self) {
         self.telemetry.metrics.connect_errors.inc();
     }

@@ -102,6 +102,11 @@ impl AttemptObserver for StreamRecord {
         self.tries += 1;
     }
 
+    fn on_fallback(&mut self, cluster_ip: SocketAddr) {
+        self.member = Some(cluster_ip);
+        self.telemetry.metrics.service_fallbacks.inc();
+    }
+
     fn on_connect_error(&self) {
         self.telemetry.metrics.connect_errors.inc();
     }

@@ -10,8 +10,19 @@ use crate::clock;
 
 /// The maximum idle connections per member and [`ConnectionKey`].
 const IDLE_MAX: usize = 128;
-/// The idle connection timeout.
-const IDLE_MS: u64 = 60_000;
+
+/// Which idle connections may be reused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ReuseLimits {
+    /// The maximum time since the last response.
+    pub(super) idle_ms: u64,
+    /// The maximum time since the handshake.
+    pub(super) age_ms: u64,
+}
+
+impl ReuseLimits {
+    pub(super) const DEFAULT: ReuseLimits = ReuseLimits { idle_ms: 60_000, age_ms: u64::MAX };
+}
 
 /// A member's idle connections by key, most recently used last.
 #[derive(Debug, Default)]
@@ -24,27 +35,29 @@ struct Idle {
 }
 
 impl Idle {
-    fn is_usable(&self, now_ms: u64) -> bool {
-        self.used_ms + IDLE_MS >= now_ms && !self.sender.is_closed()
+    fn is_usable(&self, now_ms: u64, limits: ReuseLimits) -> bool {
+        now_ms.saturating_sub(self.used_ms) <= limits.idle_ms
+            && now_ms.saturating_sub(self.sender.opened_ms) <= limits.age_ms
+            && !self.sender.is_closed()
     }
 }
 
 impl Connections {
     /// Returns a ready idle connection. The member may still have closed it concurrently.
-    pub(super) async fn reuse(&self, key: ConnectionKey) -> Option<Sender> {
+    pub(super) async fn reuse(&self, key: ConnectionKey, limits: ReuseLimits) -> Option<Sender> {
         loop {
-            let mut sender = self.take(key)?;
+            let mut sender = self.take(key, limits)?;
             if tokio::time::timeout(FINISH_TIMEOUT, sender.is_ready()).await.ok()? {
                 return Some(sender);
             }
         }
     }
 
-    fn take(&self, key: ConnectionKey) -> Option<Sender> {
+    fn take(&self, key: ConnectionKey, limits: ReuseLimits) -> Option<Sender> {
         let now_ms = clock::now_ms();
         let mut all = self.0.lock();
         let (_, idle) = all.iter_mut().find(|(theirs, _)| *theirs == key)?;
-        std::iter::from_fn(|| idle.pop()).find(|idle| idle.is_usable(now_ms)).map(|idle| idle.sender)
+        std::iter::from_fn(|| idle.pop()).find(|idle| idle.is_usable(now_ms, limits)).map(|idle| idle.sender)
     }
 
     pub(super) fn put(&self, key: ConnectionKey, sender: Sender) {
@@ -61,7 +74,7 @@ impl Connections {
     pub(crate) fn sweep(&self) {
         let now_ms = clock::now_ms();
         self.0.lock().retain_mut(|(_, idle)| {
-            idle.retain(|idle| idle.is_usable(now_ms));
+            idle.retain(|idle| idle.is_usable(now_ms, ReuseLimits::DEFAULT));
             !idle.is_empty()
         });
     }

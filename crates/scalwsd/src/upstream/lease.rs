@@ -54,14 +54,14 @@ impl Pool {
     /// Opens a connection. Failures after the TCP handshake may be specific to this pool, so they cause no backoff.
     pub(super) async fn connect(
         &self,
-        member: &Member,
+        load: &mut Load,
         key: ConnectionKey,
         connect_ms: u64,
         upgrade: bool,
     ) -> Result<Sender, ConnectError> {
-        let address = member.address;
+        let stream = self.connect_tcp(load, connect_ms).await?;
+        let address = load.member().address;
         let refused = |why: String| ConnectError::Refused { address, why };
-        let stream = member.connect(connect_ms).await?;
         if key.http2 {
             // gRPC streams often have a read timeout of hours.
             enable_keepalive(&stream, Duration::from_secs(5)).map_err(|e| refused(e.to_string()))?;

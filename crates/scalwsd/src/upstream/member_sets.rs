@@ -11,16 +11,20 @@ use proxy_api::members::MemberSet;
 use proxy_api::{Digest, MemberTree};
 use tokio::sync::SetOnce;
 
+use super::freshness::Freshness;
+use super::locality::Locality;
 use super::member::Member;
 use super::ring::Ring;
 
 /// The current members of a pool. Updates take effect immediately.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Targets {
     members: ArcSwap<MemberList>,
     lookup: Option<Box<Lookup>>,
     /// The number of loaded pools that use these targets as their member set.
     pools: AtomicUsize,
+    /// Locked while a member is compared with the others, so that concurrent ejections cannot exceed the limit.
+    pub(super) next_comparison_ms: Mutex<u64>,
 }
 
 /// The DNS name of an ExternalName pool.
@@ -33,20 +37,41 @@ struct Lookup {
 /// An immutable list of members, sorted by address.
 #[derive(Debug, Default)]
 pub struct MemberList {
-    members: Box<[Arc<Member>]>,
+    all: Group,
+    /// The members that are hinted for this proxy's node, and for its zone.
+    local: Box<[Group]>,
     /// Built on first use.
     ring: OnceLock<Box<Ring>>,
+}
+
+/// Members that take turns.
+#[derive(Debug, Default)]
+pub(super) struct Group {
+    pub(super) members: Box<[Arc<Member>]>,
+    pub(super) turn: AtomicUsize,
+}
+
+impl Group {
+    fn new(members: Box<[Arc<Member>]>) -> Group {
+        // A random start keeps proxies and updates from favoring the same member.
+        Group { members, turn: AtomicUsize::new(rand::random::<u16>().into()) }
+    }
 }
 
 impl std::ops::Deref for MemberList {
     type Target = [Arc<Member>];
 
     fn deref(&self) -> &[Arc<Member>] {
-        &self.members
+        &self.all.members
     }
 }
 
 impl MemberList {
+    /// Returns the groups in order of preference. The last has all members.
+    pub(super) fn groups(&self) -> impl Iterator<Item = &Group> {
+        self.local.iter().chain([&self.all])
+    }
+
     pub(crate) fn ring(&self) -> &Ring {
         self.ring.get_or_init(|| Box::new(Ring::new(self.iter().map(|member| member.address))))
     }
@@ -60,13 +85,13 @@ impl MemberList {
 impl Targets {
     /// Creates an empty set of targets.
     pub fn empty() -> Arc<Targets> {
-        Arc::new(Targets { members: ArcSwap::default(), lookup: None, pools: AtomicUsize::new(0) })
+        Arc::default()
     }
 
     /// Creates targets for a `host:port` that is not resolved yet.
     pub(crate) fn for_dns_name(authority: String) -> Arc<Targets> {
         let lookup = Box::new(Lookup { authority, tried: SetOnce::new() });
-        Arc::new(Targets { members: ArcSwap::default(), lookup: Some(lookup), pools: AtomicUsize::new(0) })
+        Arc::new(Targets { lookup: Some(lookup), ..Targets::default() })
     }
 
     /// Records that a pool was unloaded. This is the counterpart of [`Members::targets`].
@@ -101,7 +126,12 @@ impl Targets {
     }
 
     /// Replaces the addresses. Remaining members keep their connections, load and health.
-    pub fn set(&self, mut addresses: Vec<SocketAddr>) {
+    pub fn set(&self, addresses: Vec<SocketAddr>) {
+        self.set_with_hints(addresses, &[]);
+    }
+
+    /// Like [`Targets::set`], with subsets in order of preference. Their other addresses are ignored.
+    pub(super) fn set_with_hints(&self, mut addresses: Vec<SocketAddr>, hints: &[Vec<SocketAddr>]) {
         addresses.sort_unstable();
         addresses.dedup();
         let old = self.load();
@@ -109,13 +139,23 @@ impl Targets {
             Ok(at) => Arc::clone(&old[at]),
             Err(_) => Arc::new(Member::new(address)),
         });
-        self.members.store(Arc::new(MemberList { members: members.collect(), ring: OnceLock::new() }));
+        let all = Group::new(members.collect());
+        let find = |address| all.members.binary_search_by_key(address, |m| m.address).ok();
+        let local = hints.iter().map(|hint| hint.iter().filter_map(find).map(|at| Arc::clone(&all.members[at])));
+        let local = local.map(|members| Group::new(members.collect())).filter(|group| !group.members.is_empty());
+        self.members.store(Arc::new(MemberList { local: local.collect(), all, ring: OnceLock::new() }));
+    }
+
+    fn addresses(&self) -> Vec<SocketAddr> {
+        self.load().iter().map(|member| member.address).collect()
     }
 }
 
 /// All member sets, by name.
 #[derive(Debug, Default)]
 pub struct Members {
+    /// Whether the sets are current.
+    pub freshness: Arc<Freshness>,
     inner: Mutex<Inner>,
 }
 
@@ -123,6 +163,7 @@ pub struct Members {
 struct Inner {
     sets: BTreeMap<Arc<str>, Set>,
     tree: MemberTree,
+    locality: Locality,
 }
 
 #[derive(Debug)]
@@ -155,6 +196,11 @@ pub enum MembersError {
 }
 
 impl Members {
+    /// Sets where this proxy runs. It applies to the sets that are stored afterwards.
+    pub fn set_locality(&self, locality: Locality) {
+        self.lock().locality = locality;
+    }
+
     /// Returns the targets of a set for a pool that is being loaded. They are empty until the set exists.
     pub fn targets(&self, name: &str) -> Arc<Targets> {
         let mut inner = self.lock();
@@ -209,10 +255,9 @@ impl Members {
         let there = set.stored.take().is_some();
         if set.targets.pools.load(Ordering::Relaxed) == 0 {
             inner.sets.remove(name);
-        } else {
-            set.targets.set(Vec::new());
         }
         inner.tree.remove(&Arc::from(name));
+        inner.publish(name, Vec::new());
         there
     }
 
@@ -229,8 +274,9 @@ impl Members {
         (inner.tree.root(), sets)
     }
 
-    /// Closes connections that were idle for too long.
+    /// Closes connections that were idle for too long, and forgets sets that never arrived and that no pool uses.
     pub fn sweep(&self) {
+        self.lock().sets.retain(|_, set| set.stored.is_some() || set.targets.pools.load(Ordering::Relaxed) > 0);
         let all: Vec<Arc<Targets>> = self.lock().sets.values().map(|s| Arc::clone(&s.targets)).collect();
         for targets in all {
             targets.load().iter().for_each(|member| member.sweep());
@@ -248,6 +294,31 @@ impl Inner {
         Some(MemberSet { members: set.members()?.into(), digest: self.tree.get(name)? })
     }
 
+    /// Makes the addresses of a set live, and applies the topology hints that it has or is.
+    fn publish(&self, name: &str, addresses: Vec<SocketAddr>) {
+        let targets = |name: &str| self.sets.get(name).map(|set| &set.targets);
+        let hinted = self.locality.hinted_sets(name);
+        let hints = || -> Vec<_> {
+            let local = hinted.iter().flat_map(|sets| &sets.local);
+            local.filter_map(|name| Some(targets(name)?.addresses())).collect()
+        };
+        match hinted.as_ref().filter(|sets| sets.all != name) {
+            None => {
+                if let Some(all) = targets(name) {
+                    all.set_with_hints(addresses, &hints());
+                }
+            }
+            Some(sets) => {
+                if let Some(subset) = targets(name) {
+                    subset.set(addresses);
+                }
+                if let Some(all) = targets(&sets.all) {
+                    all.set_with_hints(all.addresses(), &hints());
+                }
+            }
+        }
+    }
+
     fn store(&mut self, name: Arc<str>, stored: &MemberSet) -> Result<Digest, MembersError> {
         let mut addresses = Vec::with_capacity(stored.members.len());
         for member in stored.members.iter() {
@@ -261,7 +332,7 @@ impl Inner {
         let name = self.sets.get_key_value(&name).map_or(name, |(known, _)| Arc::clone(known));
         let set = self.sets.entry(Arc::clone(&name)).or_insert_with(|| Set { stored: None, targets: Targets::empty() });
         set.stored = Some(stored.members.join(" ").into());
-        set.targets.set(addresses);
+        self.publish(&name, addresses);
         self.tree.insert(name, stored.digest);
         Ok(stored.digest)
     }

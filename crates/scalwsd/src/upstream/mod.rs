@@ -3,10 +3,15 @@
 mod balancing;
 mod connections;
 pub mod dns;
+mod fallback;
+pub mod freshness;
+mod health;
 mod lease;
+mod locality;
 pub mod member;
 pub mod member_sets;
 mod member_stream;
+mod outliers;
 mod retry;
 pub(crate) mod ring;
 mod sender;
@@ -29,8 +34,11 @@ use tokio::time::Instant;
 
 use crate::protocol::body::{Account, RequestBody, ResponseBody};
 pub use balancing::Strategy;
+pub use fallback::Fallback;
 pub use lease::Lease;
+pub use locality::Locality;
 use member_sets::Targets;
+pub use outliers::OutlierMetrics;
 use retry::DEFAULT_RETRIES;
 pub use retry::{AttemptObserver, Attempts, UpstreamResponse};
 pub(crate) use stream::STREAM_KEEPALIVE;
@@ -48,10 +56,14 @@ pub struct Pool {
     pub protocol: UpstreamProtocol,
     /// The current members.
     pub targets: Arc<Targets>,
+    /// `None` for a DNS pool, or if the fallback is disabled.
+    pub fallback: Option<Fallback>,
     /// The upstream TLS settings.
     pub tls: Option<Box<MemberTls>>,
     /// Charged for the buffered bodies of requests to this pool.
     pub account: Account,
+    /// Counts the ejections of members.
+    pub outliers: Arc<OutlierMetrics>,
 }
 
 /// A failure to get a response from a pool.
@@ -93,7 +105,10 @@ impl Pool {
     pub fn authority(&self) -> Option<HeaderValue> {
         match self.targets.authority() {
             Some(authority) => authority.try_into().ok(),
-            None => self.targets.load().first()?.address.to_string().try_into().ok(),
+            None => {
+                let member = self.targets.load().first().cloned().or_else(|| Some(self.active_fallback()?.0))?;
+                member.address.to_string().try_into().ok()
+            }
         }
     }
 
@@ -113,7 +128,7 @@ impl Pool {
         mut request: Request<Bytes>,
         deadline: Instant,
     ) -> Result<UpstreamResponse, SendError> {
-        if tokio::time::timeout_at(deadline, self.has_members()).await != Ok(true) {
+        if tokio::time::timeout_at(deadline, self.has_destination()).await != Ok(true) {
             return Err(SendError::no_member());
         }
         let headers = request.headers_mut();

@@ -15,7 +15,10 @@ use http::{Request, Response, StatusCode};
 use hyper::body::Body;
 use tokio::time::Instant;
 
+use super::connections::ReuseLimits;
+use super::health::Failure;
 use super::member::{ConnectError, Load};
+use super::outliers::PendingAttempt;
 use super::sender::SendFailure;
 use super::{Lease, Pool, SendError, Strategy, Timeouts};
 use crate::clock;
@@ -64,6 +67,8 @@ pub struct UpstreamResponse {
 pub trait AttemptObserver {
     /// Called before each attempt.
     fn on_attempt(&mut self, _member: SocketAddr) {}
+    /// Called when an attempt has a connection to the cluster IP, whichever member it began with.
+    fn on_fallback(&mut self, _cluster_ip: SocketAddr) {}
     /// Called before each attempt but the first.
     fn on_retry(&self) {}
     /// Called when connecting to a member fails.
@@ -131,7 +136,7 @@ impl Attempts<'_> {
         let until_ms = (self.retry.within_ms > 0).then(|| clock::now_ms() + self.retry.within_ms);
         let (mut tried, mut left, mut fresh) = (Vec::new(), self.retries, false);
         loop {
-            let load = self.pool.choose(self.strategy, &tried).ok_or_else(SendError::no_member)?;
+            let load = self.pool.select(self.strategy, &tried).ok_or_else(SendError::no_member)?;
             let address = load.member().address;
             observer.on_attempt(address);
             let (result, decision) = self.attempt(request, load, fresh, observer).await;
@@ -143,7 +148,11 @@ impl Attempts<'_> {
             if !fresh {
                 tried.push(address);
             }
-            if decision == Decision::RetryOtherMember && !self.retry.same_member {
+            // The cluster IP stands for any number of members.
+            if decision == Decision::RetryOtherMember
+                && !self.retry.same_member
+                && self.pool.active_fallback().is_none()
+            {
                 // Never resend to a member that has received the request, even if all others fail.
                 left = left.min(self.untried_members(&tried));
             }
@@ -186,25 +195,34 @@ impl Attempts<'_> {
     async fn attempt(
         &self,
         request: &mut Request<RequestBody>,
-        load: Load,
+        mut load: Load,
         fresh: bool,
-        observer: &impl AttemptObserver,
+        observer: &mut impl AttemptObserver,
     ) -> (Result<UpstreamResponse, SendError>, Decision) {
-        let (member, key) = (load.member(), self.pool.connection_key(self.head_bytes));
+        let (key, limits) = (self.pool.connection_key(self.head_bytes), self.pool.reuse_limits());
         let deadline = self.timeouts.attempt_deadline(self.deadline);
         let upgrade = request.headers().contains_key(UPGRADE);
-        let idle = if fresh || upgrade { None } else { member.connections().reuse(key).await };
+        let pending = PendingAttempt::begin(self.pool, load.member(), self.progress);
+        let idle = if fresh || upgrade { None } else { load.member().connections().reuse(key, limits).await };
         let (mut sender, reused) = match idle {
             Some(sender) => (sender, true),
             None => {
                 let connect_ms = self.timeouts.connect_within(deadline);
                 // Boxed, because the handshake future is large and rarely needed.
-                match Box::pin(self.pool.connect(member, key, connect_ms, upgrade)).await {
+                match Box::pin(self.pool.connect(&mut load, key, connect_ms, upgrade)).await {
                     Ok(sender) => (sender, false),
-                    Err(error) => return self.connect_failed(error, &load, observer),
+                    Err(error) => {
+                        pending.connect_failed(&error);
+                        return self.connect_failed(error, &load, observer);
+                    }
                 }
             }
         };
+        let member = load.member();
+        if (!reused || limits != ReuseLimits::DEFAULT) && self.pool.is_cluster_ip(member) {
+            observer.on_fallback(member.address);
+        }
+        let pending = pending.connected_to(load.member());
         let idempotent = request.method().is_idempotent();
         let copy = if self.may_resend(request) { try_clone(request) } else { None };
         let replayable = copy.is_some();
@@ -216,6 +234,12 @@ impl Attempts<'_> {
             let sending = pin!(sender.send(copy.unwrap_or_else(|| std::mem::take(request))));
             self.timeouts.wait(sending, self.progress, deadline).await
         };
+        match &sent {
+            Ok(Ok(response)) => pending.responded(response),
+            // A healthy member may close an idle connection as it is reused.
+            Ok(Err(_)) => pending.failed((!reused).then_some(Failure::Reset)),
+            Err(_) => pending.failed(Some(Failure::Timeout)),
+        }
         let (error, decision) = match sent {
             Ok(Ok(mut response)) => {
                 member.record_success();
@@ -265,7 +289,9 @@ impl Attempts<'_> {
             ConnectError::Refused { .. } => Decision::RetryAnyMember.only_if(self.retry.on_error),
             ConnectError::Tls { .. } => Decision::RetryOtherMember.only_if(self.retry.on_error),
         };
-        (Err(error.into()), decision)
+        // kube-proxy refuses connections to a Service without endpoints.
+        let is_empty = self.pool.is_cluster_ip(load.member()) && self.pool.targets.load().is_empty();
+        (Err(if is_empty { SendError::no_member() } else { error.into() }), decision)
     }
 
     /// Attributes a send error to the client's body or to the member.

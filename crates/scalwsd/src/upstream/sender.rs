@@ -13,6 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::clock;
 use crate::protocol::body::{BodyError, ReceivedBody, RequestBody};
 use crate::protocol::http2::{CONNECTION_WINDOW, SEND_BUFFER, STREAM_WINDOW, send_body};
 use crate::protocol::max_header_fields;
@@ -35,6 +36,7 @@ pub(super) struct Sender {
     protocol: Protocol,
     /// The task that drives the connection holds the receiver.
     open: oneshot::Sender<()>,
+    pub(super) opened_ms: u64,
 }
 
 #[derive(Debug)]
@@ -145,5 +147,5 @@ fn drive(protocol: Protocol, connection: impl Future<Output = Result<(), BodyErr
             () = abandoned => {}
         }
     });
-    Sender { protocol, open }
+    Sender { protocol, open, opened_ms: clock::now_ms() }
 }

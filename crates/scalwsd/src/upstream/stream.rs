@@ -6,10 +6,10 @@ use std::time::Duration;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
-use super::member::{ConnectError, Load, Member};
+use super::member::{ConnectError, Load};
 use super::member_stream::MemberStream;
 use super::retry::DEFAULT_RETRIES;
-use super::{AttemptObserver, MemberTls, Pool, SendError, Strategy};
+use super::{AttemptObserver, Pool, SendError, Strategy};
 use crate::protocol::http2::enable_keepalive;
 
 /// The idle time before TCP keepalive probes. They detect a lost peer, and keep the entries of NAT gateways and load
@@ -30,15 +30,20 @@ impl Pool {
     ) -> Result<(Connection, Load), SendError> {
         let mut tried = Vec::new();
         loop {
-            let load = self.choose(Strategy::LeastLoaded, &tried).ok_or_else(SendError::no_member)?;
+            let mut load = self.select(Strategy::LeastConnections, &tried).ok_or_else(SendError::no_member)?;
             let address = load.member().address;
             observer.on_attempt(address);
             let connected = match is_own_listener(address) {
                 true => Err(ConnectError::Refused { address, why: "it is a listener of this proxy".to_owned() }),
-                false => connect(load.member(), self.tls.as_deref().filter(|_| with_tls), connect_ms).await,
+                false => self.connect_stream(&mut load, with_tls, connect_ms).await,
             };
             match connected {
-                Ok(connection) => return Ok((connection, load)),
+                Ok(connection) => {
+                    if self.is_cluster_ip(load.member()) {
+                        observer.on_fallback(load.member().address);
+                    }
+                    return Ok((connection, load));
+                }
                 Err(error) => {
                     observer.on_connect_error();
                     if tried.len() >= usize::from(DEFAULT_RETRIES) {
@@ -50,21 +55,29 @@ impl Pool {
         }
     }
 
-    /// Selects the member for a UDP flow.
+    /// Selects the member for a UDP flow. Without a handshake to race, stale members are not used at all.
     pub(crate) fn datagram_member(&self) -> Option<Load> {
-        self.choose(Strategy::LeastLoaded, &[])
+        match self.active_fallback() {
+            Some((cluster_ip, _)) => Some(cluster_ip.start_request()),
+            None => self.choose(Strategy::LeastConnections, &[]),
+        }
     }
-}
 
-async fn connect(member: &Member, tls: Option<&MemberTls>, connect_ms: u64) -> Result<Connection, ConnectError> {
-    let address = member.address;
-    let stream = member.connect(connect_ms).await?;
-    member.record_success();
-    let stream = enable_keepalive(&stream, STREAM_KEEPALIVE)
-        .and_then(|()| MemberStream::new(stream, true))
-        .map_err(|error| ConnectError::Refused { address, why: error.to_string() })?;
-    Ok(match tls {
-        None => Either::Left(stream),
-        Some(tls) => Either::Right(Box::new(tls.connect(stream, address, connect_ms).await?)),
-    })
+    async fn connect_stream(
+        &self,
+        load: &mut Load,
+        with_tls: bool,
+        connect_ms: u64,
+    ) -> Result<Connection, ConnectError> {
+        let stream = self.connect_tcp(load, connect_ms).await?;
+        let address = load.member().address;
+        load.member().record_success();
+        let stream = enable_keepalive(&stream, STREAM_KEEPALIVE)
+            .and_then(|()| MemberStream::new(stream, true))
+            .map_err(|error| ConnectError::Refused { address, why: error.to_string() })?;
+        Ok(match self.tls.as_deref().filter(|_| with_tls) {
+            None => Either::Left(stream),
+            Some(tls) => Either::Right(Box::new(tls.connect(stream, address, connect_ms).await?)),
+        })
+    }
 }

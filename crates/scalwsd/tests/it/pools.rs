@@ -234,3 +234,24 @@ fn the_first_request_waits_for_the_lookup_and_an_address_needs_none() {
         assert_eq!(early.await.unwrap().status, 200);
     });
 }
+
+#[tokio::test]
+async fn the_cluster_ip_is_verified_like_a_member() {
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    let root = make("root", CA, None, 4000);
+    for (name, is_valid) in [("other.t.svc", false), (NAME, true)] {
+        let mut handshakes =
+            terminator(&fixture, &[&make(name, IsCa::NoCa, Some(&root), 4000)], &root, &backend.address).await;
+        let address = fixture.worker.members.get(&set_name("web").to_string()).unwrap().members[0].clone();
+        fixture.cluster_ip("web", &address);
+        fixture.members("web", &[]);
+        let body = over(trusting(&fixture, &root.pem()));
+        serve(&mut fixture, "a.example", body).await;
+        fixture.expire_members();
+        assert_eq!(get(fixture.http, "a.example", "/").await.status == 200, is_valid, "{name}");
+        if is_valid {
+            assert!(within(handshakes.recv()).await.unwrap().contains(NAME), "SNI");
+        }
+    }
+    assert_eq!(backend.requests(), 1);
+}

@@ -57,6 +57,9 @@ impl Flow {
         let state = match connected {
             Ok(upstream) => {
                 record.on_attempt(upstream.load.member().address);
+                if route.current_pool(&upstream.pool).is_ok_and(|pool| pool.is_cluster_ip(upstream.load.member())) {
+                    record.on_fallback(upstream.load.member().address);
+                }
                 record.set_forwarded();
                 State::Forwarded(upstream)
             }
@@ -71,10 +74,7 @@ impl Flow {
     /// Checks that the route still has the flow's backend, and returns whether that still has the flow's member.
     pub(super) fn check(&self, route: StreamRoute<'_>) -> Result<bool, Refusal> {
         match &self.state {
-            State::Forwarded(Upstream { pool, load, .. }) => {
-                let members = route.current_pool(pool)?.targets.load();
-                Ok(members.binary_search_by_key(&load.member().address, |member| member.address).is_ok())
-            }
+            State::Forwarded(Upstream { pool, load, .. }) => Ok(route.current_pool(pool)?.keeps_flow(load.member())),
             State::Refused(by) => Ok(by.as_ptr() == Arc::as_ptr(route.route)),
         }
     }

@@ -20,7 +20,7 @@ use crate::tls::certificate::{self, Candidates};
 use crate::tls::client_auth::ClientAuth;
 use crate::upstream::dns::Resolver;
 use crate::upstream::member_sets::Members;
-use crate::upstream::{MemberTls, Pool};
+use crate::upstream::{Fallback, MemberTls, OutlierMetrics, Pool};
 
 /// The dependencies needed to build resources.
 #[derive(Debug)]
@@ -35,6 +35,8 @@ pub struct Builder {
     pub keys: Keys,
     /// The budgets for buffering bodies.
     pub buffers: Arc<Buffers>,
+    /// Counts the ejections of members.
+    pub outliers: Arc<OutlierMetrics>,
 }
 
 impl Builder {
@@ -187,10 +189,17 @@ impl Builder {
         let tls = tls.transpose()?;
         let targets = match &body.members {
             MemberSource::Set(name) => self.members.targets(name.to_name().as_str()),
-            MemberSource::Dns { host, port } => self.resolver.targets(host, *port),
+            MemberSource::Dns { host, port } => self.resolver.targets(namespace, host, *port),
+        };
+        let fallback = match &body.members {
+            MemberSource::Set(name) if self.members.freshness.is_tracked() => Some(Fallback {
+                cluster_ip: self.members.targets(name.fallback().to_name().as_str()),
+                freshness: Arc::clone(&self.members.freshness),
+            }),
+            _ => None,
         };
         let account = Account { buffers: Arc::clone(&self.buffers), namespace: namespace.into() };
-        Ok(Pool { protocol: body.protocol, targets, tls, account })
+        Ok(Pool { protocol: body.protocol, targets, fallback, tls, account, outliers: Arc::clone(&self.outliers) })
     }
 }
 

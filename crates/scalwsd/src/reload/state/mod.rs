@@ -298,6 +298,7 @@ impl State {
     pub(crate) fn remove_pool(&mut self, name: &config::Name) {
         if let Some(pool) = self.pools.remove(name) {
             pool.targets.release();
+            pool.fallback.iter().for_each(|fallback| fallback.cluster_ip.release());
         }
     }
 

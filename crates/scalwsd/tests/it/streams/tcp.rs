@@ -12,6 +12,7 @@ use super::{
 };
 use crate::backend::scripted;
 use crate::client::{connect, get, send, until, within};
+use crate::fallback::DeletedPod;
 use crate::fixture::{DRAIN_TIMEOUT, Edit, Fixture, act, fragment, host, policy, pool_name, pool_named};
 use crate::telemetry::Log;
 
@@ -239,4 +240,18 @@ async fn a_stream_is_never_sent_to_a_listener_of_the_proxy() {
         assert_eq!(greeting(&route).await, None);
     }
     assert_eq!(metric(&fixture, r#"streams_total{protocol="tcp",result="forwarded"}"#), 0);
+}
+
+#[tokio::test]
+async fn a_stream_falls_back_to_the_cluster_ip_while_members_are_stale() {
+    let (mut fixture, deleted) = (Fixture::new().await, DeletedPod::new().await);
+    fixture.cluster_ip("a", &greeter(b's').await);
+    let route = serve(&mut fixture, "a").await;
+    for members in [&[deleted.address.as_str()][..], &[]] {
+        fixture.members("a", members);
+        fixture.lose_controller().await;
+        assert_eq!(greeting(&route).await, Some('s'));
+    }
+    assert_eq!(metric(&fixture, "service_fallbacks_total"), 2);
+    assert_eq!(metric(&fixture, "upstream_connect_errors_total"), 0, "the handshake was to be raced");
 }

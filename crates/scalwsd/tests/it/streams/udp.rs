@@ -263,3 +263,19 @@ async fn a_datagram_is_never_sent_to_a_listener_of_the_proxy() {
     assert_eq!(ask(&fixture, &client(&route).await).await, None);
     assert_eq!((metric(&fixture, REFUSED), metric(&fixture, ACTIVE)), (1, 0));
 }
+
+#[tokio::test]
+async fn flows_use_the_cluster_ip_only_while_members_are_stale() {
+    let mut fixture = Fixture::new().await;
+    fixture.cluster_ip("a", &echo("127.0.0.1:0", b's').await);
+    let route = serve(&mut fixture).await;
+    let (old, new) = (client(&route).await, client(&route).await);
+    assert_eq!(ask(&fixture, &old).await, Some('a'));
+    fixture.lose_controller().await;
+    assert_eq!([ask(&fixture, &old).await, ask(&fixture, &new).await], [Some('a'), Some('s')]);
+    fixture.expire_members();
+    assert_eq!([ask(&fixture, &old).await, ask(&fixture, &new).await], [Some('s'); 2]);
+    assert_eq!(metric(&fixture, "service_fallbacks_total"), 2);
+    fixture.confirm_members();
+    assert_eq!([ask(&fixture, &old).await, ask(&fixture, &new).await], [Some('a'); 2]);
+}
