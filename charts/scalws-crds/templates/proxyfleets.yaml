@@ -35,6 +35,9 @@ spec:
     - jsonPath: .status.stuck
       name: STUCK
       type: string
+    - jsonPath: .status.lastConfirmedTime
+      name: CONFIRMED
+      type: date
     - jsonPath: .metadata.creationTimestamp
       name: AGE
       type: date
@@ -326,7 +329,7 @@ spec:
                         type: integer
                       roundRobin:
                         description: >-
-                          Use round robin instead of the less loaded of two random endpoints
+                          Use round robin instead of preferring endpoints with fewer requests
                           (`load-balance`).
                         type: boolean
                       serviceUpstream:
@@ -860,6 +863,12 @@ spec:
                 format: double
                 minimum: 0
                 type: number
+              lastConfirmedTime:
+                description: >-
+                  The time when a leader last confirmed this status. A leader refreshes it every
+                  minute, so an older time means that the other fields may be out of date.
+                format: date-time
+                type: string
               notLive:
                 description: The number of resources that are not live on at least one agent.
                 format: int64
@@ -1163,7 +1172,7 @@ spec:
                         type: integer
                       roundRobin:
                         description: >-
-                          Use round robin instead of the less loaded of two random endpoints
+                          Use round robin instead of preferring endpoints with fewer requests
                           (`load-balance`).
                         type: boolean
                       serviceUpstream:

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use tokio::task::JoinSet;
-use translate::{NamespacedName, ObjectId};
 
 use super::Writer;
 use super::adaptive_rate::AdaptiveRate;
@@ -60,16 +59,12 @@ impl<'a> Driver<'a> {
         loop {
             let mut touched = Vec::new();
             if revision.borrow_and_update().has_changed() {
-                let before = std::mem::take(&mut self.plan.fleets);
-                for (fleet, status) in self.writer.report.read(Report::proxy_fleets) {
-                    let fleet = ObjectId::new("ProxyFleet", NamespacedName::new(&fleet.namespace, &fleet.name));
-                    touched.extend((before.get(&fleet) != Some(&status)).then(|| fleet.clone()));
-                    self.plan.fleets.insert(fleet, status);
-                }
+                touched = self.plan.set_fleets(self.writer.report.read(Report::proxy_fleets), Timestamp::now());
             }
             // Another client may have overwritten the status.
             if self.writer.report.now_us() >= sweep_us {
                 sweep_us = self.writer.report.now_us() + SECOND;
+                self.plan.confirm_fleets(Timestamp::now());
                 touched = self.plan.fleets.keys().cloned().collect();
             }
             touched.into_iter().for_each(|fleet| self.check(&(fleet, Part::Status)));

@@ -7,7 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 use status::{Event, EventType};
 use translate::objects::ProxyFleetStatus;
-use translate::{Object, ObjectId, Served};
+use translate::{FleetName, NamespacedName, Object, ObjectId, Served};
 
 use super::event::{self, EventId};
 use super::gateway_patch::GatewayPatch;
@@ -74,6 +74,36 @@ pub(super) struct Plan {
 }
 
 impl Plan {
+    /// Replaces the desired status of all ProxyFleets, and returns those that changed. They are confirmed at `time`.
+    pub(super) fn set_fleets(
+        &mut self,
+        statuses: Vec<(FleetName, ProxyFleetStatus)>,
+        time: Timestamp,
+    ) -> Vec<ObjectId> {
+        let (mut before, mut changed) = (std::mem::take(&mut self.fleets), Vec::new());
+        for (fleet, mut status) in statuses {
+            let fleet = ObjectId::new("ProxyFleet", NamespacedName::new(&fleet.namespace, &fleet.name));
+            let old = before.remove(&fleet);
+            status.last_confirmed_time = old.as_ref().map(|old| old.last_confirmed_time.clone()).unwrap_or_default();
+            if old.as_ref() != Some(&status) {
+                status.last_confirmed_time = format!("{time:.0}");
+                changed.push(fleet.clone());
+            }
+            self.fleets.insert(fleet, status);
+        }
+        changed
+    }
+
+    /// Refreshes each `lastConfirmedTime` that is due. The stored time is not consulted, because an older CRD prunes it.
+    pub(super) fn confirm_fleets(&mut self, time: Timestamp) {
+        // The clock can also be set back.
+        let is_recent = |last: Timestamp| (time.as_second() - last.as_second()).abs() < status::CONFIRM_INTERVAL_S;
+        for status in self.fleets.values_mut().filter(|status| !status.last_confirmed_time.parse().is_ok_and(is_recent))
+        {
+            status.last_confirmed_time = format!("{time:.0}");
+        }
+    }
+
     /// Returns the next write for a key.
     pub(super) fn action(&mut self, (object, part): &Key, snapshot: &Snapshot<'_>) -> Action<Write> {
         let Some(target) = snapshot.report.status_targets.all.get(object) else {

@@ -15,7 +15,7 @@ use super::*;
 use crate::deletion_guard::SavedCounts;
 use crate::pipeline::{Publisher, Worker, WorkerHandle};
 use crate::report::AgentEvent;
-use crate::source::cluster::{Cluster, WatchSettings};
+use crate::source::cluster::{Cluster, Stored, WatchSettings};
 use crate::telemetry::metrics::Registry;
 
 const PROXY_FLEETS: &str = "proxyfleets.scalws.io";
@@ -218,4 +218,64 @@ async fn live_events_need_all_proxies_and_a_recent_change() {
     fixture.applies("b", Vec::new());
     assert_eq!(next(0, 0), "Live: generation 1 is live on 2 of 2 proxies");
     assert_eq!(next(3_600, 0), "Nothing");
+}
+
+#[tokio::test]
+async fn a_stale_confirmation_is_replaced_by_one_write_that_changes_nothing_else() {
+    const OLD: &str = "2020-01-01T00:00:00Z";
+    let fixture = Fixture::start([]).await;
+    let confirmed = || fixture.object(PROXY_FLEETS)["status"]["lastConfirmedTime"].clone();
+    until("all is written", || confirmed().is_string() && fixture.address() == "192.0.2.1" && fixture.depth() == 0)
+        .await;
+    let others = || {
+        let version = fixture.publisher.fleets.targets()[0].version;
+        (version, fixture.publisher.report.read(Report::revision), fixture.count(Verb::Create, EVENTS))
+    };
+    let (before, writes) = (others(), fixture.count(Verb::Patch, PROXY_FLEETS));
+    let mut config = kube::Config::new(fixture.api.url().parse().unwrap());
+    config.default_retry = false;
+    let (namespace, name) = (fleet().namespace.clone(), fleet().name.clone());
+    let request =
+        http::Request::patch(format!("/apis/scalws.io/v1alpha1/namespaces/{namespace}/proxyfleets/{name}/status"))
+            .header("content-type", "application/merge-patch+json")
+            .body(json!({ "status": { "lastConfirmedTime": OLD } }).to_string().into_bytes());
+    Connections::new(config).unwrap().client().request_text(request.unwrap()).await.unwrap();
+    until("it is confirmed again", || confirmed() != OLD && fixture.depth() == 0).await;
+    fixture.worker.rescan().await.unwrap();
+    assert_eq!((others(), fixture.count(Verb::Patch, PROXY_FLEETS)), (before, writes + 2), "the test's and one more");
+}
+
+#[tokio::test]
+async fn an_unchanged_fleet_is_confirmed_once_a_minute_even_if_the_crd_prunes_the_time() {
+    let fixture = Fixture::start([]).await;
+    fixture.term.set(None);
+    let object = ObjectId::new("ProxyFleet", NamespacedName::new(&fleet().namespace, &fleet().name));
+    // Returns the seconds at which the status is written, if the API server drops the field `pruned`.
+    let writes = |report: &Report, pruned: &str| {
+        let (mut plan, mut written_s) = (plan::Plan::default(), Vec::new());
+        // The clock is set back at the end.
+        for second in (1_000..1_200).chain(0..30) {
+            let time = k8s_openapi::jiff::Timestamp::from_second(second).unwrap();
+            plan.set_fleets(report.proxy_fleets(), time);
+            plan.confirm_fleets(time);
+            let desired = &fixture.publisher.fleets;
+            let snapshot = plan::Snapshot { report, desired, now_us: 0, controller: "", time, awaited_us: 0 };
+            let action = plan.action(&(object.clone(), queue::Part::Status), &snapshot);
+            let queue::Action::Write(plan::Write::Status(old, patch)) = action else { continue };
+            let mut status = patch.clone();
+            status.as_object_mut().unwrap().remove(pruned);
+            let mut new = Stored { status: status.to_string().into(), ..Stored::clone(&old) };
+            if new.status != old.status {
+                new.version = (1_000_000 + written_s.len()).to_string().as_str().into();
+            }
+            plan.patched(&object, &old, &patch, Some(new));
+            written_s.push(second);
+        }
+        written_s
+    };
+    fixture.publisher.report.read(|report| {
+        assert_eq!(writes(report, ""), [1_000, 1_060, 1_120, 1_180, 0]);
+        // Only a write that changes nothing shows that a field is pruned.
+        assert_eq!(writes(report, "lastConfirmedTime"), [1_000, 1_001, 1_060, 1_120, 1_180, 0]);
+    });
 }

@@ -31,6 +31,9 @@ pub use wait::{Lagging, Paused, WaitRequest, WaitResponse};
 /// The status API's loopback port in a controller pod. Access requires permission to port-forward.
 pub const PORT: u16 = 9446;
 
+/// The age in seconds at which the leader refreshes `status.lastConfirmedTime` of a ProxyFleet.
+pub const CONFIRM_INTERVAL_S: i64 = 60;
+
 /// The response to `GET /v1/status`. Under `scalwsctl up`, also the contents of `STATEDIR/status/objects.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]

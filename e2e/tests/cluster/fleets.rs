@@ -168,7 +168,8 @@ fn the_definition_holds(plane: &ControlPlane) -> Result<()> {
     let shown = plane.kubectl(&["get", "scalws", "--namespace", "proxies"])?;
     let mut lines = shown.lines();
     ensure!(
-        words(lines.next()) == ["NAME", "AGENTS", "CURRENT", "GENERATION", "LAG", "NOTLIVE", "STUCK", "AGE"],
+        words(lines.next())
+            == ["NAME", "AGENTS", "CURRENT", "GENERATION", "LAG", "NOTLIVE", "STUCK", "CONFIRMED", "AGE"],
         "{shown}"
     );
     let explained = plane.kubectl(&["explain", "proxyfleet.spec.listeners"])?;
@@ -282,6 +283,9 @@ fn a_proxy_fleet_is_validated_and_reconciled() -> Result<()> {
     })?;
     let columns = plane.kubectl(&["get", "proxyfleets", "edge", "--namespace", "proxies", "--no-headers"])?;
     ensure!(words(columns.lines().next())[..3] == ["edge", "0", "0"], "{columns}");
+    // STUCK is empty, so the last two of eight cells are CONFIRMED and AGE.
+    let cells = words(columns.lines().next());
+    ensure!(cells.len() == 8 && cells[6].ends_with(['s', 'm']), "CONFIRMED is not an age: {columns}");
     plane.apply(SHOP)?;
 
     apply(&plane, &fleet("edge", workload(), None))?;

@@ -16,13 +16,14 @@ const TEMPLATE_DESCRIPTION: &str = "ProxyFleetTemplate gives each Gateway of a G
                                     effect until a GatewayClass or a Gateway references it in its parameters.";
 
 /// The columns of `kubectl get proxyfleets`: name, type, path.
-const COLUMNS: [(&str, &str, &str); 7] = [
+const COLUMNS: [(&str, &str, &str); 8] = [
     ("AGENTS", "integer", ".status.agents"),
     ("CURRENT", "integer", ".status.current"),
     ("GENERATION", "integer", ".status.generation"),
     ("LAG", "number", ".status.lagSeconds"),
     ("NOTLIVE", "integer", ".status.notLive"),
     ("STUCK", "string", ".status.stuck"),
+    ("CONFIRMED", "date", ".status.lastConfirmedTime"),
     ("AGE", "date", ".metadata.creationTimestamp"),
 ];
 
@@ -182,7 +183,8 @@ mod tests {
         let status = &version["schema"]["openAPIV3Schema"]["properties"]["status"]["properties"];
         for (name, kind, path) in COLUMNS {
             if let Some(field) = path.strip_prefix(".status.") {
-                assert_eq!(status[field]["type"], json!(kind), "{name}");
+                let (key, value) = if kind == "date" { ("format", "date-time") } else { ("type", kind) };
+                assert_eq!(status[field][key], json!(value), "{name}");
             }
         }
     }

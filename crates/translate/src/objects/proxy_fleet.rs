@@ -223,6 +223,11 @@ pub struct ProxyFleetStatus {
     /// Up to 20 agents that are not serving the full current configuration, most severe first.
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub stuck_agents: Vec<StuckAgent>,
+    /// The time when a leader last confirmed this status. A leader refreshes it every minute, so an older time means
+    /// that the other fields may be out of date.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    #[schemars(extend("format" = "date-time"))]
+    pub last_confirmed_time: String,
     /// The ProxyFleet generation that this status is based on.
     #[schemars(extend("format" = "int64"))]
     pub observed_generation: i64,

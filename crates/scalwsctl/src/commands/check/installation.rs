@@ -1,7 +1,8 @@
 //! Checks the installation's Kubernetes objects, which requires no running controller.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
+use k8s_openapi::jiff::Timestamp;
 use pki::{bundle_from_pem, validity_of};
 use serde_json::Value;
 
@@ -13,6 +14,8 @@ use crate::output::{count, format_duration};
 
 /// The oldest supported Kubernetes minor version; matches the chart's `kubeVersion`.
 const OLDEST_MINOR: u32 = 31;
+/// Twice the refresh interval, which leaves room for a failover and for clock skew.
+const STALE_AFTER: Duration = Duration::from_secs(2 * status::CONFIRM_INTERVAL_S.unsigned_abs());
 
 pub(super) fn server(version: &Fetched<Value>) -> Finding {
     let check = Check("api-server");
@@ -72,7 +75,7 @@ pub(super) fn evaluate(installed: &Installed, now: SystemTime) -> Vec<Finding> {
     findings.push(deployment(&installed.installation));
     findings.extend(installed.namespaces.iter().flat_map(pods));
     findings.extend(installed.namespaces.iter().map(|namespace| ca_bundle(namespace, now)));
-    findings.extend(fleets(&installed.fleets));
+    findings.extend(fleets(&installed.fleets, now));
     findings
 }
 
@@ -135,6 +138,11 @@ fn unready(pod: &Value) -> (String, String) {
     let logs = format!("logs {name} -c {container}");
     match text(&waiting["reason"]) {
         "" if status["state"]["running"].is_null() => (format!("container {container} has exited"), logs),
+        // The agent's log shows why there is no configuration.
+        "" if container == "scalwsd" => (
+            "scalwsd has no configuration, cannot listen or is not responding".to_owned(),
+            format!("logs {name} --all-containers"),
+        ),
         "" => (format!("container {container} is failing its readiness probe"), logs),
         "CrashLoopBackOff" => (
             format!(
@@ -174,7 +182,13 @@ fn ca_bundle(Namespace { name, ca_bundle, .. }: &Namespace, now: SystemTime) -> 
     }
 }
 
-fn fleets(fleets: &Fetched<Vec<Value>>) -> Vec<Finding> {
+/// Returns the age of a ProxyFleet's status if the leader has failed to refresh it.
+fn stale_for(fleet: &Value, now: SystemTime) -> Option<Duration> {
+    let confirmed: Timestamp = text(&fleet["status"]["lastConfirmedTime"]).parse().ok()?;
+    now.duration_since(confirmed.into()).ok().filter(|age| *age > STALE_AFTER)
+}
+
+fn fleets(fleets: &Fetched<Vec<Value>>, now: SystemTime) -> Vec<Finding> {
     let check = Check("fleets");
     let fleets = match fleets {
         Ok(fleets) if !fleets.is_empty() => fleets,
@@ -190,6 +204,10 @@ fn fleets(fleets: &Fetched<Vec<Value>>) -> Vec<Finding> {
         if conditions(fleet).next().is_none() {
             let fix = "check that there is a leader and that controller.watchNamespaces includes the namespace";
             findings.push(check.warning(format!("ProxyFleet {} has no status", named(fleet)), fix));
+        }
+        if let Some(age) = stale_for(fleet, now).map(format_duration) {
+            let message = format!("the status of ProxyFleet {} is stale: last confirmed {age} ago", named(fleet));
+            findings.push(check.warning(message, "check that there is a leader, and read its log for failed writes"));
         }
         for condition in conditions(fleet).filter(|condition| condition["status"] == "False") {
             let fix = match text(&condition["type"]) {
@@ -235,6 +253,19 @@ mod tests {
         };
         assert_eq!([2026, 2029, 2031].map(|at| outcome(&pem, at)), [Outcome::Ok, Outcome::Warning, Outcome::Failed]);
         assert_eq!(outcome("nonsense", 2026), Outcome::Failed);
+    }
+
+    #[test]
+    fn a_fleet_status_that_is_not_refreshed_is_stale() {
+        let outcome = |confirmed: Option<&str>, now_s| {
+            let status =
+                json!({ "conditions": [{ "type": "Live", "status": "True" }], "lastConfirmedTime": confirmed });
+            fleets(&Ok(vec![json!({ "status": status })]), SystemTime::UNIX_EPOCH + Duration::from_secs(now_s))[0]
+                .outcome
+        };
+        let outcomes = [0, 180, 181].map(|now_s| outcome(Some("1970-01-01T00:01:00Z"), now_s));
+        assert_eq!(outcomes, [Outcome::Ok, Outcome::Ok, Outcome::Warning]);
+        assert_eq!(outcome(None, 181), Outcome::Ok, "an older controller writes no time");
     }
 
     #[test]
