@@ -19,7 +19,7 @@ pub const CHART_SELECTOR: &str = "labelSelector=app.kubernetes.io/name%3Dscalws"
 /// The namespace to search if the user cannot list Deployments cluster-wide.
 const DEFAULT_NAMESPACE: &str = "scalws-system";
 /// How often the Lease is polled while a request is in flight.
-const LEASE_POLL_INTERVAL: Duration = Duration::from_secs(2);
+const LEASE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A client for one cluster.
 pub struct Cluster {
@@ -64,6 +64,11 @@ pub fn list(field: &Value) -> &[Value] {
 /// Returns the object's `namespace/name`.
 pub fn named(object: &Value) -> String {
     format!("{}/{}", text(&object["metadata"]["namespace"]), text(&object["metadata"]["name"]))
+}
+
+/// Returns the pod that holds a Lease, or `""`. The holder identity is `<hostname>_<number>`.
+pub(super) fn holder(lease: &Value) -> &str {
+    text(&lease["spec"]["holderIdentity"]).split('_').next().unwrap_or_default()
 }
 
 fn has_kubeconfig() -> bool {
@@ -229,9 +234,7 @@ impl Cluster {
     pub async fn leader(&self) -> Result<String, ClientError> {
         let Installation { namespace, name, .. } = self.installation().await?;
         let lease = self.lease().await?;
-        // The holder identity is `<hostname>_<number>`.
-        let holder = text(&lease["spec"]["holderIdentity"]).split('_').next().unwrap_or_default();
-        reference::name(holder)
+        reference::name(holder(&lease))
             .map_err(|_| ClientError::Transient(format!("no leader: Lease {namespace}/{name} has no holder")))
     }
 
@@ -243,6 +246,16 @@ impl Cluster {
                 return ClientError::Transient(format!("{pod} is no longer the leader"));
             }
         }
+    }
+
+    /// Connects to the status API of the holder of the Lease, and returns the name of its pod.
+    pub(super) async fn forward_to_leader(&self) -> Result<(Connection, String), ClientError> {
+        let pod = self.leader().await?;
+        let connection = tokio::select! {
+            connection = self.forward(&pod) => connection?,
+            error = self.leader_changed(&pod) => return Err(error),
+        };
+        Ok((connection, pod))
     }
 
     /// Connects to the status API of a controller pod.

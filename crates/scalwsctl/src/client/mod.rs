@@ -3,6 +3,7 @@
 pub mod cluster;
 mod connection;
 mod local;
+mod no_leader;
 mod target;
 
 use std::time::Duration;
@@ -12,6 +13,7 @@ use status::{Overview, WaitRequest, WaitResponse};
 use tokio::time::Instant;
 
 pub use connection::{Connection, Response};
+use no_leader::NoLeader;
 pub use target::Target;
 
 use crate::output::{print_note, sanitize};
@@ -20,6 +22,8 @@ use crate::output::{print_note, sanitize};
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout of a request to a cluster, including a possibly large response body.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// The timeout for finding out why no leader responds.
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A failed request, classified by whether a retry can help.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -58,15 +62,17 @@ pub struct Controller {
     /// The pod last connected to; empty outside a cluster.
     pod: Option<String>,
     is_announced: bool,
+    /// The cause that was announced last.
+    no_leader: Option<NoLeader>,
 }
 
 impl Controller {
     /// Creates a client that connects on the first request.
     pub fn at(target: Target) -> Controller {
-        Controller { target, connection: None, pod: None, is_announced: false }
+        Controller { target, connection: None, pod: None, is_announced: false, no_leader: None }
     }
 
-    /// Creates a client that also prints the target to stderr whenever the leader changes.
+    /// Creates a client that also prints to stderr whenever the leader changes or is missing.
     pub fn announced(target: Target) -> Controller {
         Controller { is_announced: true, ..Controller::at(target) }
     }
@@ -92,15 +98,29 @@ impl Controller {
         let (connection, pod) = match &self.target {
             Target::Up(state) => (local::up(state).await?, String::new()),
             Target::Socket(socket) => (local::socket(socket).await?, String::new()),
-            Target::Cluster(cluster) => {
-                let pod = cluster.leader().await?;
-                (cluster.forward(&pod).await?, pod)
-            }
+            Target::Cluster(cluster) => match cluster.forward_to_leader().await {
+                Ok(connected) => connected,
+                Err(error) => return Err(self.diagnose(error, false).await),
+            },
         };
         if self.pod.replace(pod) != self.pod && self.is_announced {
             print_note(&format!("# {}", self.source()));
         }
         Ok(connection)
+    }
+
+    /// Replaces an error with its cause if there is no leader. `is_follower` means that the replica said it does not lead.
+    async fn diagnose(&mut self, error: ClientError, is_follower: bool) -> ClientError {
+        let (Target::Cluster(cluster), ClientError::Transient(_) | ClientError::NotFound(_)) = (&self.target, &error)
+        else {
+            return error;
+        };
+        let find = NoLeader::find(cluster, self.pod.as_deref().filter(|_| is_follower));
+        let Ok(Some(cause)) = tokio::time::timeout(DIAGNOSIS_TIMEOUT, find).await else { return error };
+        if self.no_leader.replace(cause) != Some(cause) && self.is_announced {
+            print_note(&format!("# {}; waiting for a leader", cause.summary()));
+        }
+        cause.to_error()
     }
 
     /// Sends one request without retrying.
@@ -112,16 +132,21 @@ impl Controller {
         let sent = connection.send(method, path, body);
         let response = match (&self.target, &self.pod) {
             (Target::Cluster(cluster), Some(pod)) => tokio::select! {
-                response = sent => response?,
-                error = cluster.leader_changed(pod) => return Err(error),
+                response = sent => response,
+                error = cluster.leader_changed(pod) => Err(error),
             },
-            _ => sent.await?,
+            _ => sent.await,
         };
-        if response.is_transient() {
-            return Err(response.to_error());
+        match response {
+            Ok(response) if response.is_transient() => {
+                Err(self.diagnose(response.to_error(), response.status == StatusCode::MISDIRECTED_REQUEST).await)
+            }
+            Ok(response) => {
+                self.connection = Some(connection);
+                Ok(response)
+            }
+            Err(error) => Err(self.diagnose(error, false).await),
         }
-        self.connection = Some(connection);
-        Ok(response)
     }
 
     /// Retries transient errors for up to 10 s.
@@ -160,8 +185,13 @@ impl Controller {
             return Ok(overview);
         }
         self.connection = None;
-        let leader = overview.leader.map(|leader| format!("; the leader is {leader}")).unwrap_or_default();
-        Err(ClientError::Transient(format!("this controller replica is not the leader{leader}")))
+        let error = match overview.leader {
+            Some(leader) => {
+                ClientError::Transient(format!("this controller replica is not the leader; the leader is {leader}"))
+            }
+            None => NoLeader::Election.to_error(),
+        };
+        Err(self.diagnose(error, true).await)
     }
 
     /// Sends `POST /v1/wait` with the deadline `end`. Under `up`, waits for all of its agents.

@@ -7,13 +7,14 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
+use e2e::cluster::release::Release;
 use e2e::operator::Operator;
 use e2e::process::stderr;
 use e2e::secrets::Secrets;
 use serde_json::{Value, json};
 use testkit::until;
 
-use super::{Release, TIMEOUT, programs_of};
+use super::{TIMEOUT, programs_of};
 
 const GUIDE: &str = include_str!("../../../../../docs/guides/troubleshooting.md");
 const HOST: &str = "shop.example.com";
@@ -38,7 +39,10 @@ pub(super) fn before_the_charts(admin: &Operator) -> Result<()> {
 }
 
 pub(super) fn without_controllers(admin: &Operator) -> Result<()> {
-    admin.run("check", 1, &["scale deployment scalws-controller", "FAILED   leader", "is not ready"])?;
+    let expected =
+        ["scale deployment scalws-controller", "FAILED   leader", "no controller is running", "is not ready"];
+    admin.run("check", 1, &expected)?;
+    admin.run("wait --timeout 1s", 1, &["no controller is running"])?;
     admin.dump("dump", &[("missing.txt", "status.json"), ("agent.log", "{"), ("agent.previous.log", "{")]).map(drop)
 }
 
@@ -135,7 +139,9 @@ fn one_ingress_is_not_served_on_one_node(release: &Release, on_call: &Operator) 
     let mut text = BufReader::new(wait.stderr.take().context("no pipe")?);
     let mut next_leader = || {
         let mut line = String::new();
-        text.read_line(&mut line)?;
+        while text.read_line(&mut line)? > 0 && line.starts_with("# a leader election is in progress") {
+            line.clear();
+        }
         anyhow::Ok(line.split_once(", leader ").with_context(|| format!("wait printed {line:?}"))?.1.trim().to_owned())
     };
     release.kubectl(&["delete", "pod", &next_leader()?])?;
