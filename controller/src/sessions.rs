@@ -158,6 +158,7 @@ impl SessionHandler for Sessions {
                     uid: agent.uid.clone(),
                     scalwsd_version: facts.scalwsd_version.clone(),
                 });
+                record(AgentEvent::Served(facts.served));
                 record(AgentEvent::Heartbeats { every_ms: self.heartbeat_ms() });
             }
             Event::HeartbeatReply { proxy_down } => record(AgentEvent::HeartbeatReply { proxy_down }),

@@ -64,6 +64,7 @@ fn the_encoding_is_stable() {
         quarantined: vec![Bytes::from_static(b"c")],
         scalwsd_version: "v".to_owned(),
         scalwsd_state: "s".to_owned(),
+        served: Vec::new(),
     });
     let applied = agent_message::Message::Applied(Applied {
         version,

@@ -41,6 +41,8 @@ pub struct Api {
     pub confirm_command: String,
     /// Whether to serve the status page.
     pub page: bool,
+    /// The `holderIdentity` of this process, which followers probe for.
+    pub identity: String,
 }
 
 pub(super) fn router(api: Api, access: Access) -> Router {
@@ -49,6 +51,7 @@ pub(super) fn router(api: Api, access: Access) -> Router {
     Router::new()
         .route("/healthz", get("ok\n"))
         .route("/readyz", get(ready))
+        .route("/identity", get(api.identity.clone()))
         .route("/metrics", get(metrics))
         .route("/v1/status", get(|State(api): State<Api>| blocking(move || json(StatusCode::OK, &api.status))))
         .route("/v1/overview", get(overview))
@@ -70,7 +73,7 @@ pub(super) fn router(api: Api, access: Access) -> Router {
 
 async fn authorize(State(access): State<Access>, request: Request, next: Next) -> Response {
     let (head, body) = request.into_parts();
-    let is_probe = head.method == Method::GET && matches!(head.uri.path(), "/healthz" | "/readyz" | "/metrics");
+    let is_probe = head.method == Method::GET && matches!(head.uri.path(), "/healthz" | "/readyz" | "/metrics" | "/identity");
     match access.denial(&head).filter(|_| !is_probe) {
         Some(why) if access == Access::Probes => failure(StatusCode::NOT_FOUND, why),
         Some(why) => failure(StatusCode::FORBIDDEN, why),
@@ -104,7 +107,7 @@ async fn object(State(api): State<Api>, uri: Uri) -> Response {
     let (object, error) = (ObjectId::new(kind, NamespacedName::new(namespace, name)), api.watch_error());
     let StatusView { report: shared, fleets } = &api.status;
     match shared.read(|report| report.leads().then(|| report.why(&object, error, fleets, shared.now_us()))) {
-        None => not_leading(),
+        None => api.not_leading(),
         Some(None) => failure(
             StatusCode::NOT_FOUND,
             format!(
@@ -122,7 +125,7 @@ async fn host(State(api): State<Api>, uri: Uri) -> Response {
         return failure(StatusCode::BAD_REQUEST, format!("the host name is longer than {MAX_HOST_BYTES} bytes"));
     }
     if !api.status.report.read(Report::leads) {
-        return not_leading();
+        return api.not_leading();
     }
     let stale_reason =
         api.status.report.read(|report| report.paused().map(str::to_owned)).or_else(|| api.watch_error());
@@ -145,7 +148,14 @@ async fn wait(State(api): State<Api>, body: Body) -> Response {
     match wait::wait(&api.status, &api.worker, &request).await {
         Ok(response) => json(if response.live { StatusCode::OK } else { StatusCode::REQUEST_TIMEOUT }, &response),
         Err(WaitError::Paused(message)) => api.paused(&message),
-        Err(WaitError::NotLeading) => not_leading(),
+        Err(WaitError::NotLeading) => api.not_leading(),
+        Err(WaitError::UnknownProxies(fleet)) => failure(
+            StatusCode::BAD_REQUEST,
+            format!(
+                "a strict wait needs the number of proxies, which the controller does not know for fleet {fleet}; \
+                 pass --replicas, or start the controller with --agent-auth pod-token or --expect-agent"
+            ),
+        ),
         Err(WaitError::Stopping) => Stopped.into_response(),
     }
 }
@@ -196,6 +206,14 @@ impl Api {
         self.watches.errors().lines().next().map(str::to_owned)
     }
 
+    fn not_leading(&self) -> Response {
+        let hint = match self.status.report.read(|report| report.leader_address().map(str::to_owned)) {
+            Some(leader) => format!("the leader is {leader}"),
+            None => "a leader election is in progress".to_owned(),
+        };
+        failure(StatusCode::MISDIRECTED_REQUEST, format!("this controller replica is not the leader; {hint}"))
+    }
+
     fn paused(&self, message: &str) -> Response {
         let message = format!("{message}; to approve the deletion: {}", self.confirm_command);
         json(StatusCode::CONFLICT, &WaitResponse { paused: Some(Paused { message }), ..WaitResponse::default() })
@@ -219,10 +237,6 @@ fn internal_error(error: impl std::error::Error) -> Response {
 
 fn failure(code: StatusCode, error: impl Into<String>) -> Response {
     json(code, &Failure { error: error.into() })
-}
-
-fn not_leading() -> Response {
-    failure(StatusCode::MISDIRECTED_REQUEST, "this controller replica is not the leader; query the holder of the Lease")
 }
 
 impl IntoResponse for Stopped {

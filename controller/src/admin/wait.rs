@@ -10,7 +10,7 @@ use status::{Event, EventType, Lagging, ObjectStatus, WaitRequest, WaitResponse}
 use tokio::time::Instant;
 use translate::{FleetName, ObjectId};
 
-use crate::fleets::Target;
+use crate::fleets::{Fleets, Target};
 use crate::pipeline::{Scan, WorkerHandle};
 use crate::report::{Agent, MAX_LISTED, Rejection, Report, StatusView};
 
@@ -26,6 +26,8 @@ pub(super) enum WaitError {
     Paused(String),
     /// The agents are connected to another replica.
     NotLeading,
+    /// A strict wait cannot tell whether all proxies of this fleet are connected.
+    UnknownProxies(FleetName),
     /// The process is shutting down.
     Stopping,
 }
@@ -55,11 +57,19 @@ pub(super) async fn wait(
         }
     };
     let serving = scan_objects(status, request, serving).await?;
+    if request.strict
+        && request.replicas == 0
+        && request.agents.is_empty()
+        && let Some(fleet) = status.report.read(|report| serving.iter().find(|fleet| report.lacks_expected_pods(fleet)))
+    {
+        return Err(WaitError::UnknownProxies(fleet.clone()));
+    }
     loop {
         changed.mark_unchanged();
         let began = Instant::now();
         let response = status.report.read(|report| {
-            report.leads().then(|| check_agents(report, &targets, &serving, request, status.report.now_us()))
+            let now_us = status.report.now_us();
+            report.leads().then(|| check_agents(report, &status.fleets, &targets, &serving, request, now_us))
         });
         let response = response.ok_or(WaitError::NotLeading)?;
         if response.live || began >= deadline {
@@ -98,8 +108,8 @@ fn serving(status: &StatusView, request: &WaitRequest) -> BTreeSet<FleetName> {
         let is_wanted =
             |fleet: &&FleetName| object.kind() != "ProxyFleet" || declared.get(fleet).is_some_and(|it| it.consented);
         report
-            .fleets_of(object)
-            .iter()
+            .fleets_needed_by(object)
+            .into_iter()
             .filter(|_| is_selected(request, object))
             .filter(is_wanted)
             .cloned()
@@ -111,6 +121,7 @@ fn serving(status: &StatusView, request: &WaitRequest) -> BTreeSet<FleetName> {
 /// Lists the agents that have not reached their fleet's target.
 fn check_agents(
     report: &Report,
+    desired: &Fleets,
     targets: &[Target],
     serving: &BTreeSet<FleetName>,
     request: &WaitRequest,
@@ -129,7 +140,7 @@ fn check_agents(
             users.peek().is_none() || users.any(|user| is_selected(request, user))
         };
         for (name, agent) in &fleet.agents {
-            if unseen.remove(name) || request.agents.is_empty() && agent.is_awaited() {
+            if unseen.remove(name) || request.agents.is_empty() && is_awaited(agent, request) {
                 awaited += 1;
                 let reason = agent
                     .unavailable_reason(now_us)
@@ -141,11 +152,13 @@ fn check_agents(
                 response.left_out.push(name.clone());
             }
         }
-        if awaited == before && request.agents.is_empty() && serving.contains(&target.fleet) {
-            response
-                .lagging
-                .push(Lagging { agent: target.fleet.to_string(), why: "the fleet has no proxy".to_owned() });
-        }
+        let why = if report.awaits_pod_list(&target.fleet, desired) {
+            Some("the pods of the fleet have not been listed yet")
+        } else {
+            (awaited == before && serving.contains(&target.fleet)).then_some("the fleet has no proxy")
+        };
+        let why = why.filter(|_| request.agents.is_empty());
+        response.lagging.extend(why.map(|why| Lagging { agent: target.fleet.to_string(), why: why.to_owned() }));
     }
     let missing = request.replicas.saturating_sub(awaited + unseen.len());
     let why = if targets.is_empty() { "its ProxyFleet is missing or rejected" } else { "the agent never connected" };
@@ -155,6 +168,11 @@ fn check_agents(
         response.lagging.push(Lagging { agent: "(unknown)".to_owned(), why });
     }
     WaitResponse { live: response.lagging.is_empty(), ..response }
+}
+
+/// A strict wait skips only agents that have neither a running pod nor a stream, which may be gone for good.
+fn is_awaited(agent: &Agent, request: &WaitRequest) -> bool {
+    agent.is_awaited() || request.strict && (agent.pod.is_some() || agent.has_stream)
 }
 
 /// Adds the objects that waiting cannot make live.

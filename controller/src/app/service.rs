@@ -15,13 +15,13 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::metrics::{self, TaskMetrics};
-use crate::args::{Args, SourceKind};
+use crate::args::{AgentAuth, Args, SourceKind};
 use crate::auth::Membership;
 use crate::ca::server_certificate;
 use crate::deletion_guard::SavedCounts;
 use crate::leader::leadership::Leadership;
 use crate::pipeline::{Publisher, Worker, WorkerHandle};
-use crate::report::ProxyPod;
+use crate::report::{ProxyPod, WorkloadPods};
 use crate::sessions::Sessions;
 use crate::source::Source;
 use crate::source::cluster::{Cluster, WatchStates};
@@ -39,18 +39,23 @@ pub(crate) struct Service {
     socket: UnixListener,
     probes: Option<TcpListener>,
     status: Option<TcpListener>,
+    identity: String,
     args: Args,
 }
 
 impl Service {
     /// Starts the pipeline in `epoch` and binds the admin listeners.
-    pub(crate) async fn start(args: &Args, epoch: u64) -> anyhow::Result<Service> {
+    pub(crate) async fn start(args: &Args, identity: &str, epoch: u64) -> anyhow::Result<Service> {
         let settings = args.settings();
         let mut registry = Registry::default();
         let publisher = Publisher::new([settings.default_fleet.clone()], epoch, &mut registry);
         publisher.report.update(|report| report.provisioning.is_enabled = args.provision_gateways);
         let metrics = metrics::register(&mut registry, &publisher);
         crate::telemetry::timeline::export::start(&args.traces, &publisher.timeline)?;
+        if args.replica.agent_auth == AgentAuth::PodToken {
+            // The pod watch starts after the admin API, which must not take the connected agents for all of them.
+            publisher.report.set_workload_pods(WorkloadPods::new());
+        }
         if !args.expect_agent.is_empty() {
             let serving = |name: &String| (name.clone(), ProxyPod { node: String::new(), ready: true });
             publisher.expect_agents(&settings.default_fleet, args.expect_agent.iter().map(serving).collect());
@@ -85,6 +90,7 @@ impl Service {
             socket,
             probes,
             status,
+            identity: identity.to_owned(),
             args: args.clone(),
         })
     }
@@ -99,8 +105,19 @@ impl Service {
         membership: Option<Membership>,
         shutdown: impl Future<Output = &'static str>,
     ) -> anyhow::Result<()> {
-        let Service { publisher, metrics, registry, worker, worker_end, saved_counts, socket, probes, status, args } =
-            self;
+        let Service {
+            publisher,
+            metrics,
+            registry,
+            worker,
+            worker_end,
+            saved_counts,
+            socket,
+            probes,
+            status,
+            identity,
+            args,
+        } = self;
         let (enroll_tls, push_tls) = server_certificate::slots(&ca.load(), &metrics.server_expiry)?;
         let api = admin::Api {
             status: publisher.status(),
@@ -108,6 +125,7 @@ impl Service {
             registry: Arc::new(registry),
             worker,
             page: args.status_page,
+            identity,
             confirm_command: match args.supervised {
                 true => format!("scalwsctl confirm --state {}", args.state.display()),
                 false => "scalwsctl confirm".to_owned(),

@@ -1,6 +1,5 @@
 //! Derives the pods that each fleet should have, for status and alerts but never for authorization.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,24 +12,14 @@ const MIN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Keeps each fleet's expected pods in the report up to date. Never returns.
 pub(crate) async fn publish(pod_index: Arc<PodIndex>, fleets: Arc<Fleets>, report: Arc<SharedReport>) {
-    let (mut declared, mut published) = (fleets.declared(), BTreeMap::new());
+    let mut declared = fleets.declared();
     loop {
-        let (now, running) = (Arc::clone(&declared.borrow()), pod_index.running_pods());
-        for (fleet, declaration) in &now.fleets {
-            // Creating a ProxyFleet for an arbitrary workload must not be enough to raise an alert.
-            let workload = declaration.workload.as_ref().filter(|_| declaration.consented);
-            let pods = workload.and_then(|workload| running.get(&(fleet.namespace.to_string(), workload.to_string())));
-            let expected_pods = pods.cloned().unwrap_or_default();
-            if published.get(fleet) != Some(&expected_pods) {
-                report.set_expected_pods(fleet, expected_pods.clone());
-                published.insert(fleet.clone(), expected_pods);
-            }
-        }
+        let now = Arc::clone(&declared.borrow_and_update());
+        report.set_workload_pods(pod_index.workload_pods(&now));
         tokio::time::sleep(MIN_INTERVAL).await;
         tokio::select! {
             () = pod_index.changed() => {}
-            // A fleet may have been deleted and recreated.
-            _ = declared.changed() => published.clear(),
+            _ = declared.changed() => {}
         }
     }
 }

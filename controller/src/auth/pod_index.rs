@@ -1,6 +1,6 @@
 //! Tracks which pods of fleets exist.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -8,7 +8,8 @@ use tokio::sync::Notify;
 use translate::FleetName;
 
 use super::running_pod::RunningPod;
-use crate::report::ExpectedPods;
+use crate::fleets::declared::Declared;
+use crate::report::{ExpectedPods, WorkloadPods};
 
 /// How long a pod verified at enrollment counts as existing before the watch reports it. This exceeds the watch timeout
 /// and, with the authorization interval, stays below the 10 s revocation bound (decision 0043).
@@ -42,6 +43,8 @@ pub struct PodIndex {
 #[derive(Debug, Default)]
 struct Known {
     pods: BTreeMap<PodScope, HashMap<String, Option<RunningPod>>>,
+    /// The watches that have completed a list.
+    listed: BTreeSet<PodScope>,
     /// The fleet and enrollment time, by pod UID.
     verified: HashMap<String, (FleetName, Instant)>,
 }
@@ -57,6 +60,7 @@ impl PodIndex {
         let mut known = self.known.lock();
         known.verified.retain(|_, (fleet, at)| !scope.covers(fleet) || *at > requested);
         known.pods.insert(scope.clone(), pods.into_iter().collect());
+        known.listed.insert(scope.clone());
         self.changed.notify_one();
     }
 
@@ -78,7 +82,10 @@ impl PodIndex {
 
     /// Removes the pods of a watch that has stopped.
     pub fn forget(&self, scope: &PodScope) {
-        self.known.lock().pods.remove(scope);
+        let mut known = self.known.lock();
+        known.pods.remove(scope);
+        known.listed.remove(scope);
+        self.changed.notify_one();
     }
 
     /// Records that an enrollment has just verified this pod at the API server.
@@ -98,14 +105,20 @@ impl PodIndex {
             || known.verified.get(uid).is_some_and(|(_, at)| now.saturating_duration_since(*at) < VERIFIED_TTL)
     }
 
-    /// Returns the running pods by namespace and workload, such as `Deployment/edge`.
-    pub(super) fn running_pods(&self) -> HashMap<(String, String), ExpectedPods> {
-        let mut all: HashMap<_, ExpectedPods> = HashMap::new();
+    /// Returns the running pods of each declared fleet, except fleets whose pods have not been listed yet.
+    pub(super) fn workload_pods(&self, declared: &Declared) -> WorkloadPods {
+        let mut running: HashMap<_, ExpectedPods> = HashMap::new();
         let known = self.known.lock();
         for RunningPod { namespace, name, workload, pod } in known.pods.values().flat_map(HashMap::values).flatten() {
-            all.entry((namespace.clone(), workload.to_string())).or_default().insert(name.clone(), pod.clone());
+            running.entry((&**namespace, workload.to_string())).or_default().insert(name.clone(), pod.clone());
         }
-        all
+        let fleets = declared.fleets.iter().filter_map(|(fleet, declaration)| {
+            let workload = declaration.consented_workload();
+            let pods = workload.and_then(|workload| running.get(&(&*fleet.namespace, workload.to_string())));
+            let is_known = workload.is_none() || known.listed.iter().any(|scope| scope.covers(fleet));
+            is_known.then(|| (fleet.clone(), (workload.cloned(), pods.cloned().unwrap_or_default())))
+        });
+        fleets.collect()
     }
 
     /// Waits for a change since the last call. Supports only one waiter.
@@ -146,6 +159,24 @@ mod tests {
         assert!(!pod_index.contains("a", "4", start), "a later list overrides the enrollment");
         pod_index.forget(&a);
         assert!(!pod_index.contains("a", "2", start));
+    }
+
+    #[test]
+    fn the_pods_of_a_fleet_are_unknown_until_they_are_listed() {
+        use crate::fleets::declared::{Workload, WorkloadKind};
+        let (fleet, workload) =
+            (FleetName::new("a", "edge"), Workload { kind: WorkloadKind::DaemonSet, name: "edge".to_owned() });
+        let declared = Declared::new([(fleet.clone(), Some(workload.clone()))], &[fleet.clone()].into());
+        let pod = RunningPod { namespace: "a".to_owned(), name: "p".to_owned(), workload, pod: Default::default() };
+        let (pod_index, scope) = (PodIndex::default(), PodScope::Namespace("a".to_owned()));
+        let count = || pod_index.workload_pods(&declared).get(&fleet).map(|(_, pods)| pods.len());
+        pod_index.listed(&PodScope::Namespace("b".to_owned()), [], Instant::now());
+        pod_index.insert(&scope, "1".to_owned(), Some(pod.clone()));
+        assert_eq!(count(), None);
+        pod_index.listed(&scope, [("1".to_owned(), Some(pod))], Instant::now());
+        assert_eq!(count(), Some(1));
+        pod_index.forget(&scope);
+        assert_eq!(count(), None);
     }
 
     #[test]

@@ -122,7 +122,7 @@ impl Publisher {
                 let objects = report.objects_of(&name, &ids);
                 record(report, &name, publication, objects);
             }
-            report.redrafted(redrafted);
+            report.redrafted(&delta, redrafted);
             for (gateway, draft) in delta.drafts.iter().filter(|(object, _)| object.kind() == "Gateway") {
                 let infrastructure = draft.as_deref().and_then(infrastructure_of);
                 self.fleets.set_infrastructure(gateway.key(), infrastructure.map(Arc::as_ref));

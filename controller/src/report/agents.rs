@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use proxy_api::Digest;
 use proxy_api::admin::{NotLive, codes};
-use push::{Version, limits};
+use push::{Prefix, Version, limits};
 use status::AgentState;
 use translate::FleetName;
 
 use super::Report;
+use super::root_history::ServedEarlier;
 use super::version_times::VersionTimes;
 
 /// A running pod of a fleet's workload.
@@ -80,6 +81,8 @@ pub struct Agent {
     pub lag_us: Option<u64>,
     /// When the first and the most recent generations of this stream and epoch were applied.
     pub(crate) history: VersionTimes<16>,
+    /// What the proxy served before this stream.
+    pub(crate) served_earlier: ServedEarlier,
     /// When `not_live` last changed or the proxy was last down.
     pub(crate) recovered_us: u64,
     /// Since when a configuration ACK has been outstanding, as of the last health check.
@@ -135,6 +138,8 @@ pub enum AgentEvent {
         /// The `scalwsd` release.
         scalwsd_version: String,
     },
+    /// The roots that Hello lists as served, newest first, with their ages in milliseconds.
+    Served(Vec<(Prefix, u64)>),
     /// The agent must acknowledge heartbeats from now on.
     Heartbeats {
         /// The interval in milliseconds.
@@ -234,7 +239,7 @@ impl Report {
 
     /// Records an agent event. Events for unknown fleets are ignored.
     pub fn record(&mut self, name: &FleetName, agent_name: &str, now_us: u64, event: AgentEvent) {
-        let Some(super::FleetReport { agents, applied_counts, generations, has_expected_pods, .. }) =
+        let Some(super::FleetReport { agents, applied_counts, generations, roots, has_expected_pods, .. }) =
             self.fleets.get_mut(name)
         else {
             return;
@@ -267,6 +272,7 @@ impl Report {
                 };
                 recount(applied_counts, previous, agent);
             }
+            AgentEvent::Served(served) => agent.served_earlier = ServedEarlier::new(served, now_us),
             AgentEvent::Heartbeats { every_ms } => agent.heartbeat_us = Some(every_ms * 1_000),
             AgentEvent::HeartbeatReply { proxy_down } => {
                 if std::mem::replace(&mut agent.proxy_down, proxy_down) {
@@ -279,12 +285,14 @@ impl Report {
                 tracing::info!(agent = agent_name, fleet = %name, scalwsd, "agent connected");
                 agent.session = session;
                 (agent.connected, agent.has_stream) = (true, true);
+                self.last_lost = None;
                 recount(applied_counts, previous, agent);
             }
             AgentEvent::Disconnected { session, why, silent } => {
                 // A newer session may have taken over.
                 if agent.session == session {
-                    if agent.connected {
+                    let was_connected = agent.connected;
+                    if was_connected {
                         tracing::info!(agent = agent_name, fleet = %name, why, "agent disconnected");
                     }
                     (agent.connected, agent.has_stream) = (false, false);
@@ -294,7 +302,9 @@ impl Report {
                     } else if agent.pod.is_none() {
                         agents.remove(agent_name);
                     }
-                    self.last_disconnect_timed_out = silent;
+                    if was_connected && !self.has_connected_agents() {
+                        self.last_lost = Some((name.clone(), agent_name.to_owned(), silent));
+                    }
                 }
             }
             AgentEvent::Applied { version, root, not_live } => {
@@ -313,6 +323,7 @@ impl Report {
                 agent.applied = Some(version);
                 recount(applied_counts, previous, agent);
                 agent.root = Some(root);
+                agent.served_earlier.acknowledged(&root, roots);
                 if agent.refused.as_ref().is_some_and(|rejection| rejection.version <= version) {
                     agent.refused = None;
                 }

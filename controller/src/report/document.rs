@@ -44,10 +44,7 @@ impl Report {
         let overview = Overview {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             leading: self.leads(),
-            leader: match &self.role {
-                Some(Role::NotLeader { leader_address, .. }) => leader_address.clone(),
-                _ => None,
-            },
+            leader: self.leader_address().map(str::to_owned),
             paused: self.paused.clone(),
             fleets: self.fleet_statuses(now_us),
             stale_reason: None,
@@ -57,6 +54,14 @@ impl Report {
         };
         let first = warned().take(MAX_LISTED - overview.troubles.len()).cloned().collect();
         (overview, first)
+    }
+
+    /// Returns the leader's address if this replica is a follower and knows it.
+    pub(crate) fn leader_address(&self) -> Option<&str> {
+        match &self.role {
+            Some(Role::NotLeader { leader_address, .. }) => leader_address.as_deref(),
+            _ => None,
+        }
     }
 
     /// Returns every fleet with its agents. A follower lists no agents.

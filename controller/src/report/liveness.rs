@@ -22,6 +22,8 @@ struct Requirements<'a> {
     fleet: &'a FleetReport,
     resources: Vec<&'a ResourceId>,
     generation: u64,
+    /// The number of the first root in the fleet's history that meets the requirements, if known.
+    first_root: Option<u64>,
     sets: Vec<String>,
     member_version: u64,
     /// Why the object cannot be live on any agent.
@@ -63,7 +65,7 @@ impl<'a> Requirements<'a> {
         let sets = pools(resources.iter().copied()).map(|pool| translate::set_name(&pool).to_string());
         let sets: Vec<_> = sets.collect();
         let member_version = sets.iter().filter_map(|set| desired.member_version_of(name, set)).max().unwrap_or(0);
-        Requirements { name, fleet, resources, generation, sets, member_version, disabled: None }
+        Requirements { name, fleet, resources, generation, first_root: None, sets, member_version, disabled: None }
     }
 
     /// Returns a resource, or a listener of one of the hosts, that the agent reports as not live.
@@ -100,14 +102,17 @@ impl<'a> Requirements<'a> {
 
     /// Builds the status entry for an agent; the object is live unless a reason is given.
     fn at(&self, name: &str, agent: &Agent, not_live_reason: Option<String>, now_us: u64) -> AgentLiveness {
-        let since_us = agent.history.reached(self.generation).filter(|_| not_live_reason.is_none());
+        let since_us = agent.history.reached(self.generation).map(|since| since.max(agent.recovered_us));
+        let on_this_stream_ms = since_us.map(|since| now_us.saturating_sub(since) / 1_000);
+        let first_root = self.first_root.filter(|_| agent.recovered_us == 0);
+        let across_streams_ms = first_root.and_then(|first| agent.served_earlier.for_ms(first, now_us));
         AgentLiveness {
             fleet: self.name.to_string(),
             agent: name.to_owned(),
             node: agent.node().to_owned(),
             state: self.fleet.state_of(agent, now_us),
             live: not_live_reason.is_none(),
-            for_ms: since_us.map(|since| now_us.saturating_sub(since.max(agent.recovered_us)) / 1_000),
+            for_ms: on_this_stream_ms.max(across_streams_ms).filter(|_| not_live_reason.is_none()),
             why: not_live_reason.unwrap_or_default(),
         }
     }
@@ -141,6 +146,11 @@ impl Report {
         gateways.flat_map(|gateway| self.fleets_of(&gateway)).collect()
     }
 
+    /// Returns the fleets on whose proxies an object must be live.
+    pub(crate) fn fleets_needed_by(&self, object: &ObjectId) -> BTreeSet<&FleetName> {
+        self.drafts.get(object).map(|draft| self.fleets_affected_by(draft)).unwrap_or_default()
+    }
+
     /// Returns the object's requirements in each of its fleets.
     fn requirements<'a>(&'a self, object: &'a ObjectId, desired: &'a Fleets) -> impl Iterator<Item = Requirements<'a>> {
         let drafts = self.drafts.get(object).into_iter();
@@ -166,7 +176,8 @@ impl Report {
                     .any(|id| fleet.is_quarantined(id))
                     .then_some("the object crashed a proxy and is quarantined; it returns 503")
             };
-            Some(Requirements { disabled, ..requirements })
+            let first_root = Some(if is_indirect { fleet.roots.newest() } else { fleet.roots.first_with(object) });
+            Some(Requirements { disabled, first_root, ..requirements })
         })
     }
 
@@ -256,7 +267,8 @@ impl Report {
         let Some(fleet) = self.fleets.get(name) else { return Vec::new() };
         let member_version = sets.iter().filter_map(|set| desired.member_version_of(name, set)).max().unwrap_or(0);
         let resources = resources.iter().collect();
-        let requirements = Requirements { name, fleet, resources, generation, sets, member_version, disabled: None };
+        let requirements =
+            Requirements { name, fleet, resources, generation, first_root: None, sets, member_version, disabled: None };
         let agents = fleet.agents.iter().map(|(name, agent)| {
             // A lagging agent may have all these resources and still serve a deleted route.
             let is_behind = matches!(fleet.state_of(agent, now_us), AgentState::Lagging | AgentState::Refused);
@@ -314,6 +326,10 @@ impl Report {
             Some(backend_status(&backend, self.backends.get(&backend)?))
         });
         let stale_reason = self.paused.clone().or(watch_error).or_else(|| self.unreadable_dependency(object));
+        let stale_reason = stale_reason.or_else(|| {
+            let fleet = self.fleets_needed_by(object).into_iter().find(|fleet| self.awaits_pod_list(fleet, desired))?;
+            Some(format!("the pods of fleet {fleet} have not been listed yet"))
+        });
         Some(Why {
             object: self.object_status(object, desired, now_us),
             generation: self.active.get(object).copied().unwrap_or(0),

@@ -16,11 +16,13 @@ mod object_log;
 pub(crate) mod provisioning;
 mod proxy_fleets;
 mod rejections;
+mod root_history;
 mod shared;
 pub(crate) mod status_targets;
 mod unclaimed;
 mod version_times;
 mod view;
+mod workload_pods;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -35,6 +37,7 @@ pub use agents::{Agent, AgentEvent, ExpectedPods, ProxyPod, Rejection};
 pub use shared::SharedReport;
 use version_times::VersionTimes;
 pub use view::StatusView;
+pub use workload_pods::WorkloadPods;
 
 /// The result of publishing the CA bundle's ConfigMap, by namespace.
 pub(crate) type CaBundleStatus = BTreeMap<String, Result<(), String>>;
@@ -81,6 +84,7 @@ pub struct FleetReport {
     /// The generation in which each object's draft last changed. Its resources may not show this: it can lose one, or
     /// win a path because another object was deleted.
     redrafted: HashMap<ObjectId, u64>,
+    roots: root_history::RootHistory,
     /// Whether the fleet's pods are known.
     has_expected_pods: bool,
 }
@@ -131,6 +135,8 @@ pub struct Report {
     users: HashMap<(FleetName, ResourceId), SmallSet<ObjectId>>,
     fleets: BTreeMap<FleetName, FleetReport>,
     proxy_fleets: BTreeSet<ObjectId>,
+    /// `None` unless pods are watched.
+    workload_pods: Option<WorkloadPods>,
     /// This replica's role, or `None` without leader election.
     role: Option<Role>,
     /// The time of the last [`Report::check_health`].
@@ -140,8 +146,8 @@ pub struct Report {
     /// The status writer's view of the API server.
     pub(crate) status_targets: status_targets::StatusTargets,
     paused: Option<String>,
-    /// Whether the last stream to close did so because heartbeats timed out.
-    last_disconnect_timed_out: bool,
+    /// The fleet and name of the agent whose disconnect left none connected, and whether it timed out.
+    last_lost: Option<(FleetName, String, bool)>,
     /// Increases with every event that can complete an object's wait for its proxies.
     pub(crate) agent_revision: u64,
     revision: u64,
@@ -196,14 +202,11 @@ impl Report {
         self.fleets.values().any(|fleet| !fleet.applied_counts.is_empty())
     }
 
-    /// Returns whether any existing fleet has an agent, connected or not.
-    pub fn has_agents(&self) -> bool {
-        self.fleets.values().any(|fleet| !fleet.agents.is_empty())
-    }
-
-    /// Returns whether no agent is connected and the last one timed out, which suggests a network partition.
-    pub fn is_partitioned(&self) -> bool {
-        self.last_disconnect_timed_out && !self.has_connected_agents()
+    /// If the last connected agent was lost and is still expected, returns whether it timed out, which suggests a network
+    /// partition. An agent whose fleet or pod is gone is not expected.
+    pub fn last_agent_timed_out(&self) -> Option<bool> {
+        let (fleet, agent, timed_out) = self.last_lost.as_ref()?;
+        self.fleets.get(fleet)?.agents.contains_key(agent).then_some(*timed_out)
     }
 
     /// Returns the number of active objects of each kind.
@@ -289,6 +292,7 @@ impl Report {
             for name in old.iter().flat_map(|old| &old.fleets) {
                 if let Some(fleet) = self.fleets.get_mut(name) {
                     fleet.redrafted.remove(reference);
+                    fleet.roots.forget(reference);
                 }
             }
             if draft.as_deref().is_some_and(object_log::has_warning) {
@@ -318,8 +322,15 @@ impl Report {
         redrafted
     }
 
-    /// Records that the drafts of these objects changed with the latest generation.
-    pub fn redrafted(&mut self, objects: Vec<ObjectId>) {
+    /// Records that the drafts in `delta` are new with the latest generation, and that those of `objects` were replaced.
+    pub fn redrafted(&mut self, delta: &Delta, objects: Vec<ObjectId>) {
+        for (object, draft) in &delta.drafts {
+            for name in draft.iter().flat_map(|draft| &draft.fleets) {
+                if let Some(fleet) = self.fleets.get_mut(name) {
+                    fleet.roots.object_changed(object);
+                }
+            }
+        }
         for object in objects {
             for name in self.drafts.get(&object).into_iter().flat_map(|draft| &draft.fleets) {
                 if let Some(fleet) = self.fleets.get_mut(name) {
@@ -388,6 +399,7 @@ impl Report {
     pub fn add_fleet(&mut self, name: &FleetName, version: push::Version) {
         self.revision += 1;
         self.fleets.insert(name.clone(), FleetReport { version, ..FleetReport::default() });
+        self.restore_workload_pods(name);
     }
 
     /// Removes a fleet. Later events from its agents are ignored.
@@ -395,8 +407,6 @@ impl Report {
         self.revision += 1;
         self.fleets.remove(name);
         self.certificates.remove_fleet(name);
-        // Its agents are disconnected on purpose, which must not look like a network partition.
-        self.last_disconnect_timed_out = false;
     }
 
     /// Returns a fleet for modification and increments the revision.
@@ -423,6 +433,11 @@ impl Report {
         }
         fleet.generations.insert(published.version.generation, now_us);
         fleet.member_versions.insert(published.member_version, now_us);
+        // Generation 0 only announces an epoch before the initial sync.
+        if published.version.generation > 0 {
+            fleet.roots.published(&published.root);
+            objects.iter().for_each(|object| fleet.roots.object_changed(object));
+        }
         fleet.version = published.version;
         fleet.root = published.root.short();
         fleet.member_version = published.member_version;

@@ -11,7 +11,7 @@ use push::server_session::Role;
 use tokio::sync::watch;
 use translate::FleetName;
 
-use super::{AgentEvent, ExpectedPods, Report};
+use super::{AgentEvent, ExpectedPods, Report, WorkloadPods};
 
 const HEALTH_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -62,6 +62,11 @@ impl SharedReport {
     /// Replaces a fleet's expected pods.
     pub fn set_expected_pods(&self, fleet: &FleetName, pods: ExpectedPods) {
         self.update(|report| report.set_expected_pods(fleet, pods, self.now_us()));
+    }
+
+    /// Replaces the expected pods of all fleets. The first call declares that pods are watched.
+    pub fn set_workload_pods(&self, pods: WorkloadPods) {
+        self.update(|report| report.set_workload_pods(pods, self.now_us()));
     }
 
     /// Records an agent event.

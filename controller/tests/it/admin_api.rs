@@ -10,15 +10,16 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use controller::admin::{self, Api};
 use controller::deletion_guard::SavedCounts;
+use controller::fleets::declared::{Workload, WorkloadKind};
 use controller::pipeline::{Publisher, Worker, WorkerHandle};
-use controller::report::{AgentEvent, Rejection};
+use controller::report::{AgentEvent, ProxyPod, Rejection};
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
 use manifests::Directory;
 use proxy_api::Digest;
 use proxy_api::admin::NotLive;
-use push::Version;
+use push::{Prefix, Version};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
@@ -68,6 +69,7 @@ impl Controller {
         std::thread::spawn(move || worker.run());
         let socket = dir.path().join(format!("c{epoch}.sock"));
         let api = Api {
+            identity: "test".to_owned(),
             status: publisher.status(),
             watches: Arc::default(),
             registry: Arc::new(registry),
@@ -664,4 +666,162 @@ async fn idle_connections_do_not_block_probes() {
     // Idle connections time out after 10 s, which must not be what lets the probe in.
     let response = tokio::time::timeout(Duration::from_secs(9), probe).await.unwrap();
     assert_eq!(response.split(' ').nth(1), Some("200"));
+}
+
+const HOUR_MS: u64 = 3_600_000;
+
+impl Controller {
+    /// Rescans the directory and returns the published root.
+    async fn root(&self) -> Digest {
+        self.worker.rescan().await.unwrap();
+        self.publisher.fleets.get(&fleet()).unwrap().with(|fleet| fleet.root())
+    }
+
+    /// Connects a current agent that has served these roots, newest first, for an hour each.
+    fn connect_after_serving(&self, roots: &[Digest]) {
+        self.connect("proxy");
+        let served = roots.iter().zip(1..).map(|(root, hours)| (Prefix::of(root), hours * HOUR_MS));
+        self.record("proxy", AgentEvent::Served(served.collect()));
+        self.apply("proxy", Vec::new());
+    }
+
+    /// Returns the whole hours for which the Ingresses `a` to `d` have been live.
+    fn hours_live(&self) -> [u64; 4] {
+        let Publisher { report, fleets, .. } = &self.publisher;
+        ["a", "b", "c", "d"].map(|name| {
+            let object = translate::ObjectId::new("Ingress", translate::NamespacedName::new("default", name));
+            let why = report.read(|locked| locked.why(&object, None, fleets, report.now_us())).unwrap();
+            why.agents[0].for_ms.unwrap() / HOUR_MS
+        })
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_time_for_which_an_object_is_live_survives_a_change_of_leader_and_is_never_overstated() {
+    let rivals = vec![("c.yaml", ingress("c", "c.example")), ("0.yaml", ingress("0-rival", "c.example"))];
+    let follower = Controller::start(&[two_ingresses(), rivals].concat());
+    let first = follower.root().await;
+    follower.write_manifest("b.yaml", &ingress("b", "new.example"));
+    let b_changed = follower.root().await;
+    follower.write_manifest("0.yaml", &ingress("0-rival", "z.example"));
+    let c_won = follower.root().await;
+    follower.write_manifest("d.yaml", &ingress("d", "d.example"));
+    let d_added = follower.root().await;
+    follower.publisher.raise_epoch(2);
+    let unknown = Digest::of(b"unknown");
+    for (what, roots, hours) in [
+        ("an older agent", vec![], [0, 0, 0, 0]),
+        ("a root that this replica never had", vec![c_won, unknown, first], [1, 1, 1, 0]),
+        ("a rollback", vec![d_added, first, d_added], [3, 1, 1, 1]),
+        ("d was added during the failover", vec![c_won, b_changed, first], [3, 2, 1, 0]),
+    ] {
+        follower.connect_after_serving(&roots);
+        assert_eq!(follower.hours_live(), hours, "{what}");
+    }
+    follower.write_manifest("b.yaml", &ingress("b", "b.example"));
+    let b_restored = follower.root().await;
+    follower.apply("proxy", Vec::new());
+    assert_eq!(follower.hours_live(), [3, 0, 1, 0], "a later change resets only its object");
+
+    let restarted = Controller::start_in(follower.dir, 3);
+    assert_eq!(restarted.root().await, b_restored);
+    restarted.connect_after_serving(&[b_restored, d_added]);
+    assert_eq!(restarted.hours_live(), [1; 4], "a new process knows only the current root");
+    for proxy_down in [true, false] {
+        restarted.record("proxy", AgentEvent::HeartbeatReply { proxy_down });
+    }
+    assert_eq!(restarted.hours_live(), [0; 4], "the proxy was down");
+}
+
+const PROXY_FLEET: &str = "apiVersion: scalws.io/v1alpha1\nkind: ProxyFleet\nmetadata: {name: default, namespace: scalws}\nspec: {workload: {kind: Deployment, name: edge}}\n";
+
+impl Controller {
+    /// Lists the running pods of a Deployment, with their readiness, as those of the fleet.
+    fn list_pods(&self, deployment: &str, pods: &[(&str, bool)]) {
+        let workload = Workload { kind: WorkloadKind::Deployment, name: deployment.to_owned() };
+        let pods = pods.iter().map(|&(name, ready)| (name.to_owned(), ProxyPod { node: String::new(), ready }));
+        self.publisher.report.set_workload_pods([(fleet(), (Some(workload), pods.collect()))].into());
+    }
+
+    /// Returns what a wait is still waiting for at its timeout, or "" if it succeeds.
+    async fn awaited(&self, mut request: Value) -> String {
+        request["timeout_ms"] = 100.into();
+        loop {
+            let (code, response) = self.call("POST", "/v1/wait", request.clone()).await;
+            let response: status::WaitResponse = serde_json::from_value(response).unwrap();
+            assert_eq!(code, if response.live { 200 } else { 408 });
+            // On a busy machine, the timeout can expire before the agents are checked.
+            if response.lagging.iter().all(|one| one.agent != "controller") {
+                return response.lagging.iter().map(|one| format!("{}: {}", one.agent, one.why)).collect();
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_strict_wait_never_succeeds_without_an_ack_from_every_running_proxy() {
+    let controller = Controller::start(&[two_ingresses(), vec![("fleet.yaml", PROXY_FLEET.to_owned())]].concat());
+    controller.worker.rescan().await.unwrap();
+    let strict = async || controller.awaited(json!({ "strict": true })).await;
+    let not_listed = "scalws/default: the pods of the fleet have not been listed yet";
+    controller.publisher.report.set_workload_pods([].into());
+    assert_eq!(strict().await, not_listed);
+    controller.list_pods("edge", &[]);
+    assert_eq!(strict().await, "scalws/default: the fleet has no proxy");
+
+    controller.publisher.report.set_workload_pods([].into());
+    controller.connect("first");
+    controller.apply("first", Vec::new());
+    assert_eq!([strict().await, controller.awaited(json!({})).await], [not_listed; 2], "one agent is not all");
+    let why = controller.call("GET", "/v1/objects/Ingress/default/a", Value::Null).await.1;
+    assert_eq!((&why["live"], why["stale_reason"].is_string()), (&json!(false), true), "{why}");
+    controller.list_pods("previous", &[("first", true)]);
+    assert_eq!(strict().await, not_listed, "the list is of another workload");
+
+    for ready in [true, false] {
+        controller.list_pods("edge", &[("first", true), ("second", ready)]);
+        assert_eq!(strict().await, "second: the agent is not connected");
+    }
+    assert_eq!(controller.awaited(json!({})).await, "", "only a strict wait includes a pod that is not ready");
+    let session = controller.connect("second");
+    assert!(strict().await.starts_with("second: the proxy runs 0.0"));
+    controller.apply("second", Vec::new());
+    assert_eq!(strict().await, "");
+
+    controller.record("second", AgentEvent::Disconnected { session, why: "lost".to_owned(), silent: true });
+    assert_eq!(strict().await, "second: the agent is not connected");
+    controller.list_pods("edge", &[("first", true)]);
+    assert_eq!(strict().await, "", "its pod was deleted");
+    let hello = AgentEvent::Hello { session: 9, uid: "u".to_owned(), scalwsd_version: "1".to_owned() };
+    controller.record("parked", hello);
+    assert_eq!(strict().await, "parked: the agent is not connected");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_strict_wait_needs_the_number_of_proxies_if_pods_are_not_watched() {
+    let controller = served(&two_ingresses()).await;
+    let (code, response) = controller.call("POST", "/v1/wait", json!({ "strict": true, "timeout_ms": 10_000 })).await;
+    assert!(code == 400 && response["error"].as_str().unwrap().contains("--replicas"), "{response}");
+    assert_eq!(controller.awaited(json!({ "strict": true, "replicas": 2 })).await, "");
+    assert!(controller.awaited(json!({ "strict": true, "replicas": 3 })).await.contains("1 of 3 agents"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wait_for_a_policy_needs_a_proxy_of_its_gateway() {
+    let object = |kind: &str, spec: &str| {
+        format!("---\napiVersion: gateway.networking.k8s.io/v1\nkind: {kind}\nmetadata: {{name: web}}\nspec: {spec}\n")
+    };
+    let objects = [
+        object("GatewayClass", &format!("{{controllerName: {}}}", gateway_types::GATEWAY_CONTROLLER)),
+        object("Gateway", "{gatewayClassName: web, listeners: [{name: http, port: 80, protocol: HTTP}]}"),
+        object("HTTPRoute", "{parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 80}]}]}"),
+        object(
+            "BackendTLSPolicy",
+            "{targetRefs: [{group: '', kind: Service, name: web}], \
+             validation: {hostname: web.example, wellKnownCACertificates: System}}",
+        ),
+    ];
+    let controller = Controller::start(&[("web.yaml", SERVICE.to_owned()), ("gateway.yaml", objects.concat())]);
+    let awaited = controller.awaited(json!({ "kinds": ["BackendTLSPolicy"] })).await;
+    assert_eq!(awaited, "scalws/default: the fleet has no proxy");
 }

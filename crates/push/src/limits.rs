@@ -50,6 +50,8 @@ pub const EPOCH_JUMP: u64 = 1 << 20;
 pub const MEMBER_WINDOW: u64 = 256;
 /// Maximum number of leaves in a Hello or a NACK.
 pub const QUARANTINED: usize = 64;
+/// Maximum number of served roots in a Hello. Further ones are ignored.
+pub const SERVED_ROOTS: usize = 32;
 /// Maximum number of entries in a not-live list.
 pub const NOT_LIVE: usize = 10_000;
 /// Maximum length of an error message in bytes. Longer ones are truncated.

@@ -154,7 +154,7 @@ pub struct AgentLiveness {
     pub state: AgentState,
     /// Whether the proxy serves the object's published resources.
     pub live: bool,
-    /// A lower bound on how long it has been live, in milliseconds; at most since the agent connected to this leader.
+    /// A lower bound on how long the proxy has served this version, in milliseconds. Endpoint changes do not reset it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub for_ms: Option<u64>,
     /// A human-readable reason; empty if live.

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use e2e::http_client::get;
@@ -138,6 +138,30 @@ async fn a_deleted_or_rejected_default_fleet_keeps_its_access_control_and_is_not
     up.wait()?;
     operator.run("why ingress/first -n shop", 0, &["is live on 2 of 2"])?;
     assert_eq!(status().await?, 200);
+    up.stop()
+}
+
+#[test]
+fn the_time_for_which_an_object_is_live_survives_a_restart_of_the_controller_but_not_of_the_proxy() -> Result<()> {
+    let (_shop, operator, up) = start()?;
+    let live_for = || {
+        let why: Value = serde_json::from_str(&operator.run("why Ingress/shop/first -o json", 0, &[])?)?;
+        ensure!(why["agents"][0]["agent"] == "proxy-0", "{why}");
+        anyhow::Ok(Duration::from_millis(why["agents"][0]["for_ms"].as_u64().unwrap_or(0)))
+    };
+    until(Duration::from_secs(30), "it has been live for a second", || Ok(live_for()?.as_secs() >= 1))?;
+    let restarted = Instant::now();
+    up.restart("scalws-controller", "")?;
+    up.wait()?;
+    let (since_restart, reported) = (restarted.elapsed(), live_for()?);
+    ensure!(reported > since_restart.max(Duration::from_secs(1)), "live for {reported:?} after {since_restart:?}");
+
+    let restarted = Instant::now();
+    up.restart("scalwsd", "/r0")?;
+    up.restart("scalws-controller", "")?;
+    up.wait()?;
+    let reported = live_for()?;
+    ensure!(reported <= restarted.elapsed(), "live for {reported:?}, which is longer than the proxy has run");
     up.stop()
 }
 

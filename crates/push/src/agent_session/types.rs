@@ -42,6 +42,8 @@ pub struct HelloFacts {
     pub scalwsd_version: String,
     /// `starting`, `ready` or `down`.
     pub scalwsd_state: String,
+    /// The latest roots that `scalwsd` has served without interruption, newest first, with their ages in milliseconds.
+    pub served: Vec<(Prefix, u64)>,
 }
 
 /// An event for the session.

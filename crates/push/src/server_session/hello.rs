@@ -132,6 +132,7 @@ fn facts(hello: Hello) -> Result<HelloFacts, ProtocolError> {
         Some(version) => Some((Version::from(version), wire::digest(&hello.applied_root)?)),
         None => None,
     };
+    let served = hello.served.iter().take(limits::SERVED_ROOTS);
     Ok(HelloFacts {
         boot_id: wire::truncate(hello.boot_id, MAX_FIELD_LEN),
         schema_version: hello.schema_version,
@@ -141,5 +142,6 @@ fn facts(hello: Hello) -> Result<HelloFacts, ProtocolError> {
         quarantined: wire::digests(&hello.quarantined, limits::QUARANTINED)?,
         scalwsd_version: wire::truncate(hello.scalwsd_version, MAX_FIELD_LEN),
         scalwsd_state: wire::truncate(hello.scalwsd_state, MAX_FIELD_LEN),
+        served: served.map_while(|served| Some((wire::prefix(&served.root).ok()?, served.age_ms))).collect(),
     })
 }

@@ -6,7 +6,7 @@ use proto::v1::{AgentMessage, Timings};
 use proxy_api::admin::NotLive;
 use proxy_api::{Digest, Key};
 
-use crate::Version;
+use crate::{Prefix, Version};
 
 /// An agent, as identified by its certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,6 +71,8 @@ pub struct HelloFacts {
     pub scalwsd_version: String,
     /// `starting`, `ready` or `down`.
     pub scalwsd_state: String,
+    /// The latest roots that `scalwsd` has served without interruption, newest first, with their ages in milliseconds.
+    pub served: Vec<(Prefix, u64)>,
 }
 
 /// A notification from a session to the controller.

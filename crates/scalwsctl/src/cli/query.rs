@@ -80,7 +80,8 @@ pub struct WaitArguments {
     /// The namespaces to wait for.
     #[command(flatten)]
     pub namespaces: Namespaces,
-    /// Also fail if an object is refused or partially served, or if no object matches.
+    /// Also wait for running proxies that are not ready, and fail if an object is refused or partially served, or if
+    /// no object matches.
     #[arg(long)]
     pub strict: bool,
     /// Also wait until there are at least N agents.

@@ -42,6 +42,7 @@ async fn final_response(target: &Target, arguments: &WaitArguments) -> Result<Wa
         replicas: arguments.replicas.unwrap_or_default(),
         kinds: arguments.kinds.clone(),
         namespace: arguments.namespaces.namespace.clone(),
+        strict: arguments.strict,
         ..WaitRequest::default()
     };
     loop {

@@ -1,0 +1,44 @@
+//! Tracks whether the controller knows which proxies a fleet has. Until it does, the connected agents may be only some.
+
+use std::collections::BTreeMap;
+
+use translate::FleetName;
+
+use super::{ExpectedPods, Report};
+use crate::fleets::Fleets;
+use crate::fleets::declared::{Declaration, Workload};
+
+/// The workload and running pods of each fleet, except fleets whose pods have not been listed yet.
+pub type WorkloadPods = BTreeMap<FleetName, (Option<Workload>, ExpectedPods)>;
+
+impl Report {
+    /// Replaces the expected pods of all fleets. The first call declares that pods are watched.
+    pub fn set_workload_pods(&mut self, new: WorkloadPods, now_us: u64) {
+        let old = self.workload_pods.take().unwrap_or_default();
+        for (fleet, (_, pods)) in new.iter().filter(|(fleet, entry)| old.get(*fleet) != Some(*entry)) {
+            self.set_expected_pods(fleet, pods.clone(), now_us);
+        }
+        self.workload_pods = Some(new);
+    }
+
+    /// Gives a fleet that was just added the pods that are already listed.
+    pub(super) fn restore_workload_pods(&mut self, fleet: &FleetName) {
+        if let Some((_, pods)) = self.workload_pods.as_ref().and_then(|all| all.get(fleet)) {
+            self.set_expected_pods(fleet, pods.clone(), self.checked_us);
+        }
+    }
+
+    /// Returns whether pods are watched, but those of the fleet's current workload have not been listed yet.
+    pub(crate) fn awaits_pod_list(&self, fleet: &FleetName, desired: &Fleets) -> bool {
+        let Some(all) = &self.workload_pods else { return false };
+        let declared = desired.declared();
+        let declared = declared.borrow();
+        let wanted = declared.get(fleet).and_then(Declaration::consented_workload);
+        wanted.is_some() && wanted != all.get(fleet).and_then(|(workload, _)| workload.as_ref())
+    }
+
+    /// Returns whether the proxies of a fleet become known only by connecting.
+    pub(crate) fn lacks_expected_pods(&self, fleet: &FleetName) -> bool {
+        self.workload_pods.is_none() && self.fleets.get(fleet).is_some_and(|fleet| !fleet.has_expected_pods)
+    }
+}
