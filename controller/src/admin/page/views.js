@@ -70,11 +70,18 @@ function agentRow(agent) {
   return { key: agent.name, healthy, cells: [[agent.name, agent.node && note(`on ${agent.node}`)], state, agent.applied || "–", lag] };
 }
 
+/** Only a pod has a node, and can reach cluster IPs. */
+function fallbackNote(agents) {
+  return agents.some(({ state, node }) => state === "absent" && node)
+    && note("An absent proxy gets no endpoint updates and falls back to cluster IPs, unless that is disabled.");
+}
+
 function fleetSection(fleet) {
   const rows = fleet.agents.map(agentRow);
   return section(`Fleet ${fleet.name}`,
     note(`${rows.filter((row) => row.healthy).length} of ${rows.length} current · generation ${fleet.generation} · epoch ${fleet.epoch}`),
-    proxies(`Proxies of ${fleet.name}`, ["Proxy", "State", "Generation", "Push lag"], rows));
+    proxies(`Proxies of ${fleet.name}`, ["Proxy", "State", "Generation", "Push lag"], rows),
+    fallbackNote(fleet.agents));
 }
 
 function troubleSection({ troubles, troubled }) {
@@ -115,7 +122,7 @@ export function follower(detail) {
 /** Renders `GET /v1/overview`. */
 export function overview(response) {
   if (!response.leading) {
-    return follower(`Only the leader knows what is live. ${response.leader ? `Open the page of ${response.leader}.` : "No leader is known."}`);
+    return follower(`Only the leader knows what is live. ${response.leader ? `Open the page of ${response.leader}.` : "A leader election is in progress."}`);
   }
   const about = note(`${count(response.objects, "object", "objects")} · controller ${response.version}`);
   return { banner: overallBanner(response), sections: [...response.fleets.map(fleetSection), troubleSection(response), about] };
@@ -153,7 +160,7 @@ export function why(response) {
       reason(name, count(attachedRoutes, "route", "routes")),
       ...conditions.filter(isFailing).map((failing) => reason(failing.reason, failing.message)),
     ])),
-    agents.length > 0 && section("Proxies", proxies("Where it is live", ["Proxy", "State", "Fleet", "For at least"], agents.map(row))),
+    agents.length > 0 && section("Proxies", proxies("Where it is live", ["Proxy", "State", "Fleet", "For at least"], agents.map(row)), fallbackNote(agents)),
     list("Backends", backends.map(({ service, endpoints }) => reason(service, count(endpoints.length, "endpoint", "endpoints")))),
     generation > 0 && note(`This status describes metadata.generation ${generation}.`),
   ];

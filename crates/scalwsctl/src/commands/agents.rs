@@ -51,6 +51,15 @@ pub(super) fn state_cell(state: AgentState) -> Cell {
     }
 }
 
+/// Returns a line about the Service fallback if a pod is absent. `agents` yields states and nodes.
+pub(super) fn fallback_note<'a>(mut agents: impl Iterator<Item = (AgentState, &'a String)>) -> &'static str {
+    // Only a pod has a node, and can reach cluster IPs.
+    match agents.any(|(state, node)| state == AgentState::Absent && !node.is_empty()) {
+        true => "An absent proxy gets no endpoint updates and falls back to cluster IPs, unless that is disabled.\n",
+        false => "",
+    }
+}
+
 /// Formats microseconds, or returns an empty string for `None`.
 pub(super) fn micros(time: Option<u64>) -> String {
     time.map(|time| format_duration(Duration::from_micros(time))).unwrap_or_default()
@@ -78,6 +87,7 @@ pub(super) fn render(fleet: &FleetStatus, all: bool, wide: bool, paint: Paint) -
     };
     let titles = ["AGENT", "NODE", "STATE", "APPLIED", "LAG", "BEHIND", "SCALWSD", "WHY"];
     let mut out = head + &columns::render(titles, &agents.iter().map(row).collect::<Vec<_>>(), paint) + &rest;
+    out += fallback_note(fleet.agents.iter().map(|agent| (agent.state, &agent.node)));
     let mut refusals = agents.iter().flat_map(|agent| agent.refused.iter().map(|one| (&agent.name, one))).collect();
     let rest = columns::truncate(&mut refusals, wide, |_| false);
     for (agent, refused) in refusals {
@@ -87,4 +97,20 @@ pub(super) fn render(fleet: &FleetStatus, all: bool, wide: bool, paint: Paint) -
         out.push('\n');
     }
     out + &rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_service_fallback_is_mentioned_only_for_an_absent_pod() {
+        let mentions = |state, node: &str| {
+            let agents = vec![AgentStatus { state, node: node.to_owned(), ..AgentStatus::default() }];
+            render(&FleetStatus { agents, ..FleetStatus::default() }, true, false, Paint::plain())
+                .contains("cluster IPs")
+        };
+        assert!(mentions(AgentState::Absent, "node-1"));
+        assert!(!mentions(AgentState::Absent, "") && !mentions(AgentState::Lagging, "node-1"));
+    }
 }

@@ -6,7 +6,7 @@ use anyhow::Result;
 use http::{Method, StatusCode};
 use status::{AgentLiveness, BackendStatus, EventType, Failure, ObjectStatus, Served, Why};
 
-use super::agents::state_cell;
+use super::agents::{fallback_note, state_cell};
 use crate::cli::{WhyArguments, reference};
 use crate::client::{Controller, Target};
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
@@ -104,7 +104,9 @@ fn agents(why: &Why, wide: bool, paint: Paint) -> String {
         [cell(fleet), cell(&at.agent), cell(&at.node), state_cell(at.state), live, cell(&since), cell(&at.why)]
     };
     let rows: Vec<_> = agents.into_iter().map(row).collect();
-    columns::render(["FLEET", "AGENT", "NODE", "STATE", "LIVE", "FOR", "WHY"], &rows, paint) + &rest
+    columns::render(["FLEET", "AGENT", "NODE", "STATE", "LIVE", "FOR", "WHY"], &rows, paint)
+        + &rest
+        + fallback_note(why.agents.iter().map(|at| (at.state, &at.node)))
 }
 
 #[cfg(test)]
