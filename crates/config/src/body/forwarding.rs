@@ -148,7 +148,7 @@ impl Default for Retry {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum Balancing {
-    /// The less loaded of two random members.
+    /// Each member in turn, unless one of two random others has fewer requests in flight.
     #[default]
     LeastLoaded,
     /// Each member in turn.

@@ -23,7 +23,7 @@ type PerIngress = Difference<fn(&NginxIngress, &IngressIndex<'_>) -> bool>;
 pub(super) const GLOBAL: [Global; 6] = [
     Global {
         name: "balancing",
-        text: "requests go to the less loaded of two endpoints instead of round robin; set defaults.roundRobin to restore it",
+        text: "round robin skips an endpoint that is busier than others; set defaults.roundRobin for strict turns",
         applies: |settings| !settings.defaults.round_robin,
     },
     Global {

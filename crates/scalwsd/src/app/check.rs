@@ -61,6 +61,7 @@ fn builder(keys: Keys) -> Result<Builder, Vec<String>> {
         resolver: Arc::new(Resolver::default()),
         keys,
         buffers: Buffers::none(),
+        outliers: Arc::default(),
     })
 }
 

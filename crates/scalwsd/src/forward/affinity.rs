@@ -78,7 +78,7 @@ impl Affinity {
 
     pub(super) fn session(&self, info: &RequestInfo<'_>, members: &MemberList) -> Session<'_> {
         let token = self.resume(info, members);
-        let begin = || Token { key: rand::random(), began_ms: self.cookie.absolute_timeout.map(|_| unix_ms()) };
+        let begin = || Token { key: new_key(members), began_ms: self.cookie.absolute_timeout.map(|_| unix_ms()) };
         Session { affinity: self, token: token.unwrap_or_else(begin), new: token.is_none(), https: info.https }
     }
 
@@ -121,6 +121,12 @@ impl Session<'_> {
         }
         Some((SET_COOKIE, self.affinity.line(&value, self.https).try_into().ok()?))
     }
+}
+
+/// Returns a random key, if possible of a member that is not ejected or is due for a probe.
+fn new_key(members: &MemberList) -> u64 {
+    let is_served = |key: &u64| members.by_key(*key, |_| true).is_none_or(|member| !member.is_skipped());
+    std::iter::repeat_with(rand::random).take(32).find(is_served).unwrap_or_else(rand::random)
 }
 
 fn unix_ms() -> u64 {

@@ -5,37 +5,278 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::Pool;
-use super::member::{self, Load, Member};
+use super::health::Admission;
+use super::member::{Load, Member};
+use super::member_sets::{Group, MemberList};
 use crate::clock;
+
+/// How many unusable members of a node or zone are skipped before the next wider group is used.
+const LOCAL_SKIPS_MAX: usize = 16;
 
 /// The load balancing strategy for one request.
 #[derive(Clone, Copy, Debug)]
 pub enum Strategy<'a> {
-    /// The less loaded of two random members.
+    /// The next member in turn, unless one of two random others has fewer requests in flight.
     LeastLoaded,
+    /// Like `LeastLoaded`, for TCP streams and UDP flows. They ignore ejections, which only HTTP responses can end.
+    LeastConnections,
     /// The next member according to this counter.
     RoundRobin(&'a AtomicUsize),
-    /// Consistent hashing of this key.
+    /// Consistent hashing of this key. It ignores topology hints, because all proxies must select the same member.
     Key(u64),
 }
 
 impl Pool {
-    /// Selects a member. Members that were tried or are backing off are used only if there is no other.
+    /// Selects a member. Members that were tried, are backing off or are ejected are used only if there is no other.
     pub(super) fn choose(&self, strategy: Strategy<'_>, tried: &[SocketAddr]) -> Option<Load> {
-        let (members, now_ms) = (self.targets.load(), clock::now_ms());
-        let good = |member: &Arc<Member>| !tried.contains(&member.address) && !member.is_backing_off(now_ms);
-        let chosen = match strategy {
-            Strategy::LeastLoaded => None,
-            // A skipped member advances the counter; otherwise its successor would get a double share.
-            Strategy::RoundRobin(counter) => (0..members.len())
-                .filter_map(|_| members.get(counter.fetch_add(1, Ordering::Relaxed) % members.len()))
-                .find(|member| good(member)),
-            Strategy::Key(key) => {
-                members.by_key(key, good).or_else(|| members.by_key(key, |member| !tried.contains(&member.address)))
-            }
+        let selection = Selection { strategy, tried, now_ms: clock::now_ms() };
+        selection.choose(&self.targets.load()).map(Member::start_request)
+    }
+}
+
+struct Selection<'a> {
+    strategy: Strategy<'a>,
+    tried: &'a [SocketAddr],
+    now_ms: u64,
+}
+
+impl Selection<'_> {
+    fn choose<'m>(&self, members: &'m MemberList) -> Option<&'m Arc<Member>> {
+        if members.len() <= 1 {
+            return members.first();
+        }
+        let chosen = match self.strategy {
+            Strategy::Key(key) => self.by_key(members, key),
+            _ => members.groups().enumerate().find_map(|(rank, group)| {
+                let skips = if group.members.len() < members.len() { LOCAL_SKIPS_MAX } else { usize::MAX };
+                self.in_group(group, rank == 0, skips)
+            }),
         };
-        chosen
-            .or_else(|| member::choose(&members, tried, now_ms, |n| rand::random_range(0..n)))
-            .map(Member::start_request)
+        chosen.or_else(|| {
+            // Concurrent requests may have taken the turns of all usable members.
+            let around = from_random_start(members);
+            let usable = around.clone().find(|member| self.is_reachable(member) && !member.is_ejected());
+            usable.or_else(|| around.clone().find(|member| self.is_untried(member))).or_else(|| around.clone().next())
+        })
+    }
+
+    fn is_untried(&self, member: &Member) -> bool {
+        !self.tried.contains(&member.address)
+    }
+
+    fn is_reachable(&self, member: &Member) -> bool {
+        self.is_untried(member) && !member.is_backing_off(self.now_ms)
+    }
+
+    /// The caller must use the member if the result is [`Admission::Probe`].
+    fn admit(&self, member: &Member) -> Admission {
+        match self.strategy {
+            _ if !self.is_reachable(member) => Admission::Ejected,
+            Strategy::LeastConnections => Admission::Healthy,
+            _ if self.tried.is_empty() => member.health().admit(self.now_ms),
+            // A request that has already failed once is not used as a probe.
+            _ if member.is_ejected() => Admission::Ejected,
+            _ => Admission::Healthy,
+        }
+    }
+
+    fn by_key<'m>(&self, members: &'m MemberList, key: u64) -> Option<&'m Arc<Member>> {
+        let keeps_keys = |member: &Member| !member.health().is_confirmed_outlier();
+        let owner = members.by_key(key, |member| self.is_reachable(member));
+        if owner.is_some_and(|owner| self.admit(owner) != Admission::Ejected || keeps_keys(owner)) {
+            return owner;
+        }
+        members
+            .by_key(key, |member| self.is_reachable(member) && keeps_keys(member))
+            .or_else(|| members.by_key(key, |member| self.is_untried(member)))
+    }
+
+    fn in_group<'m>(&self, group: &'m Group, is_preferred: bool, skips: usize) -> Option<&'m Arc<Member>> {
+        let members = &*group.members;
+        let retry_turn;
+        let turn = match self.strategy {
+            // One counter for several groups would skip the same members in every round.
+            Strategy::RoundRobin(counter) if is_preferred => counter,
+            // If retries took turns, the turn of a member that fails would come more often.
+            Strategy::LeastLoaded | Strategy::LeastConnections if !self.tried.is_empty() => {
+                retry_turn = AtomicUsize::new(rand::random_range(0..members.len().max(1)));
+                &retry_turn
+            }
+            _ => &group.turn,
+        };
+        // A skipped member advances the counter; otherwise its successor would get a double share.
+        let (index, member, admission) = (0..members.len().min(skips)).find_map(|_| {
+            let index = turn.fetch_add(1, Ordering::Relaxed) % members.len();
+            let member = members.get(index)?;
+            let admission = self.admit(member);
+            (admission != Admission::Ejected).then_some((index, member, admission))
+        })?;
+        if admission == Admission::Probe || matches!(self.strategy, Strategy::RoundRobin(_)) || member.load() == 0 {
+            return Some(member);
+        }
+        // A member that fails fast always has the lowest load, so it gets only its own turns.
+        let others =
+            two_others(members, index).filter(|other| self.is_reachable(other) && !other.health().is_failing());
+        // The first of equal loads wins.
+        std::iter::once(member).chain(others).min_by_key(|member| member.load())
+    }
+}
+
+fn from_random_start(members: &[Arc<Member>]) -> impl Iterator<Item = &Arc<Member>> + Clone {
+    let (before, after) = members.split_at(rand::random_range(0..=members.len().saturating_sub(1)));
+    after.iter().chain(before)
+}
+
+/// Returns two distinct random members other than the one at `index`, or as many as there are.
+fn two_others(members: &[Arc<Member>], index: usize) -> impl Iterator<Item = &Arc<Member>> {
+    let others = members.len().saturating_sub(1);
+    let first = rand::random_range(0..others.max(1));
+    let second = first + rand::random_range(1..others.max(2));
+    let at = move |offset: usize| members.get((index + 1 + offset % others) % members.len());
+    [first, second].into_iter().take(others).filter_map(at)
+}
+
+#[cfg(test)]
+mod tests {
+    use prometheus_client::metrics::gauge::Gauge;
+
+    use super::super::health::{FailedAttempt, Failure};
+    use super::super::member::EjectedCount;
+    use super::super::member_sets::Targets;
+    use super::*;
+
+    fn address(number: usize) -> SocketAddr {
+        SocketAddr::from(([10, 0, 0, 1], number as u16))
+    }
+
+    fn members(count: usize, hints: &[&[usize]]) -> Arc<MemberList> {
+        let targets = Targets::empty();
+        let hints: Vec<Vec<_>> = hints.iter().map(|hint| hint.iter().copied().map(address).collect()).collect();
+        targets.set_with_hints((0..count).map(address).collect(), &hints);
+        Arc::clone(&targets.load())
+    }
+
+    /// Returns how many of the requests each member gets, if each ends before the next.
+    fn shares(members: &MemberList, strategy: Strategy<'_>, tried: &[usize], requests: usize) -> Vec<usize> {
+        let tried: Vec<_> = tried.iter().copied().map(address).collect();
+        let (selection, mut counts) = (Selection { strategy, tried: &tried, now_ms: 0 }, vec![0; members.len()]);
+        (0..requests).for_each(|_| counts[usize::from(selection.choose(members).unwrap().address.port())] += 1);
+        counts
+    }
+
+    fn time_out(member: &Member) {
+        member.health().record_failure(FailedAttempt {
+            failure: Failure::Timeout,
+            responses: 0,
+            began_ms: 0,
+            ended_ms: 0,
+        });
+    }
+
+    fn eject(member: &Member, first_probe_ms: u64) {
+        time_out(member);
+        assert!(member.health().eject(first_probe_ms, || EjectedCount::new(&Gauge::default())));
+    }
+
+    #[test]
+    fn equally_loaded_members_get_equal_shares() {
+        for count in [1, 2, 3, 2_000] {
+            let members = members(count, &[]);
+            assert_eq!(shares(&members, Strategy::LeastLoaded, &[], 3 * count), vec![3; count]);
+            let _loads: Vec<_> = members.iter().map(Member::start_request).collect();
+            assert_eq!(shares(&members, Strategy::LeastLoaded, &[], 3 * count), vec![3; count]);
+        }
+        assert!(
+            Selection { strategy: Strategy::LeastLoaded, tried: &[], now_ms: 0 }.choose(&members(0, &[])).is_none()
+        );
+    }
+
+    #[test]
+    fn a_member_gets_no_request_while_the_others_have_fewer() {
+        for count in [2, 3, 4, 50] {
+            let members = members(count, &[]);
+            let load = members[1].start_request();
+            assert_eq!(shares(&members, Strategy::LeastLoaded, &[], 20 * count)[1], 0);
+            assert_eq!(shares(&members, Strategy::RoundRobin(&AtomicUsize::new(0)), &[], count)[1], 1);
+            drop(load);
+            assert_eq!(shares(&members, Strategy::LeastLoaded, &[], count)[1], 1);
+        }
+    }
+
+    #[test]
+    fn a_member_that_fails_fast_gets_only_its_own_turns() {
+        let members = members(3, &[]);
+        let _loads = [members[1].start_request(), members[2].start_request()];
+        assert_eq!(shares(&members, Strategy::LeastLoaded, &[], 30), [30, 0, 0]);
+        for _ in 0..3 {
+            members[0].health().record_response(true);
+        }
+        let with_retry = |_: &usize| {
+            let failed = shares(&members, Strategy::LeastLoaded, &[], 1)[0];
+            shares(&members, Strategy::LeastLoaded, &[0], failed);
+            failed == 1
+        };
+        assert_eq!((0..30).filter(with_retry).count(), 10);
+    }
+
+    #[test]
+    fn tried_failing_and_ejected_members_are_the_last_resort() {
+        let members = members(4, &[]);
+        members[0].record_failure();
+        eject(&members[1], u64::MAX);
+        for strategy in [Strategy::LeastLoaded, Strategy::RoundRobin(&AtomicUsize::new(0))] {
+            assert_eq!(shares(&members, strategy, &[], 20), [0, 0, 10, 10]);
+            assert_eq!(shares(&members, strategy, &[2], 20), [0, 0, 0, 20]);
+            assert_eq!(shares(&members, strategy, &[0, 2, 3], 20), [0, 20, 0, 0]);
+            assert_eq!(shares(&members, strategy, &[1, 2, 3], 20), [20, 0, 0, 0]);
+            assert_eq!(shares(&members, strategy, &[0, 1, 2, 3], 20).iter().sum::<usize>(), 20);
+        }
+    }
+
+    #[test]
+    fn one_first_attempt_probes_an_ejected_member() {
+        let members = members(3, &[]);
+        eject(&members[0], 0);
+        let _hanging = members[0].start_request();
+        assert_eq!(shares(&members, Strategy::LeastLoaded, &[1], 30), [0, 0, 30]);
+        assert_eq!(shares(&members, Strategy::LeastLoaded, &[], 31), [1, 15, 15]);
+    }
+
+    #[test]
+    fn streams_ignore_ejections() {
+        let members = members(2, &[]);
+        eject(&members[0], u64::MAX);
+        assert_eq!(shares(&members, Strategy::LeastConnections, &[], 10), [5, 5]);
+    }
+
+    #[test]
+    fn a_key_ignores_load_and_hints_and_moves_only_from_a_confirmed_outlier() {
+        let members = members(3, &[&[1]]);
+        let key = Strategy::Key(super::super::ring::points_of(address(0)).next().unwrap());
+        let _load = members[0].start_request();
+        eject(&members[0], 0);
+        assert_eq!(shares(&members, key, &[], 10), [10, 0, 0]);
+        time_out(&members[0]);
+        assert!(matches!(shares(&members, key, &[], 10)[..], [0, 10, 0] | [0, 0, 10]));
+        let later = Selection { strategy: key, tried: &[], now_ms: 30_000 };
+        assert_eq!([(); 2].map(|()| later.choose(&members).unwrap().address == address(0)), [true, false]);
+        members[0].health().record_response(false);
+        assert_eq!(shares(&members, key, &[], 10), [10, 0, 0]);
+    }
+
+    #[test]
+    fn the_node_then_the_zone_then_all_members_are_used() {
+        for strategy in [Strategy::LeastLoaded, Strategy::RoundRobin(&AtomicUsize::new(0))] {
+            let members = members(5, &[&[0], &[0, 1, 2, 9]]);
+            let _load = members[0].start_request();
+            assert_eq!(shares(&members, strategy, &[], 12), [12, 0, 0, 0, 0]);
+            eject(&members[0], u64::MAX);
+            assert_eq!(shares(&members, strategy, &[], 12), [0, 6, 6, 0, 0]);
+            members[1].record_failure();
+            assert_eq!(shares(&members, strategy, &[2], 12)[..3], [0, 0, 0]);
+            members[2].record_failure();
+            assert_eq!(shares(&members, strategy, &[], 12), [0, 0, 0, 6, 6]);
+        }
+        assert_eq!(shares(&members(2, &[&[], &[9]]), Strategy::LeastLoaded, &[], 12), [6, 6]);
     }
 }

@@ -22,7 +22,7 @@ const ADDRESSES_MAX: usize = 64;
 #[derive(Debug, Default)]
 pub struct Resolver {
     rules: AddressRules,
-    names: Mutex<BTreeMap<(String, u16), Weak<Targets>>>,
+    names: Mutex<BTreeMap<(String, String, u16), Weak<Targets>>>,
 }
 
 /// Restricts the addresses that a name may resolve to, to prevent server-side request forgery.
@@ -100,10 +100,12 @@ impl Resolver {
 
     /// Returns the addresses of `host`, refreshed while they are referenced. They are empty until the first lookup
     /// completes, and always empty without a Tokio runtime (`scalwsd check`).
-    pub fn targets(self: &Arc<Self>, host: &str, port: u16) -> Arc<Targets> {
+    ///
+    /// Namespaces share no members, so the timeouts and requests of one cannot eject those of another.
+    pub fn targets(self: &Arc<Self>, namespace: &str, host: &str, port: u16) -> Arc<Targets> {
         let mut names = self.names.lock();
         names.retain(|_, targets| targets.strong_count() > 0);
-        let key = (host.to_owned(), port);
+        let key = (namespace.to_owned(), host.to_owned(), port);
         if let Some(known) = names.get(&key).and_then(Weak::upgrade) {
             return known;
         }
@@ -198,10 +200,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lookups_are_shared_between_pools() {
+    async fn lookups_are_shared_only_between_the_pools_of_a_namespace() {
         let resolver = Arc::new(Resolver::new(AddressRules { allow_loopback: true, own: Vec::new() }));
-        let targets = resolver.targets("localhost", 4242);
-        assert!(Arc::ptr_eq(&targets, &resolver.targets("localhost", 4242)));
+        let targets = resolver.targets("a", "localhost", 4242);
+        assert!(Arc::ptr_eq(&targets, &resolver.targets("a", "localhost", 4242)));
+        assert!(!Arc::ptr_eq(&targets, &resolver.targets("b", "localhost", 4242)));
         targets.resolved().await;
         assert!(!targets.load().is_empty(), "localhost was not found");
         assert!(targets.load().iter().all(|m| m.address.ip().is_loopback() && m.address.port() == 4242));

@@ -6,9 +6,12 @@ use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
+use prometheus_client::metrics::gauge::Gauge;
 use tokio::net::TcpStream;
 
 use super::connections::Connections;
+use super::health::Health;
 use crate::clock;
 
 /// The initial and maximum time that a member is skipped after a connection failure.
@@ -22,6 +25,7 @@ pub struct Member {
     load: AtomicUsize,
     failures: AtomicU32,
     usable_from_ms: AtomicU64,
+    health: Mutex<Health<EjectedCount>>,
     /// Allocated lazily, because most members are never used.
     connections: OnceLock<Box<Connections>>,
 }
@@ -74,6 +78,23 @@ impl Load {
     }
 }
 
+/// Counts one ejected member in a gauge until dropped.
+#[derive(Debug)]
+pub(super) struct EjectedCount(Gauge);
+
+impl EjectedCount {
+    pub(super) fn new(gauge: &Gauge) -> EjectedCount {
+        gauge.inc();
+        EjectedCount(gauge.clone())
+    }
+}
+
+impl Drop for EjectedCount {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}
+
 impl Member {
     /// Creates a healthy, idle member.
     pub fn new(address: SocketAddr) -> Member {
@@ -82,6 +103,7 @@ impl Member {
             load: AtomicUsize::new(0),
             failures: AtomicU32::new(0),
             usable_from_ms: AtomicU64::new(0),
+            health: Mutex::new(Health::new()),
             connections: OnceLock::new(),
         }
     }
@@ -100,6 +122,20 @@ impl Member {
     /// Returns whether the member is skipped after a recent connection failure.
     pub fn is_backing_off(&self, now_ms: u64) -> bool {
         self.usable_from_ms.load(Ordering::Relaxed) > now_ms
+    }
+
+    /// Returns whether the member is ejected because it has stopped responding to HTTP requests.
+    pub fn is_ejected(&self) -> bool {
+        self.health().is_ejected()
+    }
+
+    /// Returns whether the member is ejected and no probe is due.
+    pub(crate) fn is_skipped(&self) -> bool {
+        self.health().is_skipped(clock::now_ms())
+    }
+
+    pub(super) fn health(&self) -> MutexGuard<'_, Health<EjectedCount>> {
+        self.health.lock()
     }
 
     /// Starts or extends the backoff.
@@ -160,94 +196,5 @@ impl Member {
     fn refused(&self, why: &str) -> ConnectError {
         self.record_failure();
         ConnectError::Refused { address: self.address, why: why.to_owned() }
-    }
-}
-
-/// Selects the less loaded of two random members (power of two choices). Members that were tried or are backing off are
-/// used only if there is no other.
-///
-/// `draw(n)` returns a random number below `n`.
-pub fn choose<'a>(
-    members: &'a [Arc<Member>],
-    tried: &[SocketAddr],
-    now_ms: u64,
-    mut draw: impl FnMut(usize) -> usize,
-) -> Option<&'a Arc<Member>> {
-    let count = members.len();
-    if count <= 1 {
-        return members.first();
-    }
-    let first = draw(count);
-    // Uniform over the members other than the first.
-    let second = (first + 1 + draw(count - 1)) % count;
-    let good = |m: &Arc<Member>| !tried.contains(&m.address) && !m.is_backing_off(now_ms);
-    let (a, b) = (members.get(first)?, members.get(second)?);
-    match (good(a), good(b)) {
-        (true, true) if b.load() < a.load() => Some(b),
-        (true, _) => Some(a),
-        (false, true) => Some(b),
-        (false, false) => {
-            let around = || members.iter().cycle().skip(first).take(count);
-            around().find(|m| good(m)).or_else(|| around().find(|m| !tried.contains(&m.address))).or(Some(a))
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn members(count: u16) -> Vec<Arc<Member>> {
-        (0..count).map(|n| Arc::new(Member::new(SocketAddr::from(([10, 0, 0, 1], 1000 + n))))).collect()
-    }
-
-    /// Returns the selection for every possible pair of random numbers.
-    fn choices(members: &[Arc<Member>], tried: &[SocketAddr]) -> Vec<u16> {
-        let mut chosen = Vec::new();
-        for first in 0..members.len() {
-            for second in 0..members.len() - 1 {
-                let mut draws = [first, second].into_iter();
-                let member = choose(members, tried, clock::now_ms(), |_| draws.next().unwrap()).unwrap();
-                chosen.push(member.address.port() - 1000);
-            }
-        }
-        chosen
-    }
-
-    #[test]
-    fn the_less_loaded_of_two_gets_the_request() {
-        let members = members(3);
-        let _loads = [members[0].start_request(), members[0].start_request(), members[1].start_request()];
-        let chosen = choices(&members, &[]);
-        assert_eq!(chosen.iter().filter(|n| **n == 0).count(), 0);
-        assert_eq!(chosen.iter().filter(|n| **n == 1).count(), 2);
-        assert_eq!(chosen.iter().filter(|n| **n == 2).count(), 4);
-    }
-
-    #[test]
-    fn load_ends_with_its_request() {
-        let members = members(1);
-        let load = members[0].start_request();
-        assert_eq!(members[0].load(), 1);
-        drop(load);
-        assert_eq!(members[0].load(), 0);
-    }
-
-    #[test]
-    fn tried_and_failing_members_are_skipped() {
-        let members = members(4);
-        members[3].record_failure();
-        let tried = [members[0].address, members[1].address];
-        assert!(choices(&members, &tried).iter().all(|n| *n == 2));
-    }
-
-    #[test]
-    fn a_failing_member_is_the_last_resort_until_it_recovers() {
-        let members = members(2);
-        members.iter().for_each(|m| m.record_failure());
-        assert!(choices(&members, &[members[0].address]).iter().all(|n| *n == 1));
-        assert!(choose(&[], &[], 0, |_| 0).is_none());
-        members[0].record_success();
-        assert!(!members[0].is_backing_off(clock::now_ms()));
     }
 }

@@ -1,13 +1,14 @@
-//! Tests member set updates and least-loaded balancing.
+//! Tests member set updates, least-request balancing and topology hints.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use config::{Action, UpstreamProtocol};
 use proxy_api::AdminClient;
 use proxy_api::admin::PatchMembers;
+use scalwsd::upstream::Locality;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::backend::Backend;
+use crate::backend::{Backend, refusing};
 use crate::client::{connect, get, send, until, within};
 use crate::fixture::{Edit, Fixture, act, forward_to, fragment, pool, set_name};
 
@@ -71,7 +72,7 @@ async fn requests_are_spread_over_members() {
         let reply = send(&mut stream, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await;
         *counts.entry(reply.header("x-backend").unwrap().to_owned()).or_default() += 1;
     }
-    // The mean is 100; the probability of fewer than 40 is below 1e-12.
+    // The mean is 100. A member loses its turn if its last response still counts as in flight.
     assert!(counts.len() == 3 && counts.values().all(|n| *n > 40), "{counts:?}");
 }
 
@@ -89,6 +90,38 @@ async fn a_busy_member_gets_less() {
     }
     busy.gate.add_permits(1);
     assert_eq!(waiting.await.unwrap().status, 200);
+}
+
+#[tokio::test]
+async fn hints_for_the_node_or_zone_apply_while_they_name_a_usable_member() {
+    let mut fixture = Fixture::new().await;
+    fixture.worker.members.set_locality(Locality { node: "n1.example".into(), zone: "east".into() });
+    let [a, b, c] =
+        [Backend::start("a").await, Backend::start("b").await, Backend::start("c").await].map(|b| b.address);
+    let (web, dead) = (set_name("web"), refusing());
+    let (node, zone) = (web.for_node("n1.example").service, web.for_zone("east").service);
+    // A subset may arrive before its set.
+    fixture.members(&zone, &[&a, &b]);
+    fixture.serve("web", &[&a, &b, &c], |_| {}).await;
+    let reached = async || {
+        let mut names = BTreeSet::new();
+        for _ in 0..12 {
+            names.insert(get(fixture.http, "web", "/").await.header("x-backend").unwrap().to_owned());
+        }
+        names.into_iter().collect::<String>()
+    };
+    for (set, members, expected) in [
+        (&*web.for_zone("west").service, &[&*c][..], "ab"),
+        (&node, &[&a], "a"),
+        ("web", &[&b, &c, &dead], "b"),
+        (&zone, &[&dead], "bc"),
+        (&zone, &[&c], "c"),
+    ] {
+        fixture.members(set, members);
+        assert_eq!(reached().await, expected, "after {set} became {members:?}");
+    }
+    fixture.worker.members.remove(&web.for_zone("east").to_string());
+    assert_eq!(reached().await, "bc");
 }
 
 #[tokio::test]

@@ -130,7 +130,7 @@ pub struct RouteDefaults {
     pub proxy_request_buffering: bool,
     /// Buffer the response for a slow client (`proxy-buffering`).
     pub proxy_buffering: bool,
-    /// Use round robin instead of the less loaded of two random endpoints (`load-balance`).
+    /// Use round robin instead of preferring endpoints with fewer requests (`load-balance`).
     pub round_robin: bool,
     /// Send to the cluster IP of a Service, not to its endpoints (`service-upstream`).
     pub service_upstream: bool,

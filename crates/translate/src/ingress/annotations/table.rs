@@ -323,7 +323,7 @@ table! {
     }
     "Balancing and affinity" {
         LOAD_BALANCE = "load-balance": IsRoundRobin, Default,
-            meaning: "round robin, or the less loaded of two random endpoints", default: "ewma",
+            meaning: "round robin, or least request, which avoids busy endpoints", default: "ewma",
             difference: "ewma is the default and uses the number of requests in flight; applies only to this Ingress";
         UPSTREAM_HASH_BY = "upstream-hash-by": Key, Off,
             meaning: "the key for consistent hashing",

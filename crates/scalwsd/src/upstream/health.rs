@@ -1,0 +1,255 @@
+//! Decides from the outcomes of its requests when a member is an outlier, and when it gets a probe (decision 0078).
+//!
+//! Clients choose their URLs and when to cancel, so a failure alone proves nothing. It counts only if the member has
+//! sent no response to anyone since the attempt began, and any response clears the record. Times are milliseconds.
+
+/// The first ejection is short, because the member may be healthy. The caller adds a random time up to this.
+pub(super) const FIRST_EJECTION_MS: u64 = 1_000;
+/// The initial and maximum time between probes.
+const PROBE_INTERVAL_MS: (u64, u64) = (30_000, 120_000);
+/// How long a client must wait before its cancellation counts, and how long a member must fail to be an outlier.
+const SILENCE_MS: u64 = 1_000;
+/// Replaces [`SILENCE_MS`] for timeouts, whose length the route has chosen.
+const TIMEOUT_SILENCE_MS: u64 = 100;
+/// The consecutive error responses after which a member is failing.
+const ERRORS_MAX: u8 = 3;
+
+/// Why an attempt got no response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Failure {
+    /// A timeout of the route expired.
+    Timeout,
+    /// The member closed the connection, reset the stream or violated the protocol.
+    Reset,
+    /// The client went away.
+    Cancelled,
+}
+
+impl Failure {
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Failure::Timeout => "timeout",
+            Failure::Reset => "reset",
+            Failure::Cancelled => "cancelled",
+        }
+    }
+}
+
+/// An attempt that got no response.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FailedAttempt {
+    pub(super) failure: Failure,
+    /// [`Health::responses`] when the attempt began.
+    pub(super) responses: u32,
+    /// Since when the attempt was waiting for the member.
+    pub(super) began_ms: u64,
+    pub(super) ended_ms: u64,
+}
+
+/// Whether a member may get a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Admission {
+    Healthy,
+    /// The member is ejected, and this request tests it.
+    Probe,
+    Ejected,
+}
+
+/// The passive health of a member. A `G` is held while the member is ejected.
+#[derive(Debug)]
+pub(super) struct Health<G> {
+    responses: u32,
+    errors: u8,
+    /// Boxed, because most members have none.
+    streak: Option<Box<Streak<G>>>,
+}
+
+/// The failures since the last response.
+#[derive(Debug)]
+struct Streak<G> {
+    first: FailedAttempt,
+    last_failure_ms: u64,
+    ejection: Option<Ejection<G>>,
+}
+
+#[derive(Debug)]
+struct Ejection<G> {
+    next_probe_ms: u64,
+    probes: u32,
+    /// A timeout or reset has followed the first probe.
+    is_confirmed: bool,
+    _guard: G,
+}
+
+impl<G> Health<G> {
+    pub(super) fn new() -> Health<G> {
+        Health { responses: 0, errors: 0, streak: None }
+    }
+
+    /// Returns a number that changes with each response.
+    pub(super) fn responses(&self) -> u32 {
+        self.responses
+    }
+
+    fn ejection(&self) -> Option<&Ejection<G>> {
+        self.streak.as_ref()?.ejection.as_ref()
+    }
+
+    pub(super) fn is_ejected(&self) -> bool {
+        self.ejection().is_some()
+    }
+
+    /// Returns whether the member is ejected and no probe is due.
+    pub(super) fn is_skipped(&self, now_ms: u64) -> bool {
+        self.ejection().is_some_and(|ejection| now_ms < ejection.next_probe_ms)
+    }
+
+    /// Returns whether the member is ejected on evidence that justifies moving its sessions and hash keys.
+    pub(super) fn is_confirmed_outlier(&self) -> bool {
+        self.ejection().is_some_and(|ejection| ejection.is_confirmed)
+    }
+
+    /// Returns whether the last requests failed, in which case a low load is no sign of spare capacity.
+    pub(super) fn is_failing(&self) -> bool {
+        self.errors >= ERRORS_MAX || self.streak.is_some()
+    }
+
+    pub(super) fn has_failed_since(&self, since_ms: u64) -> bool {
+        self.streak.as_ref().is_some_and(|streak| streak.last_failure_ms >= since_ms)
+    }
+
+    /// Records a response head, and returns whether it readmits the member.
+    pub(super) fn record_response(&mut self, is_error: bool) -> bool {
+        self.responses = self.responses.wrapping_add(1);
+        self.errors = if is_error { self.errors.saturating_add(1) } else { 0 };
+        self.streak.take().is_some_and(|streak| streak.ejection.is_some())
+    }
+
+    /// Records a failure. If the member should be compared with the others, returns when its failures began.
+    pub(super) fn record_failure(&mut self, attempt: FailedAttempt) -> Option<u64> {
+        let FailedAttempt { failure, responses, began_ms, ended_ms } = attempt;
+        if responses != self.responses || failure == Failure::Cancelled && ended_ms < began_ms + SILENCE_MS {
+            return None;
+        }
+        let Some(streak) = &mut self.streak else {
+            self.streak = Some(Box::new(Streak { first: attempt, last_failure_ms: ended_ms, ejection: None }));
+            return None;
+        };
+        streak.last_failure_ms = ended_ms;
+        if let Some(ejection) = &mut streak.ejection {
+            ejection.is_confirmed |= ejection.probes > 0 && failure != Failure::Cancelled;
+            return None;
+        }
+        let first = streak.first;
+        let is_outlier = match failure {
+            Failure::Timeout => ended_ms >= first.began_ms + TIMEOUT_SILENCE_MS,
+            // Requests that end together, such as those of one client, are one failure.
+            Failure::Reset | Failure::Cancelled => {
+                began_ms >= first.ended_ms && ended_ms >= first.began_ms + SILENCE_MS
+            }
+        };
+        is_outlier.then(|| {
+            // If the member is not ejected, the next comparison needs new failures.
+            streak.first = attempt;
+            first.began_ms
+        })
+    }
+
+    /// Ejects the member, unless it is ejected or has responded since its last failure. Returns whether it did.
+    pub(super) fn eject(&mut self, first_probe_ms: u64, guard: impl FnOnce() -> G) -> bool {
+        let Some(streak) = self.streak.as_mut().filter(|streak| streak.ejection.is_none()) else { return false };
+        streak.ejection =
+            Some(Ejection { next_probe_ms: first_probe_ms, probes: 0, is_confirmed: false, _guard: guard() });
+        true
+    }
+
+    /// Admits one request per interval to an ejected member. The interval doubles until the member responds, so a probe
+    /// needs no result.
+    pub(super) fn admit(&mut self, now_ms: u64) -> Admission {
+        match self.streak.as_mut().and_then(|streak| streak.ejection.as_mut()) {
+            None => Admission::Healthy,
+            Some(ejection) if now_ms < ejection.next_probe_ms => Admission::Ejected,
+            Some(ejection) => {
+                let (initial, max) = PROBE_INTERVAL_MS;
+                ejection.next_probe_ms = now_ms + max.min(initial << ejection.probes.min(8));
+                ejection.probes = ejection.probes.saturating_add(1);
+                Admission::Probe
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Failure::{Cancelled, Reset, Timeout};
+    use super::*;
+
+    fn fail(health: &mut Health<()>, failure: Failure, began_ms: u64, ended_ms: u64) -> bool {
+        health.record_failure(FailedAttempt { failure, responses: health.responses(), began_ms, ended_ms }).is_some()
+    }
+
+    fn ejected() -> Health<()> {
+        let mut health = Health::new();
+        fail(&mut health, Timeout, 0, 0);
+        assert!(health.eject(1_000, || ()));
+        health
+    }
+
+    #[test]
+    fn an_outlier_fails_twice_and_for_long_enough() {
+        for (failure, first, second, is_outlier) in [
+            (Cancelled, (0, 3_000), (3_000, 6_000), true),
+            (Cancelled, (0, 3_000), (10, 3_010), false),
+            (Cancelled, (0, 999), (1_000, 4_000), false),
+            (Cancelled, (0, 3_000), (3_000, 3_999), false),
+            (Timeout, (0, 60_000), (10, 60_010), true),
+            (Timeout, (0, 50), (50, 100), true),
+            (Timeout, (0, 1), (1, 2), false),
+            (Reset, (0, 1), (999, 1_000), true),
+            (Reset, (0, 1), (998, 999), false),
+        ] {
+            let mut health = Health::new();
+            assert!(!fail(&mut health, failure, first.0, first.1));
+            assert_eq!(fail(&mut health, failure, second.0, second.1), is_outlier, "{failure:?} {first:?} {second:?}");
+        }
+    }
+
+    #[test]
+    fn a_member_that_responds_to_anyone_is_no_outlier() {
+        for failure in [Cancelled, Reset, Timeout] {
+            let (mut between, mut during) = (Health::new(), Health::<()>::new());
+            for began_ms in (0..50_000).step_by(5_000) {
+                let ended_ms = began_ms + 5_000;
+                assert!(!fail(&mut between, failure, began_ms, ended_ms));
+                between.record_response(true);
+                let responses = during.responses();
+                during.record_response(false);
+                assert_eq!(during.record_failure(FailedAttempt { failure, responses, began_ms, ended_ms }), None);
+                assert!(!during.is_failing());
+            }
+            assert!(!between.eject(0, || ()));
+        }
+    }
+
+    #[test]
+    fn probes_are_single_and_become_rarer_until_a_response() {
+        let mut health = ejected();
+        let twice_a_second = (0..400).flat_map(|second| [second; 2]);
+        let probes: Vec<u64> = twice_a_second.filter(|s| health.admit(s * 1_000) == Admission::Probe).collect();
+        assert_eq!(probes, [1, 31, 91, 211, 331]);
+        assert!(health.record_response(true));
+        assert_eq!(health.admit(400_000), Admission::Healthy);
+    }
+
+    #[test]
+    fn only_a_timeout_or_reset_after_a_probe_confirms_an_ejection() {
+        for (failure, confirms) in [(Cancelled, false), (Reset, true), (Timeout, true)] {
+            let mut health = ejected();
+            fail(&mut health, failure, 0, 1_000);
+            assert!(!health.is_confirmed_outlier());
+            health.admit(1_000);
+            fail(&mut health, failure, 1_000, 4_000);
+            assert_eq!(health.is_confirmed_outlier(), confirms, "{failure:?}");
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Records the outcome of each attempt, and ejects a member that fails while others do not.
+
+use std::sync::Arc;
+
+use http::Response;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+
+use super::Pool;
+use super::health::{FIRST_EJECTION_MS, FailedAttempt, Failure};
+use super::member::{ConnectError, EjectedCount, Member};
+use crate::clock;
+use crate::protocol::body::{Progress, Stage};
+
+/// One in this many members may be ejected, rounded up.
+const EJECTED_SHARE: usize = 3;
+/// A comparison visits every member. After one that ejects nothing, the next waits a millisecond per this many members.
+const MEMBERS_PER_MS: usize = 64;
+
+/// The metrics of outlier detection.
+#[derive(Debug, Default)]
+pub struct OutlierMetrics {
+    ejections: Family<[(&'static str, &'static str); 1], Counter>,
+    ejected: Gauge,
+}
+
+impl OutlierMetrics {
+    pub(crate) fn register(registry: &mut Registry) -> Arc<OutlierMetrics> {
+        let metrics = OutlierMetrics::default();
+        for failure in [Failure::Timeout, Failure::Reset, Failure::Cancelled] {
+            metrics.ejections_for(failure);
+        }
+        let help = "Endpoints ejected for not responding, by the reason of the last failure: `timeout`, `reset` or \
+                    `cancelled` (by the client)";
+        registry.register("upstream_ejections", help, metrics.ejections.clone());
+        registry.register("upstream_members_ejected", "Endpoints that are ejected", metrics.ejected.clone());
+        Arc::new(metrics)
+    }
+
+    fn ejections_for(&self, failure: Failure) -> Counter {
+        self.ejections.get_or_create_owned(&[("reason", failure.as_str())])
+    }
+}
+
+/// An attempt that has no response yet. Dropping it records a cancellation.
+pub(super) struct PendingAttempt<'a> {
+    pool: &'a Pool,
+    member: Arc<Member>,
+    progress: Option<&'a Progress>,
+    responses: u32,
+    began_ms: u64,
+    /// What to record when this is dropped.
+    failure: Option<Failure>,
+}
+
+impl<'a> PendingAttempt<'a> {
+    pub(super) fn begin(pool: &'a Pool, member: &Arc<Member>, progress: Option<&'a Progress>) -> PendingAttempt<'a> {
+        let (responses, began_ms) = (member.health().responses(), clock::now_ms());
+        let member = Arc::clone(member);
+        PendingAttempt { pool, member, progress, responses, began_ms, failure: Some(Failure::Cancelled) }
+    }
+
+    /// Continues on the member that accepted the connection, which may be the cluster IP instead of the selected one.
+    pub(super) fn connected_to(mut self, member: &Arc<Member>) -> PendingAttempt<'a> {
+        if Arc::ptr_eq(&self.member, member) {
+            return self;
+        }
+        self.failure = None;
+        PendingAttempt::begin(self.pool, member, self.progress)
+    }
+
+    /// Records a response head.
+    pub(super) fn responded<B>(mut self, response: &Response<B>) {
+        self.failure = None;
+        // A gRPC call that fails immediately has status 200 and no trailers.
+        let is_grpc_error = response.headers().get("grpc-status").is_some_and(|status| status != "0");
+        let is_readmitted = self.member.health().record_response(response.status().as_u16() >= 400 || is_grpc_error);
+        if is_readmitted {
+            let (namespace, member) = (&*self.pool.account.namespace, self.member.address);
+            tracing::info!(namespace, %member, repeats = true, "ejected endpoint responded; readmitting it");
+        }
+    }
+
+    /// Records a failure, or nothing if it says nothing about the member.
+    pub(super) fn failed(mut self, failure: Option<Failure>) {
+        self.failure = failure;
+    }
+
+    /// Records a failed TLS or HTTP/2 handshake. A failed TCP handshake has its own backoff.
+    pub(super) fn connect_failed(self, error: &ConnectError) {
+        let failure = if matches!(error, ConnectError::TimedOut { .. }) { Failure::Timeout } else { Failure::Reset };
+        let is_connected = !self.member.is_backing_off(clock::now_ms());
+        self.failed(is_connected.then_some(failure));
+    }
+}
+
+impl Drop for PendingAttempt<'_> {
+    fn drop(&mut self) {
+        let Some(failure) = self.failure else { return };
+        let began_ms = match self.progress.map(Progress::stage) {
+            None => self.began_ms,
+            Some((Stage::Sending | Stage::Done, since_ms)) => self.began_ms.max(since_ms),
+            // The member may be waiting for the client.
+            Some((Stage::Receiving | Stage::TooLarge | Stage::Broken, _)) => return,
+        };
+        let attempt = FailedAttempt { failure, responses: self.responses, began_ms, ended_ms: clock::now_ms() };
+        self.pool.record_failure(&self.member, attempt);
+    }
+}
+
+impl Pool {
+    fn record_failure(&self, member: &Member, attempt: FailedAttempt) {
+        let Some(since_ms) = member.health().record_failure(attempt) else { return };
+        let mut next_comparison_ms = self.targets.next_comparison_ms.lock();
+        if attempt.ended_ms < *next_comparison_ms {
+            return;
+        }
+        let members = self.targets.load();
+        if !may_eject(&members, member, since_ms) {
+            *next_comparison_ms = attempt.ended_ms + (members.len() / MEMBERS_PER_MS) as u64;
+            return;
+        }
+        // The random part keeps a client from timing its request to be the probe.
+        let first_probe_ms = attempt.ended_ms + FIRST_EJECTION_MS + rand::random_range(0..FIRST_EJECTION_MS);
+        let is_ejected = member.health().eject(first_probe_ms, || EjectedCount::new(&self.outliers.ejected));
+        drop(next_comparison_ms);
+        if is_ejected {
+            self.outliers.ejections_for(attempt.failure).inc();
+            let (namespace, member, reason) = (&*self.account.namespace, member.address, attempt.failure.as_str());
+            tracing::warn!(namespace, %member, reason, repeats = true, "endpoint does not respond; ejecting it");
+        }
+    }
+}
+
+/// Returns whether `member`, which has been failing since `since_ms`, may be ejected. If all members have failed in that
+/// time, the cause is the requests or something that the members share.
+fn may_eject(members: &[Arc<Member>], member: &Member, since_ms: u64) -> bool {
+    let (mut is_listed, mut ejected, mut has_healthy_peer) = (false, 0, false);
+    for other in members {
+        let health = other.health();
+        if std::ptr::eq(&**other, member) {
+            is_listed = true;
+        } else if health.is_ejected() {
+            ejected += 1;
+        } else {
+            has_healthy_peer |= !health.has_failed_since(since_ms);
+        }
+    }
+    is_listed && has_healthy_peer && ejected < members.len().div_ceil(EJECTED_SHARE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn members(count: u16) -> Vec<Arc<Member>> {
+        (0..count).map(|n| Arc::new(Member::new(([10, 0, 0, 1], 1000 + n).into()))).collect()
+    }
+
+    /// Lets a request wait for 3 s from `*now_ms`, and ejects the member if that is allowed.
+    fn cancel(members: &[Arc<Member>], member: &Member, now_ms: &mut u64, gauge: &Gauge) {
+        let began_ms = std::mem::replace(now_ms, *now_ms + 3_000);
+        let attempt = FailedAttempt { failure: Failure::Cancelled, responses: 0, began_ms, ended_ms: *now_ms };
+        let since_ms = member.health().record_failure(attempt);
+        if since_ms.is_some_and(|since_ms| may_eject(members, member, since_ms)) {
+            member.health().eject(u64::MAX, || EjectedCount::new(gauge));
+        }
+    }
+
+    #[test]
+    fn at_most_a_third_and_never_all_members_are_ejected() {
+        for (count, expected) in [(1, 0), (2, 1), (3, 1), (4, 2), (30, 10)] {
+            let (members, mut now_ms, gauge) = (members(count), 0, Gauge::default());
+            for member in members.iter().flat_map(|member| [member; 5]) {
+                cancel(&members, member, &mut now_ms, &gauge);
+            }
+            assert_eq!(gauge.get(), expected, "of {count}");
+            drop(members);
+            assert_eq!(gauge.get(), 0, "removed members are still counted");
+        }
+    }
+
+    #[test]
+    fn requests_that_fail_on_every_member_eject_none() {
+        let (members, mut now_ms, gauge) = (members(3), 0, Gauge::default());
+        for member in members.iter().cycle().take(30) {
+            cancel(&members, member, &mut now_ms, &gauge);
+        }
+        assert_eq!(gauge.get(), 0);
+        // The old failures of the others do not protect a member.
+        (0..3).for_each(|_| cancel(&members, &members[0], &mut now_ms, &gauge));
+        assert_eq!(gauge.get(), 1);
+    }
+}

@@ -1,0 +1,204 @@
+//! Tests that members that do not respond are avoided, ejected, probed and readmitted, and that healthy ones are not.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use config::{Balancing, ForwardAction};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+
+use crate::backend::{Backend, read_head, scripted};
+use crate::client::{connect, get, read_reply, send, until, within};
+use crate::fixture::{Fixture, set_name};
+
+const REQUEST: &str = "GET / HTTP/1.1\r\nHost: web\r\n\r\n";
+/// A little more than a client must wait for its cancellation to count.
+const PATIENCE: Duration = Duration::from_millis(1_050);
+
+/// A backend that reads requests and responds only while it `is_healthy`.
+struct Faulty {
+    address: String,
+    is_healthy: Arc<AtomicBool>,
+    unanswered: Arc<AtomicUsize>,
+}
+
+impl Faulty {
+    /// Leaves the connection of an unanswered request open if it `hangs`.
+    async fn start(hangs: bool) -> Faulty {
+        let (is_healthy, unanswered) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let shared = (Arc::clone(&is_healthy), Arc::clone(&unanswered));
+        let script = move |_, mut stream: TcpStream| {
+            let (is_healthy, unanswered) = shared.clone();
+            async move {
+                read_head(&mut stream).await;
+                if is_healthy.load(Ordering::SeqCst) {
+                    let response =
+                        b"HTTP/1.1 200 OK\r\nX-Backend: faulty\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
+                    return stream.write_all(response).await.unwrap();
+                }
+                unanswered.fetch_add(1, Ordering::SeqCst);
+                if hangs {
+                    read_head(&mut stream).await;
+                }
+            }
+        };
+        Faulty { address: scripted(script).await.0, is_healthy, unanswered }
+    }
+
+    fn unanswered(&self) -> usize {
+        self.unanswered.load(Ordering::SeqCst)
+    }
+
+    /// Sends a request, and returns its connection if it has reached this backend and is waiting.
+    async fn catches(&self, fixture: &Fixture) -> Option<TcpStream> {
+        let (before, mut stream) = (self.unanswered(), connect(fixture.http).await);
+        stream.write_all(REQUEST.as_bytes()).await.unwrap();
+        let is_caught = tokio::select! {
+            reply = read_reply(&mut stream) => {
+                assert_eq!(reply.status, 200);
+                false
+            }
+            () = until(|| self.unanswered() > before) => true,
+        };
+        is_caught.then_some(stream)
+    }
+}
+
+/// Serves `faulty` and two healthy members.
+async fn one_of_three(faulty: &Faulty, change: impl FnOnce(&mut ForwardAction)) -> Fixture {
+    let (mut fixture, a, b) = (Fixture::new().await, Backend::start("a").await, Backend::start("b").await);
+    fixture.serve("web", &[&faulty.address, &a.address, &b.address], change).await;
+    fixture
+}
+
+fn retry_after_a_second(balancing: Balancing) -> impl FnOnce(&mut ForwardAction) {
+    |f| (f.timeouts.idle_ms, f.options.retry.on_timeout, f.options.balancing) = (Some(1_000), true, balancing)
+}
+
+fn has_metric(fixture: &Fixture, line: &str) -> bool {
+    fixture.worker.proxy.metrics().text().contains(&format!("\nscalwsd_upstream_{line}\n"))
+}
+
+fn ejections(fixture: &Fixture) -> u64 {
+    let text = fixture.worker.proxy.metrics().text();
+    let lines = text.lines().filter(|line| line.starts_with("scalwsd_upstream_ejections_total"));
+    lines.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
+}
+
+/// Closes the connections as a client with a timeout does, and waits until the proxy has noticed.
+async fn give_up<T>(fixture: &Fixture, connections: T) {
+    // sleep: the client's timeout.
+    tokio::time::sleep(PATIENCE).await;
+    drop(connections);
+    let targets = fixture.worker.members.targets(&set_name("web").to_string());
+    until(|| targets.load().iter().all(|member| member.load() == 0)).await;
+}
+
+/// Sends requests that all succeed until `condition` holds.
+async fn send_until(fixture: &Fixture, condition: impl Fn() -> bool) {
+    testkit::until_async(Duration::from_secs(20), std::any::type_name_of_val(&condition), async || {
+        assert_eq!(get(fixture.http, "web", "/").await.status, 200);
+        condition()
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn one_of_60_requests_waits_for_a_hung_member_if_no_client_gives_up() {
+    let hung = Faulty::start(true).await;
+    let (fixture, mut waiting) = (one_of_three(&hung, |_| {}).await, Vec::new());
+    for _ in 0..60 {
+        waiting.extend(hung.catches(&fixture).await);
+    }
+    assert_eq!(waiting.len(), 1);
+}
+
+#[tokio::test]
+async fn three_requests_of_a_sequential_client_wait_for_a_hung_member() {
+    let hung = Faulty::start(true).await;
+    let fixture = one_of_three(&hung, |_| {}).await;
+    for expected_ejections in [0, 1, 1] {
+        let waiting = within(async {
+            loop {
+                if let Some(waiting) = hung.catches(&fixture).await {
+                    break waiting;
+                }
+            }
+        });
+        give_up(&fixture, waiting.await).await;
+        assert_eq!(ejections(&fixture), expected_ejections);
+    }
+    for _ in 0..60 {
+        assert!(hung.catches(&fixture).await.is_none(), "a second probe followed the first");
+    }
+    assert!(
+        has_metric(&fixture, "ejections_total{reason=\"cancelled\"} 1") && has_metric(&fixture, "members_ejected 1")
+    );
+}
+
+#[tokio::test]
+async fn a_member_that_times_out_or_resets_is_ejected_and_readmitted_by_a_probe() {
+    let scenario = async |hangs, reason: &str, balancing| {
+        let faulty = Faulty::start(hangs).await;
+        let change = retry_after_a_second(balancing);
+        let fixture = one_of_three(&faulty, change).await;
+        send_until(&fixture, || has_metric(&fixture, "members_ejected 1")).await;
+        assert!(has_metric(&fixture, &format!("ejections_total{{reason=\"{reason}\"}} 1")));
+        assert!(!hangs || faulty.unanswered() == 2, "{} requests timed out", faulty.unanswered());
+        faulty.is_healthy.store(true, Ordering::SeqCst);
+        send_until(&fixture, || has_metric(&fixture, "members_ejected 0")).await;
+        within(async { while get(fixture.http, "web", "/").await.header("x-backend") != Some("faulty") {} }).await;
+    };
+    tokio::join!(
+        scenario(true, "timeout", Balancing::LeastLoaded),
+        scenario(true, "timeout", Balancing::RoundRobin),
+        scenario(false, "reset", Balancing::LeastLoaded),
+    );
+}
+
+#[tokio::test]
+async fn a_new_session_goes_to_an_ejected_member_only_as_a_probe() {
+    let hung = Faulty::start(true).await;
+    let cookie = Balancing::Cookie(serde_json::from_str(r#"{"name": "s", "path": "/"}"#).unwrap());
+    let fixture = one_of_three(&hung, retry_after_a_second(cookie)).await;
+    send_until(&fixture, || has_metric(&fixture, "members_ejected 1")).await;
+    let before = hung.unanswered();
+    send_until(&fixture, || hung.unanswered() > before).await;
+    assert!(has_metric(&fixture, "members_ejected 1"));
+    for _ in 0..30 {
+        assert!(hung.catches(&fixture).await.is_none());
+    }
+}
+
+#[tokio::test]
+async fn cancelling_slow_requests_or_uploads_ejects_no_healthy_member() {
+    // Without other traffic, all members fail alike. With it, only the first gets slow requests.
+    let scenario = async |request: &str, slow_members: usize, has_other_traffic: bool| {
+        let mut fixture = Fixture::new().await;
+        let backends = [Backend::start("a").await, Backend::start("b").await, Backend::start("c").await];
+        fixture.serve("web", &backends.each_ref().map(|b| b.address.as_str()), |_| {}).await;
+        let requests = || backends.iter().map(Backend::requests).sum::<usize>();
+        for _ in 0..3 {
+            let mut waiting = Vec::new();
+            while waiting.len() < slow_members {
+                let (before, first_before) = (requests(), backends[0].requests());
+                let mut stream = connect(fixture.http).await;
+                stream.write_all(request.as_bytes()).await.unwrap();
+                until(|| requests() > before).await;
+                waiting.extend((slow_members > 1 || backends[0].requests() > first_before).then_some(stream));
+            }
+            give_up(&fixture, waiting).await;
+            for _ in 0..if has_other_traffic { 3 } else { 0 } {
+                assert_eq!(send(&mut connect(fixture.http).await, REQUEST).await.status, 200);
+            }
+        }
+        assert_eq!(ejections(&fixture), 0, "{request:?} to {slow_members} members");
+    };
+    let slow = "GET /hang HTTP/1.1\r\nHost: web\r\n\r\n";
+    tokio::join!(
+        scenario(slow, 6, false),
+        scenario(slow, 1, true),
+        scenario("POST / HTTP/1.1\r\nHost: web\r\nContent-Length: 9\r\n\r\nhalf", 1, false),
+    );
+}
