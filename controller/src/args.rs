@@ -33,7 +33,8 @@ pub struct Args {
     /// The Unix socket of the admin API.
     #[arg(long, value_name = "PATH")]
     pub socket: PathBuf,
-    /// Also serve /healthz, /readyz and /metrics on this address. This endpoint is unauthenticated.
+    /// Also serve /healthz, /readyz and /metrics on this address. This endpoint is unauthenticated. Followers probe the
+    /// leader on this port, and replace it without waiting for its Lease if it has failed.
     #[arg(long, value_name = "IP:PORT")]
     pub metrics_listen: Option<SocketAddr>,
     /// Also serve the status API on this address. This endpoint is unauthenticated and exposes the names and findings
@@ -93,9 +94,9 @@ Examples:
       --agent-auth pod-token --advertise $POD_IP \\
       --state /var/lib/scalws --socket /run/scalws/controller.sock
 
-  Outside the cluster, with join tokens and faster failover:
+  Outside the cluster, with join tokens:
     scalws-controller --source cluster --kubeconfig ~/.kube/config --ca-dir ./ca \\
-      --listen 192.0.2.1 --lease-duration 6s --renew-deadline 4s --retry-period 1s \\
+      --listen 192.0.2.1 --metrics-listen 192.0.2.1:9445 \\
       --state ./state --socket ./controller.sock";
 
 /// The flags for agent authentication, listeners and leader election.
@@ -144,14 +145,15 @@ pub struct ReplicaArgs {
     /// The Lease for leader election.
     #[arg(long, value_name = "NAMESPACE/NAME", default_value = "scalws/scalws-controller")]
     pub lease: Named,
-    /// How long other replicas wait for a leader that stops renewing, in whole seconds. Agents detect an unresponsive
-    /// controller in the same time.
+    /// How long other replicas wait for a leader that stops renewing, in whole seconds, unless probes show that it
+    /// has failed.
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = parse_duration)]
     pub lease_duration: Duration,
     /// How long the leader continues without a successful renewal.
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_duration)]
     pub renew_deadline: Duration,
-    /// The interval between Lease renewals.
+    /// The interval between Lease renewals. A leader that neither renews nor responds to probes is replaced after one
+    /// and a half periods, and at least 3s.
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = parse_duration)]
     pub retry_period: Duration,
 }
@@ -160,13 +162,11 @@ impl ReplicaArgs {
     /// Returns the election settings.
     pub fn election(&self, identity: String, address: String) -> election::Settings {
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        election::Settings {
+        election::Settings::new(
             identity,
             address,
-            lease_ms: ms(self.lease_duration),
-            renew_deadline_ms: ms(self.renew_deadline),
-            retry_ms: ms(self.retry_period),
-        }
+            [self.lease_duration, self.renew_deadline, self.retry_period].map(ms),
+        )
     }
 }
 

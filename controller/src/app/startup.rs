@@ -22,7 +22,7 @@ use crate::auth::pod_authenticator::PodAuthenticator;
 use crate::auth::pod_index::PodIndex;
 use crate::auth::{Membership, expected_pods, pod_watch};
 use crate::ca::{self, CaSync, Lifetimes};
-use crate::leader::election::{self, ElectionState, Elector, Lease, Term};
+use crate::leader::election::{self, ElectionState, Elector, Lease, Prober, Signals, Term};
 use crate::leader::epoch::{Counter, Epochs};
 use crate::leader::leadership::{self, Leadership};
 use crate::pipeline::Publisher;
@@ -83,7 +83,7 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     let epoch = if replica.leader_elect { 0 } else { counter.raise(0).context("failed to advance the epoch")? };
     // Bound before the admin socket appears, which `scalwsctl up` waits for.
     let (enroll, push) = (bind(replica.listen, replica.enroll_port)?, bind(replica.listen, replica.push_port)?);
-    let service = Service::start(args, epoch).await?;
+    let service = Service::start(args, &identity, epoch).await?;
     tracing::info!(identity, enroll = %enroll.local_addr()?, push = %push.local_addr()?, "controller started");
 
     let stop = async move {
@@ -206,7 +206,7 @@ async fn campaign<S: Future<Output = &'static str>>(
     stop: S,
 ) -> anyhow::Result<(Leadership, impl Future<Output = &'static str> + use<S>)> {
     service.publisher.report.set_role(Role::Standby);
-    let (lease_duration, heartbeat_ms) = (Duration::from_millis(settings.lease_ms), settings.lease_ms / 3);
+    let (lease_duration, heartbeat_ms) = (Duration::from_millis(settings.lease_ms), settings.heartbeat_ms());
     let (client, name) = (args.api_server.client().await?, &args.replica.lease);
     let timeout = Duration::from_millis(settings.renew_deadline_ms / 2);
     let lease = Lease::new(client, &name.namespace, &name.name, timeout);
@@ -223,10 +223,11 @@ async fn campaign<S: Future<Output = &'static str>>(
         lease_duration,
         Arc::clone(&step_down),
     );
-    let elector = Elector::new(settings);
+    let port = args.metrics_listen.map(|address| address.port()).filter(|port| *port != 0);
+    let (prober, elector) = (Prober::new(settings.clone(), port), Elector::new(settings));
     let term = Arc::new(Term::none());
-    let election =
-        tokio::spawn(election::run(elector, lease, Arc::clone(&term), state, reports, step_down, release.clone()));
+    let signals = Signals { reported: reports, step_down, release: release.clone() };
+    let election = tokio::spawn(election::run(elector, lease, prober, Arc::clone(&term), state, signals));
     let (report, own_role) = (Arc::clone(&service.publisher.report), role.clone());
     let shutdown = async move {
         let why = tokio::select! {

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::leader::election::{ElectionState, Term};
 use crate::leader::epoch::Epochs;
 use crate::pipeline::{Publisher, Stopped, WorkerHandle};
-use crate::report::{Report, SharedReport};
+use crate::report::SharedReport;
 
 /// The retry delay for an agent that is redirected to a known leader.
 const RETRY_MS: u32 = 50;
@@ -134,10 +134,10 @@ pub async fn step_down_without_agents(
     let mut until: Option<Instant> = None;
     loop {
         let leads = *role.borrow_and_update() == Role::Leading;
-        let (connected, cut_off) = report.read(|report| (report.has_connected_agents(), report.is_partitioned()));
-        // Agents of a deleted fleet do not count as lost.
-        had_agents = leads && (connected || had_agents && report.read(Report::has_agents));
-        let grace = if cut_off { Duration::ZERO } else { grace };
+        let (connected, timed_out) =
+            report.read(|report| (report.has_connected_agents(), report.last_agent_timed_out()));
+        had_agents = leads && (connected || had_agents && timed_out.is_some());
+        let grace = if timed_out == Some(true) { Duration::ZERO } else { grace };
         until = (had_agents && !connected).then(|| until.unwrap_or_else(|| Instant::now() + grace));
         tokio::select! {
             () = async { tokio::time::sleep_until(until.unwrap_or_else(Instant::now)).await }, if until.is_some() => {
@@ -157,7 +157,7 @@ mod tests {
     use translate::{Delta, FleetDelta, FleetName};
 
     use super::*;
-    use crate::report::AgentEvent;
+    use crate::report::{AgentEvent, ProxyPod};
 
     /// Long enough for any notification to arrive.
     const LIMIT: Duration = Duration::from_millis(500);
@@ -183,19 +183,30 @@ mod tests {
             // The watcher is the only other task.
             tokio::task::yield_now().await;
         };
+        let leaves = async |fleet: &FleetName| {
+            let event = AgentEvent::Disconnected { session: 1, why: "lost".to_owned(), silent: false };
+            publisher.report.record(fleet, "a", event);
+            tokio::task::yield_now().await;
+        };
 
+        // The other fleet has an absent agent, which is no reason to step down when this fleet ends.
         comes(&names[0]).await;
+        comes(&names[1]).await;
+        leaves(&names[1]).await;
         let ended = FleetDelta { ended: true, ..FleetDelta::default() };
         let fleets = [(names[0].clone(), ended), (names[1].clone(), FleetDelta::default())].into();
         publisher.publish(Delta { fleets, ..Delta::default() });
         assert!(!stepped_down().await, "another leader would have no agents either");
 
         comes(&names[1]).await;
-        publisher.report.record(
-            &names[1],
-            "a",
-            AgentEvent::Disconnected { session: 1, why: "lost".to_owned(), silent: false },
-        );
+        publisher.report.set_expected_pods(&names[1], Default::default());
+        leaves(&names[1]).await;
+        assert!(!stepped_down().await, "its pod was deleted");
+
+        let pod = ProxyPod { node: String::new(), ready: true };
+        publisher.report.set_expected_pods(&names[1], [("a".to_owned(), pod)].into());
+        comes(&names[1]).await;
+        leaves(&names[1]).await;
         assert!(stepped_down().await, "another one may reach them");
         assert!(!stepped_down().await, "once is enough");
         watching.abort();

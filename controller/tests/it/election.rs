@@ -6,22 +6,18 @@
 use std::collections::BTreeMap;
 
 use controller::leader::election::{
-    Effect, ElectionState, Elector, Failed, Input, Moment, Observed, Record, Settings, SettingsError, WriteFailed,
+    Effect, ElectionState, Elector, Evidence, Failed, Input, Moment, Observed, Record, Settings, SettingsError,
+    WriteFailed,
 };
 use proptest::prelude::*;
 
 const LEASE: u64 = 15_000;
 const DEADLINE: u64 = 10_000;
 const RETRY: u64 = 2_000;
+const SILENCE: u64 = 3_000;
 
 fn settings(name: &str) -> Settings {
-    Settings {
-        identity: name.to_owned(),
-        address: format!("{name}.example"),
-        lease_ms: LEASE,
-        renew_deadline_ms: DEADLINE,
-        retry_ms: RETRY,
-    }
+    Settings::new(name.to_owned(), format!("{name}.example"), [LEASE, DEADLINE, RETRY])
 }
 
 /// A model API server with one Lease.
@@ -120,6 +116,7 @@ enum Fault {
     Slow { ms: u64 },
     Crash { index: usize },
     StepDown { index: usize },
+    Suspect { index: usize, evidence: Option<Evidence> },
 }
 
 struct Simulation {
@@ -185,6 +182,8 @@ impl Simulation {
                 self.step(index % count, Input::EpochReported(highest + above));
             }
             Fault::StepDown { index } => self.step(index % count, Input::StepDown),
+            // The evidence is unrelated to the state of the holder, and so mostly wrong.
+            Fault::Suspect { index, evidence } => self.step(index % count, Input::Evidence(*evidence)),
             Fault::Cut { ms } => self.cut_until = self.now + ms,
             Fault::Slow { ms } => self.slow = (self.now + 5_000, *ms),
             Fault::Crash { index } => {
@@ -316,6 +315,9 @@ fn faults() -> impl Strategy<Value = Vec<(u64, Fault)>> {
         (100u64..12_000).prop_map(|ms| Fault::Slow { ms }),
         (0usize..3).prop_map(|index| Fault::Crash { index }),
         (0usize..3).prop_map(|index| Fault::StepDown { index }),
+        (0usize..3).prop_map(|index| Fault::Suspect { index, evidence: Some(Evidence::Exited) }),
+        (0usize..3, any::<bool>())
+            .prop_map(|(index, silent)| Fault::Suspect { index, evidence: silent.then_some(Evidence::Silent) }),
     ];
     prop::collection::vec((100u64..20_000, fault), 0..12)
 }
@@ -442,6 +444,94 @@ fn a_leader_that_steps_down_is_followed_by_another_and_leads_again_only_when_the
     simulation.step(left, Input::StepDown);
     run(&mut simulation, LEASE + 2_000);
     assert_eq!(simulation.leaders(), [left], "no other candidate took it");
+}
+
+/// Returns three candidates that agree on a leader, the leader, and the followers.
+fn three_in_agreement() -> (Simulation, usize, [usize; 2]) {
+    let mut simulation = simulation(3);
+    run(&mut simulation, 3_000);
+    let leader = simulation.leaders()[0];
+    (simulation, leader, [(leader + 1) % 3, (leader + 2) % 3])
+}
+
+fn suspect(simulation: &mut Simulation, followers: [usize; 2], evidence: Option<Evidence>) {
+    followers.into_iter().for_each(|follower| simulation.step(follower, Input::Evidence(evidence)));
+}
+
+#[test]
+fn evidence_of_an_exit_causes_one_immediate_takeover_even_if_it_is_wrong() {
+    for wrong in [false, true] {
+        let (mut simulation, old, followers) = three_in_agreement();
+        simulation.candidates[old].paused_until = if wrong { 0 } else { u64::MAX };
+        suspect(&mut simulation, followers, Some(Evidence::Exited));
+        run(&mut simulation, 100);
+        assert_eq!(simulation.led.len(), 2, "wrong {wrong}: {:?}", simulation.led);
+        simulation.candidates[old].paused_until = 0;
+        run(&mut simulation, RETRY + 100);
+        assert!(matches!(simulation.leaders()[..], [new] if new != old), "the next renewal ends the overlap");
+        run(&mut simulation, 3 * LEASE);
+        assert_eq!(simulation.led.len(), 2, "the evidence was applied to the next holder");
+    }
+}
+
+#[test]
+fn a_silent_leader_is_replaced_when_it_has_not_renewed_for_the_silence_timeout() {
+    // At every point between two renewals.
+    for offset in (0..RETRY).step_by(100) {
+        let (mut simulation, old, followers) = three_in_agreement();
+        run(&mut simulation, offset);
+        simulation.candidates[old].paused_until = u64::MAX;
+        run(&mut simulation, SILENCE);
+        assert_eq!(simulation.led.len(), 1);
+        suspect(&mut simulation, followers, Some(Evidence::Silent));
+        run(&mut simulation, 700);
+        assert_eq!(simulation.led.len(), 2, "offset {offset}");
+    }
+}
+
+#[test]
+fn withdrawn_evidence_leaves_a_stalled_leader_its_whole_lease() {
+    let (mut simulation, leader, followers) = three_in_agreement();
+    suspect(&mut simulation, followers, Some(Evidence::Silent));
+    run(&mut simulation, LEASE);
+    suspect(&mut simulation, followers, None);
+    simulation.candidates[leader].paused_until = simulation.now + DEADLINE;
+    run(&mut simulation, 2 * LEASE);
+    assert_eq!((simulation.led.len(), simulation.leaders()), (1, vec![leader]));
+}
+
+#[test]
+fn a_slow_api_server_interrupts_no_leader_even_if_followers_cannot_reach_it() {
+    for evidence in [None, Some(Evidence::Silent)] {
+        let (mut simulation, leader, followers) = three_in_agreement();
+        suspect(&mut simulation, followers, evidence);
+        simulation.slow = (u64::MAX, 2_000);
+        for _ in 0..10 * LEASE / 20 {
+            simulation.turn(20);
+            assert_eq!(simulation.leaders(), [leader], "{evidence:?} at {} ms", simulation.now);
+        }
+    }
+}
+
+#[test]
+fn short_api_server_outages_change_no_leader() {
+    let (mut simulation, leader, _) = three_in_agreement();
+    for outage in (1_000..DEADLINE).step_by(700) {
+        simulation.fault(&Fault::Cut { ms: outage });
+        run(&mut simulation, outage + 2 * RETRY);
+        assert_eq!((simulation.led.len(), simulation.leaders()), (1, vec![leader]), "after {outage} ms");
+    }
+}
+
+#[test]
+fn the_silence_timeout_and_heartbeats_follow_the_other_durations() {
+    let derived = |times| {
+        let settings = Settings::new(String::new(), String::new(), times);
+        (settings.silence_ms, settings.heartbeat_ms())
+    };
+    assert_eq!(derived([LEASE, DEADLINE, RETRY]), (SILENCE, 1_500));
+    assert_eq!(derived([60_000, 40_000, 10_000]), (15_000, 7_500));
+    assert_eq!(derived([2_000, 1_300, 300]), (2_000, 666));
 }
 
 #[test]

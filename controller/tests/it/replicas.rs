@@ -5,19 +5,24 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use fake_apiserver::http::Running;
-use fake_apiserver::{Server, Settings};
+use fake_apiserver::{Effect, Fault, Server, Settings};
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use pki::ca_dir;
+use pki::join_token::{Claims, JoinKey};
+use pki::{AgentIdentity, FleetId, ca_dir};
+use push::grpc::client;
 use serde_json::{Value, json};
 use tokio::net::UnixStream;
+
+use crate::process::fake_agent::FakeAgent;
 
 const LIMIT: Duration = Duration::from_secs(30);
 const TIMES: [&str; 6] = ["--lease-duration", "2s", "--renew-deadline", "1300ms", "--retry-period", "300ms"];
@@ -95,8 +100,19 @@ impl Fixture {
     }
 
     fn replica(&self, name: &str) -> Replica {
+        self.replica_with(name, &TIMES)
+    }
+
+    /// Starts a replica that can be probed, at a loopback address that no other test uses.
+    fn probed_replica(&self, number: u8, times: &[&str]) -> Replica {
+        let [_, _, high, low] = std::process::id().to_be_bytes();
+        let address = format!("127.{high}.{low}.{}", 100 + number);
+        self.replica_with(&address, &[times, &["--metrics-listen", &format!("{address}:19445")]].concat())
+    }
+
+    fn replica_with(&self, name: &str, arguments: &[&str]) -> Replica {
         let log = self.directory.path().join(format!("{name}.log"));
-        let child = self.command(name).args(TIMES).stderr(fs::File::create(&log).unwrap()).spawn().unwrap();
+        let child = self.command(name).args(arguments).stderr(fs::File::create(&log).unwrap()).spawn().unwrap();
         Replica { child, socket: self.directory.path().join(name).join("c.sock"), log }
     }
 }
@@ -114,6 +130,20 @@ impl Replica {
 
     fn stderr(&self) -> String {
         fs::read_to_string(&self.log).unwrap()
+    }
+
+    /// Returns a field of the line that the replica logs at startup.
+    fn started_with(&self, field: &str) -> String {
+        let stderr = self.stderr();
+        let line = stderr.lines().find(|line| line.contains("controller started")).expect(&stderr);
+        serde_json::from_str::<Value>(line).unwrap()["fields"][field].as_str().unwrap().to_owned()
+    }
+
+    async fn until_it_probes(&self, leader: &Replica) {
+        let identity = leader.started_with("identity");
+        let is_response = |line: &str| line.contains("the leader responds to probes") && line.contains(&identity);
+        until("the leader responds to probes", &[self, leader], || async { self.stderr().lines().any(is_response) })
+            .await;
     }
 
     fn signal(&self, signal: rustix::process::Signal) {
@@ -160,6 +190,73 @@ async fn one_leads_another_takes_over_in_a_higher_epoch_and_sigterm_gives_the_le
     third.signal(rustix::process::Signal::TERM);
     until("the Lease is free", &[&third], || async { fixture.lease().await["spec"]["holderIdentity"].is_null() }).await;
     assert_eq!(fixture.epoch().await, epoch);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_killed_frozen_or_restarted_leader_is_replaced_before_its_lease_expires() {
+    // The Lease outlasts the test, so only evidence can cause a takeover.
+    let times = ["--lease-duration", "3600s", "--renew-deadline", "1800s"];
+    let fixture = Fixture::start().await;
+    let first = fixture.probed_replica(1, &times);
+    until("the first leads", &[&first], || first.leads()).await;
+    let second = fixture.probed_replica(2, &times);
+    second.until_it_probes(&first).await;
+
+    drop(first);
+    until("the second leads after the first was killed", &[&second], || second.leads()).await;
+    assert_eq!(fixture.epoch().await, 2);
+
+    let third = fixture.probed_replica(3, &times);
+    third.until_it_probes(&second).await;
+    second.signal(rustix::process::Signal::STOP);
+    until("the third leads while the second is frozen", &[&third], || third.leads()).await;
+    second.signal(rustix::process::Signal::CONT);
+    second.until_it_probes(&third).await;
+    until("the second follows", &[&second], || async { !second.leads().await }).await;
+    assert_eq!(fixture.epoch().await, 3);
+
+    drop((second, third));
+    let restarted = fixture.probed_replica(3, &times);
+    until("the only replica leads again after a restart", &[&restarted], || restarted.leads()).await;
+    assert_eq!(fixture.epoch().await, 4);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_api_server_that_responds_two_seconds_late_changes_no_leader_and_interrupts_no_push() {
+    let fixture = Fixture::start().await;
+    let (part, manifests) = (fixture.directory.path().join("part"), fixture.directory.path().join("manifests"));
+    let class = json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": { "name": "nginx" },
+        "spec": { "controller": "scalws.io/ingress-controller" },
+    });
+    fs::write(manifests.join("class.yaml"), class.to_string()).unwrap();
+    let leader = fixture.probed_replica(4, &[]);
+    until("the first leads", &[&leader], || leader.leads()).await;
+    let follower = fixture.probed_replica(5, &[]);
+    follower.until_it_probes(&leader).await;
+    let ca = ca_dir::read(&fixture.directory.path().join("ca")).unwrap();
+    let agent = AgentIdentity::new(FleetId::new("scalws", "default"), "proxy", "proxy").unwrap();
+    let token = JoinKey::of(&ca).issue(&Claims { agent, not_after: u64::MAX }).unwrap();
+    let credentials = client::enroll(&leader.started_with("enroll"), ca.bundle(), token).await.unwrap();
+    let agent = FakeAgent::connect(&leader.started_with("push"), &credentials, Arc::default()).await;
+
+    fixture.api.with(|server| server.faults.add(Fault::of_all(Effect::Delay(2_000))));
+    // Reading the Lease takes 2 s too, so the rounds outlast the default lease duration.
+    for round in 0..9 {
+        let host = format!("round-{round}.example");
+        let backend = json!({ "service": { "name": "web", "port": { "number": 80 } } });
+        let paths = json!([{ "path": "/", "pathType": "Prefix", "backend": backend }]);
+        let ingress = json!({
+            "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": { "name": format!("round-{round}") },
+            "spec": { "ingressClassName": "nginx", "rules": [{ "host": host, "http": { "paths": paths } }] },
+        });
+        fs::write(&part, ingress.to_string()).unwrap();
+        fs::rename(&part, manifests.join(format!("{round}.yaml"))).unwrap();
+        let arrived = || agent.volume.lock().unwrap().bodies.keys().any(|key| key.to_string().contains(&host));
+        until("the agent has the new Ingress", &[&leader, &follower], || async { arrived() }).await;
+        assert_eq!(fixture.epoch().await, 1, "{}\n{}", leader.stderr(), follower.stderr());
+    }
+    assert!(!leader.stderr().contains("failed to renew the Lease in time"), "{}", leader.stderr());
 }
 
 /// Returns the status and body from the metrics listener.

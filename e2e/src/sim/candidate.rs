@@ -1,6 +1,6 @@
 //! A candidate is one controller process, built from the production election and pipeline code.
 
-use controller::leader::election::{Effect, ElectionState, Elector, Input, Moment, Settings};
+use controller::leader::election::{Effect, ElectionState, Elector, Evidence, Input, Moment, Settings};
 use controller::leader::leadership::PromotionBarrier;
 use controller::report::AgentEvent;
 use push::server_session::{Event, Role};
@@ -16,6 +16,8 @@ use super::watches::Watches;
 
 /// The lease duration, renew deadline and retry period in milliseconds.
 pub(crate) const TIMES: (u64, u64, u64) = (1_000, 600, 150);
+/// The silence timeout in milliseconds, which like the default is shorter than the renew deadline.
+const SILENCE_MS: u64 = 225;
 
 /// A candidate's environment during one turn.
 pub(crate) struct Context<'a> {
@@ -54,6 +56,8 @@ pub(crate) struct Candidate {
     /// The highest epoch reported by an agent, and whether the elector has received it.
     reported: (u64, bool),
     step_down: bool,
+    /// Evidence against the holder with this identity, until the elector receives it.
+    evidence: Option<(String, Evidence)>,
     /// Shutdown has started. `asked_to_end` stays set until the elector is notified.
     releasing: bool,
     asked_to_end: bool,
@@ -67,7 +71,7 @@ impl Candidate {
     pub(crate) fn new(number: u64, own_ms: u64, saved: &SavedCounts, late: bool, rng: &mut Rng) -> Candidate {
         let (lease_ms, renew_deadline_ms, retry_ms) = TIMES;
         let (identity, address) = (format!("controller-{number}"), number.to_string());
-        let settings = Settings { identity, address, lease_ms, renew_deadline_ms, retry_ms };
+        let settings = Settings { identity, address, lease_ms, renew_deadline_ms, retry_ms, silence_ms: SILENCE_MS };
         settings.check().expect("settings that the controller accepts");
         Candidate {
             number,
@@ -80,6 +84,7 @@ impl Candidate {
             proving: None,
             reported: (0, true),
             step_down: false,
+            evidence: None,
             releasing: false,
             asked_to_end: false,
             ended: false,
@@ -102,6 +107,17 @@ impl Candidate {
     /// Gives up leadership, as after losing all agents.
     pub(crate) fn step_down(&mut self) {
         self.step_down = true;
+    }
+
+    /// Returns the number of the other controller that was last seen to hold the Lease.
+    pub(crate) fn holder(&self) -> Option<u64> {
+        let number = self.elector.record()?.holder.strip_prefix("controller-")?.parse().ok();
+        number.filter(|number| *number != self.number)
+    }
+
+    /// Reports evidence against that holder, as the prober does.
+    pub(crate) fn suspect(&mut self, evidence: Evidence) {
+        self.evidence = self.elector.record().map(|record| (record.holder.clone(), evidence));
     }
 
     pub(crate) fn release(&mut self) {
@@ -152,6 +168,11 @@ impl Candidate {
                 busy = true;
                 self.step(context, input);
             }
+        }
+        if let Some((holder, evidence)) = self.evidence.take()
+            && self.elector.record().is_some_and(|record| record.holder == holder)
+        {
+            self.step(context, Input::Evidence(Some(evidence)));
         }
         if std::mem::take(&mut self.step_down) {
             self.step(context, Input::StepDown);

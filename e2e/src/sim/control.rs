@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use controller::leader::election::Evidence;
 use push::server_session::Role;
 use testkit::Rng;
 
@@ -72,6 +73,7 @@ impl Control {
     }
 
     pub(crate) fn inject_faults(&mut self, now: u64, rng: &mut Rng, faults: Faults) {
+        let running: Vec<u64> = self.running().map(|process| process.number).collect();
         for pod in &mut self.pods {
             if rng.one_in(faults.clock) {
                 pod.clock.disturb(now, rng, self.rates);
@@ -87,6 +89,17 @@ impl Control {
             }
             if rng.one_in(faults.step_down) {
                 process.step_down();
+            }
+            match process.holder().map(|holder| running.contains(&holder)) {
+                Some(false) if rng.one_in(faults.exit_noticed) => {
+                    self.ledger.exits_noticed += 1;
+                    process.suspect(Evidence::Exited);
+                }
+                Some(true) if rng.one_in(faults.wrong_evidence) => {
+                    self.ledger.wrong_evidence += 1;
+                    process.suspect(*rng.pick(&[Evidence::Exited, Evidence::Silent]));
+                }
+                _ => {}
             }
             if rng.one_in(faults.release) {
                 process.release();

@@ -34,6 +34,10 @@ pub(crate) struct Faults {
     pub(crate) release: u64,
     /// A leader steps down.
     pub(crate) step_down: u64,
+    /// A follower notices that the holder of the Lease has exited.
+    pub(crate) exit_noticed: u64,
+    /// A follower has evidence against a holder that is still running.
+    pub(crate) wrong_evidence: u64,
     /// A controller's clock drifts or jumps.
     pub(crate) clock: u64,
     /// The Lease is out of reach of one controller for a while.
@@ -82,6 +86,9 @@ impl Faults {
             forget: rate(200),
             full: rate(150),
             stuck: rate(150),
+            exit_noticed: rate(2),
+            // Rarer, because it suspends the invariant of one leader at a time.
+            wrong_evidence: rate(20) * u64::from(rng.one_in(2)),
         }
     }
 

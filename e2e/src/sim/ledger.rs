@@ -8,6 +8,10 @@ pub(crate) struct Ledger {
     last: Option<u64>,
     /// A controller became leader while its updates were paused.
     pub(crate) blind: bool,
+    /// Evidence against a holder that had exited.
+    pub(crate) exits_noticed: u64,
+    /// Evidence against a holder that was still running.
+    pub(crate) wrong_evidence: u64,
     /// Changes of the acting leader.
     pub(crate) changes: u64,
     /// Promotions that had to wait for stale watch caches.
@@ -28,10 +32,11 @@ impl Ledger {
         self.changes += u64::from(self.last.replace(controller).is_some_and(|last| last != controller));
     }
 
-    /// Records the current leaders. There is at most one if clock drift is within bounds (`alike`).
+    /// Records the current leaders. There is at most one if clock drift is within bounds (`alike`) and no evidence
+    /// was wrong.
     pub(crate) fn in_office(&mut self, leaders: &[u64], alike: bool, forgot: bool) {
         assert!(
-            leaders.len() < 2 || !alike || forgot,
+            leaders.len() < 2 || !alike || forgot || self.wrong_evidence > 0,
             "controllers {leaders:?} lead at one time, and their clocks are alike"
         );
         self.overlaps += u64::from(leaders.len() > 1);

@@ -73,11 +73,15 @@ pub struct Tally {
     pub redirected: u64,
     /// Connections that waited at a follower.
     pub parked: u64,
+    /// Evidence against a holder that had exited.
+    pub exits_noticed: u64,
+    /// Evidence against a holder that was still running.
+    pub wrong_evidence: u64,
 }
 
 impl Tally {
     /// Returns each counter with its name.
-    pub fn counts(&self) -> [(&'static str, u64); 10] {
+    pub fn counts(&self) -> [(&'static str, u64); 12] {
         [
             ("messages carried", self.messages),
             ("journal compactions", self.compactions),
@@ -89,6 +93,8 @@ impl Tally {
             ("agents beyond their leader", self.overtaken),
             ("agents sent elsewhere", self.redirected),
             ("agents parked", self.parked),
+            ("exits noticed", self.exits_noticed),
+            ("wrong evidence", self.wrong_evidence),
         ]
     }
 }
@@ -105,6 +111,8 @@ impl std::ops::AddAssign for Tally {
         self.overtaken += other.overtaken;
         self.redirected += other.redirected;
         self.parked += other.parked;
+        self.exits_noticed += other.exits_noticed;
+        self.wrong_evidence += other.wrong_evidence;
     }
 }
 
@@ -154,6 +162,8 @@ impl Simulation {
             overtaken: ledger.overtaken,
             redirected: of_nodes(|node| node.redirected),
             parked: of_nodes(|node| node.parked),
+            exits_noticed: ledger.exits_noticed,
+            wrong_evidence: ledger.wrong_evidence,
         }
     }
 
@@ -206,7 +216,7 @@ impl Simulation {
         let Simulation { rng, faults, nodes, readings, control, .. } = self;
         let ledger = &control.ledger;
         nodes[at].counted = !control.lease.forgot;
-        nodes[at].in_order = !control.lease.forgot && !ledger.blind && ledger.overlaps == 0;
+        nodes[at].in_order = !control.lease.forgot && !ledger.blind && ledger.overlaps + ledger.wrong_evidence == 0;
         nodes[at].turn(now, rng, *faults, readings) || busy
     }
 

@@ -391,6 +391,7 @@ impl Node {
                 let sets = self.proxy.sets.iter().map(|(name, set)| (Arc::clone(name), set.digest)).collect();
                 Input::Upstreams(Ok(sets))
             }
+            Effect::GetMembers { set } => Input::MembersRead(self.proxy.sets.get(&set).map(|set| set.members.to_vec())),
             Effect::PutMembers { set, members } => {
                 self.members_changed_at = now;
                 Input::MembersUpdated(Ok(Some(self.proxy.put(set, &members))))

@@ -1,5 +1,7 @@
 //! Each scenario injects one specific fault into a converged cluster, and fails or panics on a violation.
 
+use controller::leader::election::Evidence;
+
 use super::api::List;
 use super::control::Control;
 use super::manifests::{self, NAMESPACES};
@@ -194,6 +196,21 @@ impl Simulation {
         self.settle(AGREE_MS)
     }
 
+    /// Checks that wrong evidence against a leader that cannot learn of the takeover rolls no agent back.
+    pub fn a_leader_deposed_on_wrong_evidence_is_fenced(&mut self) -> Result<(), String> {
+        self.settle(AGREE_MS)?;
+        self.pass(200);
+        let deposed = self.control.leader().map(|process| process.number).ok_or("no leader")?;
+        let follower = self.control.running().map(|process| process.number).find(|number| *number != deposed);
+        let pod = self.control.pod_of(deposed).ok_or("it is gone")?;
+        self.control.strand(self.now, pod);
+        self.control.ledger.wrong_evidence += 1;
+        follower.and_then(|number| self.control.get_mut(number)).ok_or("no follower")?.suspect(Evidence::Exited);
+        // Much less than a lease duration.
+        self.pass(200);
+        self.edit_with_two_leaders()
+    }
+
     /// Checks that no agent rolls back when two controllers consider themselves leader.
     pub fn a_deposed_leader_is_fenced(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
@@ -201,6 +218,10 @@ impl Simulation {
         let pod = self.control.pod_of(deposed).ok_or("it is gone")?;
         self.control.strand(self.now, pod);
         self.pass(Control::WAIT_MS);
+        self.edit_with_two_leaders()
+    }
+
+    fn edit_with_two_leaders(&mut self) -> Result<(), String> {
         let leaders = self.control.running().filter(|process| process.leading_epoch().is_some()).count();
         assert!(leaders == 2, "the deposed leader does not believe that it leads: {leaders} do");
         for _ in 0..6 {

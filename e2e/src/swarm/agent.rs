@@ -194,6 +194,7 @@ impl SwarmAgent {
             quarantined: Vec::new(),
             scalwsd_version: env!("CARGO_PKG_VERSION").to_owned(),
             scalwsd_state: "ready".to_owned(),
+            ..HelloFacts::default()
         };
         let mut input = Input::Connected(hello);
         loop {

@@ -120,6 +120,11 @@ fn a_deposed_leader_never_rolls_an_agent_back() {
 }
 
 #[test]
+fn a_leader_deposed_on_wrong_evidence_never_rolls_an_agent_back() {
+    scenario(Simulation::a_leader_deposed_on_wrong_evidence_is_fenced);
+}
+
+#[test]
 fn the_simulation_is_deterministic() {
     let carried = || Simulation::new(7).run(TURNS, AGREE_MS).map(|done| done.tally()).unwrap();
     assert_eq!(carried(), carried());

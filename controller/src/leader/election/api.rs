@@ -10,8 +10,8 @@ use kube::{Api, Client, ResourceExt as _};
 use serde::{Deserialize, Serialize};
 use tokio::time::{error::Elapsed, timeout};
 
-use super::elector::{Failed, WriteFailed};
 use super::lease::{Observed, Record};
+use super::types::{Failed, WriteFailed};
 
 /// The annotation with the epoch.
 const EPOCH: &str = "scalws.io/epoch";

@@ -9,21 +9,32 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::api::Lease;
-use super::elector::{Effect, ElectionState, Elector, Input, Moment};
+use super::elector::Elector;
+use super::probe::Prober;
 use super::term::Term;
+use super::types::{Effect, ElectionState, Input, Moment};
 
 type Pending = Pin<Box<dyn Future<Output = (Lease, Input)> + Send>>;
 
-/// Runs the election until `release` is canceled and the Lease is released. `reported` is the highest epoch that an
-/// agent has seen. Notifying `step_down` makes the leader yield to another replica.
+/// The inputs from the rest of the controller.
+#[derive(Debug)]
+pub struct Signals {
+    /// The highest epoch that an agent has seen.
+    pub reported: watch::Receiver<u64>,
+    /// Makes the leader yield to another replica.
+    pub step_down: Arc<Notify>,
+    /// Ends the election.
+    pub release: CancellationToken,
+}
+
+/// Runs the election until [`Signals::release`] is canceled and the Lease is released.
 pub async fn run(
     mut elector: Elector,
     lease: Lease,
+    mut prober: Prober,
     term: Arc<Term>,
     state: watch::Sender<ElectionState>,
-    mut reported: watch::Receiver<u64>,
-    step_down: Arc<Notify>,
-    release: CancellationToken,
+    Signals { mut reported, step_down, release }: Signals,
 ) {
     let moment = || Moment {
         ms: term.now_ms(),
@@ -40,12 +51,13 @@ pub async fn run(
         let effects = elector.step(moment(), input);
         // The term must be set before the new state is published.
         term.set(elector.leads_until());
+        prober.follow(elector.record());
         for effect in effects {
             match effect {
                 Effect::Become(new) => {
                     // During shutdown, "no leader is known" would mislead.
                     if !releasing {
-                        log_state(&new, elector.holder());
+                        log_state(&new, elector.record().map(|record| record.holder.as_str()));
                     }
                     state.send_replace(new);
                 }
@@ -83,6 +95,7 @@ pub async fn run(
                 in_flight = None;
                 input
             }
+            evidence = prober.changed() => Input::Evidence(evidence),
             () = step_down.notified() => Input::StepDown,
             Ok(()) = reported.changed() => Input::EpochReported(*reported.borrow_and_update()),
         };

@@ -5,11 +5,15 @@
 //! whole duration. The same wait applies to a deleted or restored Lease, whose leader may still act in an unknown
 //! epoch. A leader stops when its last successful renewal, counted from when it was sent, is older than the renew
 //! deadline.
+//!
+//! [`Evidence`] that the holder has failed shortens the wait. If the holder is alive after all, two replicas lead in
+//! different epochs until it next accesses the Lease (decision 0076).
 
 use push::limits;
 
 use super::lease::{Observed, Record};
 use super::settings::Settings;
+use super::types::{Effect, ElectionState, Evidence, Failed, Input, Moment, WriteFailed};
 
 /// Caps the duration that another holder claims, as a multiple of the configured one.
 const MAX_LEASE_FACTOR: u64 = 10;
@@ -23,80 +27,6 @@ const MIN_POLLS: u64 = 12;
 const EPOCH_JUMP: u64 = 2 * limits::EPOCH_JUMP;
 /// The highest epoch accepted while none is known: one election per millisecond for 30 years.
 const MAX_FIRST_EPOCH: u64 = 1 << 40;
-
-/// The current time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Moment {
-    /// Monotonic milliseconds. All decisions use this clock.
-    pub ms: u64,
-    /// Unix time in microseconds, which is only written to the Lease.
-    pub wall_us: i64,
-}
-
-/// A failed read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Failed;
-
-/// A failed write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum WriteFailed {
-    /// The Lease changed since the last read. Nothing was written.
-    Conflict,
-    /// The write may or may not have been applied.
-    Unknown,
-}
-
-/// An input to the elector.
-#[derive(Clone, Debug)]
-pub enum Input {
-    /// The timer for [`Elector::deadline`] fired.
-    Tick,
-    /// The result of [`Effect::Read`]. `None` means that the Lease does not exist.
-    Read(Result<Option<Observed>, Failed>),
-    /// The result of [`Effect::Write`].
-    Written(Result<Observed, WriteFailed>),
-    /// An authenticated agent has seen this epoch, or a later generation in it.
-    EpochReported(u64),
-    /// No agent reaches this leader. Release the Lease and do not campaign for one lease duration.
-    StepDown,
-    /// Shut down. The caller has already stopped acting as leader.
-    Release,
-}
-
-/// An action for the driver. At most one request is in flight, and each must produce an [`Input`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Effect {
-    /// Perform a quorum read of the Lease.
-    Read,
-    /// Write the Lease.
-    Write {
-        /// The new contents.
-        record: Record,
-        /// The UID and resourceVersion to replace, or `None` to create the Lease.
-        over: Option<(String, String)>,
-    },
-    /// The state changed.
-    Become(ElectionState),
-    /// Shutdown is complete.
-    Released,
-}
-
-/// The state of this replica in the election.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum ElectionState {
-    /// This replica is not the leader.
-    Following {
-        /// The leader's address, while it is seen to renew.
-        leader: Option<String>,
-    },
-    /// This replica is the leader.
-    Leading {
-        /// Greater than every earlier epoch.
-        epoch: u64,
-    },
-    /// This replica was the leader and missed its renew deadline.
-    Unsure,
-}
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Request {
@@ -118,6 +48,8 @@ struct LastRead {
     lease: Option<Observed>,
     changed_ms: u64,
     requested_ms: u64,
+    /// The evidence against its holder.
+    evidence: Option<Evidence>,
 }
 
 /// The last record that this replica wrote, and when its leadership expires.
@@ -175,9 +107,9 @@ impl Elector {
         &self.state
     }
 
-    /// Returns the last observed holder.
-    pub fn holder(&self) -> Option<&str> {
-        self.last_read.as_ref()?.lease.as_ref().map(|lease| lease.record.holder.as_str())
+    /// Returns the last observed contents of the Lease.
+    pub fn record(&self) -> Option<&Record> {
+        self.last_read.as_ref()?.lease.as_ref().map(|lease| &lease.record)
     }
 
     /// Returns when leadership expires without a renewal, in milliseconds.
@@ -205,6 +137,12 @@ impl Elector {
                 self.reported = self.reported.max(epoch);
                 if self.behind_agents() {
                     self.next_ms = now.ms;
+                }
+            }
+            Input::Evidence(evidence) => {
+                if let Some(last_read) = self.last_read.as_mut().filter(|_| self.term.is_none()) {
+                    last_read.evidence = evidence;
+                    self.next_ms = self.next_ms.min(now.ms);
                 }
             }
             Input::StepDown => {
@@ -272,10 +210,15 @@ impl Elector {
             Some(Request::Release) => effects.push(Effect::Released),
             Some(Request::StepDown) if self.releasing => effects.push(Effect::Released),
             // Regardless of the result, give other replicas time to acquire it.
-            Some(Request::StepDown) => self.next_ms = now.ms.saturating_add(self.settings.lease_ms),
+            Some(Request::StepDown) => self.next_ms = now.ms.saturating_add(self.settings.silence_ms),
             Some(Request::Write { sent_ms, record }) => match response {
                 Ok(lease) => {
-                    self.last_read = Some(LastRead { lease: Some(lease), changed_ms: now.ms, requested_ms: sent_ms });
+                    self.last_read = Some(LastRead {
+                        lease: Some(lease),
+                        changed_ms: now.ms,
+                        requested_ms: sent_ms,
+                        evidence: None,
+                    });
                     self.unknown = None;
                     self.won(now, sent_ms, record, effects);
                 }
@@ -328,7 +271,9 @@ impl Elector {
             watched && is_unrenewed(last_read.lease.as_ref(), lease.as_ref())
         });
         let changed_ms = self.last_read.as_ref().filter(|_| same).map_or(now.ms, |last_read| last_read.changed_ms);
-        self.last_read = Some(LastRead { lease, changed_ms, requested_ms });
+        let same_holder = self.record().map(|before| &before.holder) == record.as_ref().map(|after| &after.holder);
+        let evidence = self.last_read.as_ref().filter(|_| same_holder).and_then(|last_read| last_read.evidence);
+        self.last_read = Some(LastRead { lease, changed_ms, requested_ms, evidence });
         // The unknown write can still take effect until a later one completes.
         if let Some((sent_ms, written)) = self.unknown.take_if(|(_, written)| record.as_ref() == Some(written)) {
             return self.won(now, sent_ms, written, effects);
@@ -374,11 +319,13 @@ impl Elector {
 
     /// Returns when the Lease may be acquired.
     fn free_at(&self) -> u64 {
-        let Some(LastRead { lease, changed_ms, .. }) = &self.last_read else { return u64::MAX };
+        let Some(LastRead { lease, changed_ms, evidence, .. }) = &self.last_read else { return u64::MAX };
         let lease_ms = match lease {
             None if self.deleted_while_leading => return 0,
             Some(Observed { record, .. }) if record.holder.is_empty() => return 0,
             None => self.settings.lease_ms,
+            Some(_) if *evidence == Some(Evidence::Exited) => return 0,
+            Some(_) if *evidence == Some(Evidence::Silent) => self.settings.silence_ms,
             Some(Observed { record, .. }) => {
                 record.lease_ms.max(self.settings.lease_ms).min(self.settings.lease_ms * MAX_LEASE_FACTOR)
             }

@@ -4,12 +4,16 @@ mod api;
 mod driver;
 mod elector;
 mod lease;
+mod probe;
 mod settings;
 mod term;
+mod types;
 
 pub use api::Lease;
-pub use driver::run;
-pub use elector::{Effect, ElectionState, Elector, Failed, Input, Moment, WriteFailed};
+pub use driver::{Signals, run};
+pub use elector::Elector;
 pub use lease::{Observed, Record};
+pub use probe::Prober;
 pub use settings::{Settings, SettingsError};
 pub use term::Term;
+pub use types::{Effect, ElectionState, Evidence, Failed, Input, Moment, WriteFailed};

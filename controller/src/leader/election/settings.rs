@@ -1,5 +1,8 @@
 //! Defines and validates the election settings.
 
+/// A leader that stalls for less than this is not replaced before its Lease expires.
+const MIN_SILENCE_MS: u64 = 3_000;
+
 /// The identity and timing of a candidate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Settings {
@@ -13,6 +16,8 @@ pub struct Settings {
     pub renew_deadline_ms: u64,
     /// The interval between renewals.
     pub retry_ms: u64,
+    /// How long other replicas wait for a holder that neither renews nor responds to probes.
+    pub silence_ms: u64,
 }
 
 /// Timing that would make the election unsafe or unstable.
@@ -30,6 +35,19 @@ pub enum SettingsError {
 }
 
 impl Settings {
+    /// Creates settings from the lease duration, renew deadline and retry period. The silence timeout is long enough for
+    /// a renewal to be seen: one and a half retry periods, at least 3 s and at most the lease duration.
+    pub fn new(identity: String, address: String, [lease_ms, renew_deadline_ms, retry_ms]: [u64; 3]) -> Settings {
+        let silence_ms = retry_ms.saturating_add(retry_ms / 2).max(MIN_SILENCE_MS).min(lease_ms);
+        Settings { identity, address, lease_ms, renew_deadline_ms, retry_ms, silence_ms }
+    }
+
+    /// Returns the interval of heartbeats to agents. An agent leaves after it has missed three, which is two to three
+    /// intervals after the leader went silent, and so about when a follower has taken over.
+    pub fn heartbeat_ms(&self) -> u64 {
+        (self.silence_ms / 2).min(self.lease_ms / 3)
+    }
+
     /// Validates the three durations.
     ///
     /// # Errors

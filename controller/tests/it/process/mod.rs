@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod fake_agent;
+pub(crate) mod fake_agent;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};

@@ -17,11 +17,12 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 
 use properties::{Leaders, NEVER, REFUSED};
-use state::{Bounds, Mutation};
+use state::{Bounds, Mutation, Probes};
 use stateright::{Checker, HasDiscoveries, Model};
 
 /// The defaults that each test overrides.
-const BOUNDS: Bounds = Bounds { ticks: 4, edits: 0, faults: 1, agents: 0, in_flight: 0, deletion: false };
+const BOUNDS: Bounds =
+    Bounds { ticks: 4, edits: 0, faults: 1, agents: 0, in_flight: 0, deletion: false, probes: Probes::Off };
 
 /// Returns 1 if `MODEL=deep` is set, which extends the bounds.
 fn deeper() -> u8 {
@@ -32,7 +33,8 @@ fn deeper() -> u8 {
 fn holds(what: &str, bounds: Bounds, settles: bool, met: &[&str]) {
     let began = std::time::Instant::now();
     let refused = REFUSED.load(Relaxed);
-    let model = Leaders { bounds, mutation: Mutation::Nothing, settles };
+    let mutation = if bounds.probes == Probes::Fallible { Mutation::LeadersMayOverlap } else { Mutation::Nothing };
+    let model = Leaders { bounds, mutation, settles };
     let checker = model.checker().threads(2).spawn_bfs().join();
     let (states, unique, depth) = (checker.state_count(), checker.unique_state_count(), checker.max_depth());
     println!("{what}: {bounds:?}");
@@ -69,6 +71,26 @@ fn leaders_with_one_fault() {
 fn leaders_and_an_agent_with_one_edit() {
     let met = ["a failover", "a barrier waits", "an outdated push is in flight"];
     holds("one edit", Bounds { ticks: 1, edits: 1, agents: 1, in_flight: 1, ..BOUNDS }, false, &met);
+}
+
+#[test]
+fn evidence_of_a_crash_keeps_every_invariant() {
+    let bounds = Bounds { ticks: 0, edits: 1, agents: 1, in_flight: 1, probes: Probes::Accurate, ..BOUNDS };
+    holds("a crash", bounds, true, &["a crashed leader is replaced early", "an outdated push is in flight"]);
+}
+
+#[test]
+fn wrong_evidence_repeats_no_epoch_and_rolls_back_no_version() {
+    let bounds = Bounds { ticks: 1, agents: 1, in_flight: 1, probes: Probes::Fallible, ..BOUNDS };
+    holds("wrong evidence", bounds, true, &["one is overtaken and does not know", "an outdated push is in flight"]);
+}
+
+/// A known limitation: the deposed leader may push an edit that the watch of the new one has not delivered yet.
+#[test]
+fn wrong_evidence_lets_leaders_overlap_and_an_object_roll_back() {
+    let bounds = Bounds { ticks: 0, edits: 1, agents: 1, probes: Probes::Fallible, ..BOUNDS };
+    breaks(Mutation::Nothing, bounds, NEVER[3]);
+    breaks(Mutation::Nothing, bounds, NEVER[2]);
 }
 
 #[test]
@@ -132,6 +154,14 @@ mod nightly {
             "all have the newest of a second leader",
         ];
         holds("two edits", Bounds { ticks: 3 + deeper(), edits: 2, agents: 1, in_flight: 1, ..BOUNDS }, false, &met);
+    }
+
+    #[test]
+    fn evidence_with_any_other_fault() {
+        let bounds = Bounds { ticks: 1 + deeper(), faults: 2, agents: 1, in_flight: 1, ..BOUNDS };
+        let met = ["a crashed leader is replaced early", "an outdated push is in flight"];
+        holds("crashes", Bounds { ticks: deeper(), edits: 1, probes: Probes::Accurate, ..bounds }, false, &met);
+        holds("wrong evidence", Bounds { probes: Probes::Fallible, ..bounds }, true, &met);
     }
 
     #[test]

@@ -55,7 +55,10 @@ impl Model for Leaders {
             always(NEVER[0], |_, state| state.violation != Some(Violation::TwoInOneEpoch)),
             always(NEVER[1], |_, state| state.violation != Some(Violation::VersionWentBack)),
             always(NEVER[2], |_, state| state.violation != Some(Violation::ObjectWentBack)),
-            always(NEVER[3], |_, state| {
+            always(NEVER[3], |model, state| {
+                if model.mutation == Mutation::LeadersMayOverlap {
+                    return true;
+                }
                 // A tick cannot turn a follower into a leader.
                 let one = |one: &&Controller| is_leading(one) && one.leads(state.now);
                 state.controllers.iter().filter(one).count() <= 1
@@ -65,6 +68,11 @@ impl Model for Leaders {
             }),
             sometimes("a failover", |_, state| has_followed(state)),
             sometimes("one is overtaken and does not know", |_, state| state.controllers.iter().all(is_leading)),
+            sometimes("a crashed leader is replaced early", |_, state| {
+                let crashed = state.controllers.iter().all(|one| one.life != state.led[1]);
+                let evidence = |one: &Controller| one.noticed_exit && one.newest().is_some();
+                state.now == 0 && crashed && state.controllers.iter().any(evidence)
+            }),
             sometimes("one is unsure", |_, state| {
                 state.controllers.iter().any(|one| *one.elector.state() == ElectionState::Unsure)
             }),

@@ -5,13 +5,15 @@
 
 use std::sync::Arc;
 
-use controller::leader::election::{ElectionState, Elector, Input, Moment, Observed, Record, Settings};
+use controller::leader::election::{ElectionState, Elector, Evidence, Input, Moment, Observed, Record, Settings};
 
 use super::sessions::{Agent, OBJECTS, Push, Versions};
 
 pub const CONTROLLERS: usize = 2;
 /// Lease, renew deadline and retry period, in ticks.
 pub const TIMES: (u64, u64, u64) = (3, 2, 1);
+/// The silence timeout in ticks, which like the default is shorter than the renew deadline.
+const SILENCE: u64 = 1;
 /// Epochs that a run can reach, with some to spare.
 const EPOCHS: usize = 8;
 
@@ -29,6 +31,17 @@ pub struct Bounds {
     pub in_flight: usize,
     /// Whether the Lease may be deleted once.
     pub deletion: bool,
+    pub probes: Probes,
+}
+
+/// The evidence that followers can have against the holder of the Lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Probes {
+    Off,
+    /// They may notice that it has crashed.
+    Accurate,
+    /// They may also suspect one that is running, which counts as a fault.
+    Fallible,
 }
 
 /// A deliberate bug that the checker must detect.
@@ -47,6 +60,8 @@ pub enum Mutation {
     NoClock,
     /// No bug, but a repeated epoch is tolerated in order to explore its consequences.
     EpochMayRepeat,
+    /// No bug, but two leaders at once and the rollback of an object are tolerated, as wrong evidence allows both.
+    LeadersMayOverlap,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -89,6 +104,8 @@ pub struct Controller {
     pub elector: Arc<Elector>,
     /// The election round is delayed.
     pub stalled: bool,
+    /// It has had evidence that a holder crashed.
+    pub noticed_exit: bool,
     pub request: Option<Request>,
     /// A timed-out write that can still take effect.
     pub late: Option<Write>,
@@ -163,6 +180,10 @@ pub enum Action {
     Release(usize),
     /// Fault: the leader steps down.
     StepDown(usize),
+    /// A follower notices that the holder has crashed.
+    NoticeExit(usize),
+    /// Fault: a follower has evidence against a holder that is running.
+    Suspect(usize, Evidence),
     Delete,
     /// A leader sends its newest generation, which arrives at once.
     Push(usize, usize),
@@ -181,13 +202,22 @@ fn elector(life: u8, mutation: Mutation) -> Arc<Elector> {
     // The elector uses its own lease duration to expire other holders.
     let lease_ms = if mutation == Mutation::NoWait { 0 } else { lease_ms };
     let (identity, address) = (life.to_string(), String::new());
-    Arc::new(Elector::new(Settings { identity, address, lease_ms, renew_deadline_ms, retry_ms }))
+    Arc::new(Elector::new(Settings { identity, address, lease_ms, renew_deadline_ms, retry_ms, silence_ms: SILENCE }))
 }
 
 pub fn controller(life: u8, mutation: Mutation) -> Controller {
     // The first list may come from a cache that is as old as the cluster.
     let view = [0; OBJECTS];
-    Controller { life, elector: elector(life, mutation), stalled: false, request: None, late: None, view, term: None }
+    Controller {
+        life,
+        elector: elector(life, mutation),
+        stalled: false,
+        noticed_exit: false,
+        request: None,
+        late: None,
+        view,
+        term: None,
+    }
 }
 
 impl Controller {
@@ -284,6 +314,14 @@ impl State {
         }
         if may_fail && controller.term.is_some() {
             actions.push(Action::StepDown(who));
+        }
+        let holder = controller.elector.record().and_then(|record| record.holder.parse::<u8>().ok());
+        if let Some(holder) = holder.filter(|holder| *holder != controller.life && bounds.probes != Probes::Off) {
+            if self.controllers.iter().all(|other| other.life != holder) {
+                actions.push(Action::NoticeExit(who));
+            } else if may_fail && bounds.probes == Probes::Fallible {
+                actions.extend([Evidence::Exited, Evidence::Silent].map(|evidence| Action::Suspect(who, evidence)));
+            }
         }
     }
 

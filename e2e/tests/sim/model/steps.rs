@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use controller::leader::election::{Effect, ElectionState, Failed, Input, Observed, WriteFailed};
+use controller::leader::election::{Effect, ElectionState, Evidence, Failed, Input, Observed, WriteFailed};
 
 use super::sessions::{OBJECTS, Push, Taken};
 use super::state::{Action, Controller, Mutation, Request, State, Term, Violation, Where, Write, controller};
@@ -129,6 +129,14 @@ impl State {
             Action::StepDown(who) => {
                 self.faults += 1;
                 self.step(who, Input::StepDown, mutation);
+            }
+            Action::NoticeExit(who) => {
+                self.controllers[who].noticed_exit = true;
+                self.step(who, Input::Evidence(Some(Evidence::Exited)), mutation);
+            }
+            Action::Suspect(who, evidence) => {
+                self.faults += 1;
+                self.step(who, Input::Evidence(Some(evidence)), mutation);
             }
             Action::Arrive(which) => {
                 let (agent, push) = self.in_flight.remove(which);
@@ -277,7 +285,9 @@ impl State {
         let Some(before) = before else { return };
         if push.version() < before.version() {
             self.violation = Some(Violation::VersionWentBack);
-        } else if (0..OBJECTS).any(|object| push.content[object] < before.content[object]) {
+        } else if mutation != Mutation::LeadersMayOverlap
+            && (0..OBJECTS).any(|object| push.content[object] < before.content[object])
+        {
             self.violation = Some(Violation::ObjectWentBack);
         }
     }
