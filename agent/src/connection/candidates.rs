@@ -29,7 +29,7 @@ const MIN_RETRY_MS: u64 = 50;
 const SUPERSEDED_MS: u64 = 5_000;
 /// Maximum consecutive retries of one candidate at its request.
 const MAX_RETRIES: u32 = 8;
-/// Initial timeouts with several candidates. They double with each failed round.
+/// Initial timeouts with several candidates. They double each time that the same candidate times out.
 const CONNECT_MS: u64 = 1_000;
 const RESPONSE_MS: u64 = 2_000;
 /// Maximum timeouts, which also apply to a single candidate.
@@ -78,6 +78,8 @@ struct Candidate {
     failed_at: Option<u64>,
     /// Whether the failure was a timeout.
     silent: bool,
+    /// The attempts that timed out since the agent was last served.
+    timeouts: u32,
     /// Whether it was tried in this round.
     tried: bool,
     /// Whether it is part of the current chain of redirects.
@@ -132,6 +134,7 @@ impl Candidates {
                 address,
                 failed_at: None,
                 silent: false,
+                timeouts: 0,
                 tried: false,
                 hinted: false,
             }));
@@ -182,7 +185,7 @@ impl Candidates {
         }
         let several = self.list.len() > 1;
         let limit = |first: u64, max: u64| {
-            if several { first.saturating_mul(1 << self.rounds.min(16)).min(max) } else { max }
+            if several { first.saturating_mul(1 << candidate.timeouts.min(16)).min(max) } else { max }
         };
         Some(Attempt {
             address: candidate.address.clone(),
@@ -201,12 +204,14 @@ impl Candidates {
         if served {
             self.begin_round();
             self.rounds = 0;
+            self.list.iter_mut().for_each(|candidate| candidate.timeouts = 0);
         }
         let Some(candidate) = self.list.get_mut(self.current) else { return };
         candidate.tried = true;
         let failed = matches!(outcome, Outcome::Failed | Outcome::Silent | Outcome::Dropped);
         candidate.failed_at = failed.then_some(now);
         candidate.silent = *outcome == Outcome::Silent;
+        candidate.timeouts = candidate.timeouts.saturating_add(u32::from(candidate.silent && !served));
         self.responded |= !matches!(outcome, Outcome::Failed | Outcome::Silent);
         if !matches!(outcome, Outcome::NotLeader { .. }) {
             self.list.iter_mut().for_each(|candidate| candidate.hinted = false);

@@ -7,13 +7,16 @@ use std::time::Duration;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use tokio::io::AsyncReadExt;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use super::bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstrapped};
 
 /// How long resolved addresses are cached.
-const DNS_TTL: Duration = Duration::from_secs(60);
+const DNS_TTL: Duration = Duration::from_secs(5);
+/// How long an attempt waits for a lookup if addresses are known. The DNS server may have failed with the leader's node.
+const DNS_WAIT: Duration = Duration::from_millis(100);
 /// Timeout for a DNS lookup. On failure the previous addresses are kept.
 const DNS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum size of the token or CA file, in bytes.
@@ -40,14 +43,16 @@ pub struct Replicas {
     options: Options,
     /// The resolved addresses of each host.
     known: Vec<Vec<SocketAddr>>,
+    /// When the last lookup started.
     resolved_at: Option<Instant>,
+    lookup: Option<JoinHandle<Vec<Vec<SocketAddr>>>>,
 }
 
 impl Replicas {
     /// Creates the source without reading or resolving anything.
     pub fn new(options: Options) -> Replicas {
         let known = vec![Vec::new(); options.hosts.len()];
-        Replicas { options, known, resolved_at: None }
+        Replicas { options, known, resolved_at: None, lookup: None }
     }
 
     /// Checks that both files are usable, so that a wrong path fails at startup.
@@ -70,24 +75,31 @@ impl Replicas {
         Ok(Bootstrapped { token, ca_bundle })
     }
 
-    async fn resolve(&mut self) {
-        for (host, known) in self.options.hosts.iter().zip(&mut self.known) {
-            let lookup =
-                tokio::time::timeout(DNS_TIMEOUT, tokio::net::lookup_host((host.as_str(), self.options.push_port)));
-            match lookup.await {
-                Ok(Ok(addresses)) => {
-                    *known = addresses.collect();
-                    // Ignore round-robin reordering by the resolver.
-                    known.sort();
-                }
-                Ok(Err(e)) => {
-                    tracing::warn!(%host, error = %e, repeats = true, "failed to resolve the controller address")
-                }
-                Err(_) => tracing::warn!(%host, repeats = true, "timed out resolving the controller address"),
-            }
+    /// Takes the result of the lookup in progress if it completes within `limit`.
+    async fn finish_lookup(&mut self, limit: Duration) {
+        let Some(lookup) = &mut self.lookup else { return };
+        let Ok(result) = tokio::time::timeout(limit, lookup).await else { return };
+        self.lookup = None;
+        if let Ok(known) = result {
+            self.known = known;
         }
-        self.resolved_at = Some(Instant::now());
     }
+}
+
+/// Returns the addresses of each host. One that fails to resolve keeps those in `known`.
+async fn resolve(hosts: Vec<String>, port: u16, mut known: Vec<Vec<SocketAddr>>) -> Vec<Vec<SocketAddr>> {
+    for (host, known) in hosts.iter().zip(&mut known) {
+        match tokio::time::timeout(DNS_TIMEOUT, tokio::net::lookup_host((host.as_str(), port))).await {
+            Ok(Ok(addresses)) => {
+                *known = addresses.collect();
+                // Ignore round-robin reordering by the resolver.
+                known.sort();
+            }
+            Ok(Err(e)) => tracing::warn!(%host, error = %e, repeats = true, "failed to resolve the controller address"),
+            Err(_) => tracing::warn!(%host, repeats = true, "timed out resolving the controller address"),
+        }
+    }
+    known
 }
 
 impl Bootstrap for Replicas {
@@ -96,8 +108,11 @@ impl Bootstrap for Replicas {
     }
 
     async fn candidates(&mut self, refresh: bool) -> Vec<Addresses> {
-        if refresh || self.resolved_at.is_none_or(|at| at.elapsed() >= DNS_TTL) {
-            self.resolve().await;
+        self.finish_lookup(Duration::ZERO).await;
+        if self.lookup.is_none() && (refresh || self.resolved_at.is_none_or(|at| at.elapsed() >= DNS_TTL)) {
+            let lookup = resolve(self.options.hosts.clone(), self.options.push_port, self.known.clone());
+            (self.lookup, self.resolved_at) = (Some(tokio::spawn(lookup)), Some(Instant::now()));
+            self.finish_lookup(if self.known.iter().all(Vec::is_empty) { Duration::MAX } else { DNS_WAIT }).await;
         }
         let mut candidates = Vec::new();
         for (host, known) in self.options.hosts.iter().zip(&self.known) {
@@ -125,4 +140,25 @@ async fn read(path: &Path) -> Result<Zeroizing<String>, BootstrapError> {
         return Err(file(path, format_args!("file exceeds {MAX_LEN} bytes")));
     }
     Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn known_addresses_are_used_while_a_lookup_hangs_and_replaced_when_it_completes() {
+        let (hosts, ca_file, token) = (vec!["127.0.0.1".to_owned()], PathBuf::new(), PathBuf::new());
+        let mut replicas = Replicas::new(Options { hosts, enroll_port: 1, push_port: 2, ca_file, token });
+        assert_eq!(replicas.candidates(false).await[0].push, "127.0.0.1:2");
+
+        let (respond, response) = tokio::sync::oneshot::channel();
+        replicas.lookup = Some(tokio::spawn(async { response.await.unwrap() }));
+        assert_eq!(replicas.candidates(true).await[0].push, "127.0.0.1:2");
+
+        respond.send(vec![vec!["127.0.0.2:2".parse().unwrap()]]).unwrap();
+        replicas.resolved_at = Some(Instant::now());
+        tokio::task::yield_now().await;
+        assert_eq!(replicas.candidates(false).await[0].push, "127.0.0.2:2");
+    }
 }

@@ -152,10 +152,26 @@ fn timeouts_start_short_only_with_several_candidates() {
     for n in 0..30 {
         let attempt = several.next(n * 10_000).unwrap();
         limits.push((attempt.connect_ms, attempt.response_ms));
-        several.ended(n * 10_000, 0, false, &Outcome::Failed);
+        several.ended(n * 10_000, 0, false, &Outcome::Silent);
     }
     assert_eq!((limits[0], limits[2], limits[3]), ((1_000, 2_000), (1_000, 2_000), (2_000, 4_000)));
     assert_eq!(limits[29], (MAX_CONNECT_MS, MAX_RESPONSE_MS));
+}
+
+#[test]
+fn rounds_of_redirects_do_not_lengthen_the_attempt_at_a_frozen_leader() {
+    let mut candidates = three();
+    next_attempt(&mut candidates, 0);
+    candidates.ended(0, 0, true, &Outcome::Silent);
+    let attempt = loop {
+        let now = candidates.due();
+        let attempt = candidates.next(now).unwrap();
+        if attempt.address == address(0) {
+            break attempt;
+        }
+        candidates.ended(now, 0, false, &not_leader("10.0.0.0", 50));
+    };
+    assert_eq!(attempt.connect_ms, CONNECT_MS);
 }
 
 #[test]
