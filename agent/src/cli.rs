@@ -4,9 +4,12 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::{Parser, ValueEnum};
+use process::supervisor::Supervisor;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
@@ -14,7 +17,10 @@ use tokio::sync::mpsc;
 use crate::connection::replicas::{self, Replicas};
 use crate::driver::{Driver, End, Options};
 use crate::status::Status;
-use crate::{connection, crash_check, status, volume};
+use crate::{connection, status, volume};
+
+/// The time between SIGTERM and SIGKILL for the worker of `--auto-restart`.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The log format.
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -29,9 +35,17 @@ enum Log {
 #[derive(Debug, Parser)]
 #[command(name = "scalws-agent", version, after_help = EXAMPLES)]
 struct Arguments {
-    /// Remove the TLS keys from the volume and exit when the parent process dies or standard input closes.
+    /// Remove the TLS keys from the volume and exit when the parent process dies or standard input closes. Send
+    /// heartbeats if that input is a socket.
     #[arg(long)]
     supervised: bool,
+    /// Run the agent in a child process, and restart it when it exits or hangs. This keeps the container running, so the
+    /// pod stays ready.
+    #[arg(long, conflicts_with = "supervised")]
+    auto_restart: bool,
+    /// This is the child process of --auto-restart.
+    #[arg(long, hide = true)]
+    worker: bool,
     /// IP address or DNS name of the controller. All addresses of a name are used. May be repeated.
     #[arg(long, value_name = "HOST", required = true)]
     controller: Vec<String>,
@@ -103,6 +117,9 @@ fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     if arguments.supervised {
         process::hardening::signal_on_parent_exit(process::hardening::Signal::HUP)
             .context("failed to set the parent-death signal")?;
+    } else if arguments.worker {
+        process::hardening::signal_on_parent_exit(process::hardening::Signal::TERM)
+            .context("failed to set the parent-death signal")?;
     }
     let directory = &arguments.volume;
     let context = || format!("cannot access volume {}; it must be a directory on tmpfs", directory.display());
@@ -112,6 +129,11 @@ fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
             directory.display()
         );
     }
+    // A single thread avoids cross-core handoffs while a push is applied.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    if arguments.auto_restart && !arguments.worker {
+        return runtime.block_on(supervise()).map(|()| ExitCode::SUCCESS);
+    }
     if volume::swap::may_swap(directory) {
         tracing::warn!(
             volume = %directory.display(),
@@ -120,11 +142,11 @@ fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     }
     let scalwsd = match &arguments.scalwsd {
         Some(path) => path.clone(),
-        None => crash_check::default_scalwsd_path().context("cannot find the scalwsd binary; set --scalwsd")?,
+        None => {
+            std::env::current_exe().context("cannot find the scalwsd binary; set --scalwsd")?.with_file_name("scalwsd")
+        }
     };
     let options = Options { volume: directory.clone(), admin: arguments.admin.clone(), scalwsd };
-    // A single thread avoids cross-core handoffs while a push is applied.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let end = runtime.block_on(serve(arguments, &options))?;
     // The blocking read of stdin cannot be canceled.
     runtime.shutdown_background();
@@ -141,10 +163,21 @@ fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     }
 }
 
+/// Runs the same command line as a worker until SIGTERM or SIGINT.
+async fn supervise() -> anyhow::Result<()> {
+    let arguments = std::iter::once("--worker".into()).chain(std::env::args_os().skip(1)).collect();
+    let supervisor = Supervisor { name: "scalws-agent", arguments, stop_timeout: STOP_TIMEOUT };
+    Ok(supervisor.run(&AtomicBool::default(), shutdown_signal()?).await?)
+}
+
 async fn serve(arguments: &Arguments, options: &Options) -> anyhow::Result<Option<End>> {
     let name = arguments.name.as_str();
     tracing::info!(name, volume = %options.volume.display(), "starting");
     let metrics = Arc::new(Status::default());
+    if arguments.supervised || arguments.worker {
+        let status = Arc::clone(&metrics);
+        tokio::spawn(process::heartbeat::send(move || status.is_healthy().then(|| status.is_ready())));
+    }
     if let Some(socket) = &arguments.status_socket {
         status::serve(socket, metrics.clone())
             .with_context(|| format!("cannot serve the status on {}", socket.display()))?;

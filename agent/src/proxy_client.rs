@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use proxy_api::admin::AdminError;
-use proxy_api::admin::{ConfigResponse, PatchMembers, ReloadRequest, ReloadResponse};
+use proxy_api::admin::{ConfigResponse, JOURNAL_UNREADABLE, PatchMembers, ReloadRequest, ReloadResponse};
 use proxy_api::{AdminClient, Digest};
 use tokio::sync::{mpsc, watch};
 
@@ -205,6 +205,12 @@ async fn members_call(client: &mut AdminClient, effect: Effect) -> Option<Input>
             within(CALL, client.patch_members(&set, &patch)).await.map(Some)
         }
         Effect::DeleteMembers { set } => within(CALL, client.delete_members(&set)).await.map(|()| None),
+        Effect::GetMembers { set } => {
+            let read = within(CALL, client.upstream(&set)).await;
+            let gone = matches!(read, Err(CallError::Gone));
+            let members = read.ok().flatten().map(|set| set.members.into_iter().map(Arc::from).collect());
+            return (!gone).then_some(Input::MembersRead(members));
+        }
         _ => {
             let listed = within(CALL, client.upstreams()).await;
             let listed = listed.map(|response| {
@@ -225,6 +231,9 @@ async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, AdminEr
         Ok(Ok(response)) => Ok(response),
         Ok(Err(AdminError::Gone { .. })) | Err(_) => Err(CallError::Gone),
         Ok(Err(AdminError::Conflict { digest })) => Err(CallError::Conflict(digest)),
+        Ok(Err(e @ AdminError::Refused { status, .. })) if status == JOURNAL_UNREADABLE.as_u16() => {
+            Err(CallError::Journal(e.to_string()))
+        }
         Ok(Err(e @ (AdminError::Refused { .. } | AdminError::InvalidResponse { .. }))) => {
             Err(CallError::Refused(e.to_string()))
         }

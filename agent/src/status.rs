@@ -4,7 +4,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::Router;
@@ -26,6 +26,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_stream::wrappers::{TcpListenerStream, UnixListenerStream};
 use tokio_stream::{Stream, StreamExt as _};
 
@@ -35,11 +36,16 @@ const CONNECTIONS: usize = 64;
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for fetching the metrics of `scalwsd`, so that a hang does not hide the agent's own.
 const PROXY_METRICS: Duration = Duration::from_secs(1);
+/// The driver's loop runs every second, and counts as stalled after this many.
+const STALLED_SECONDS: u64 = 5;
 
-/// The agent's metrics and readiness.
+/// The agent's metrics, health and readiness.
 #[derive(Debug)]
 pub struct Status {
     ready: AtomicBool,
+    created: Instant,
+    /// When the driver's loop last ran, in seconds since `created`.
+    last_progress: AtomicU64,
     /// 1 while a controller serves the stream.
     pub connected: Gauge,
     /// 1 while there is a connection to `scalwsd`.
@@ -69,6 +75,8 @@ impl Default for Status {
     fn default() -> Status {
         let mut status = Status {
             ready: AtomicBool::new(false),
+            created: Instant::now(),
+            last_progress: AtomicU64::new(0),
             connected: Gauge::default(),
             scalwsd_up: Gauge::default(),
             epoch: Gauge::default(),
@@ -108,6 +116,16 @@ impl Default for Status {
 }
 
 impl Status {
+    /// Records that the driver's loop is running.
+    pub fn record_progress(&self) {
+        self.last_progress.store(self.created.elapsed().as_secs(), Ordering::Relaxed);
+    }
+
+    /// Returns whether the driver's loop has run recently. This depends on neither `scalwsd` nor a controller.
+    pub fn is_healthy(&self) -> bool {
+        self.created.elapsed().as_secs() <= self.last_progress.load(Ordering::Relaxed) + STALLED_SECONDS
+    }
+
     /// Sets whether the proxy is ready for traffic.
     pub fn set_ready(&self, ready: bool) {
         self.ready.store(ready, Ordering::Relaxed);
@@ -128,11 +146,15 @@ impl Status {
 /// Returns the routes. With `admin`, `/metrics` also includes the metrics of `scalwsd`.
 fn router(status: Arc<Status>, admin: Option<Arc<Path>>) -> Router {
     Router::new()
-        .route("/healthz", any("ok\n"))
+        .route("/healthz", any(healthz))
         .route("/readyz", any(readyz))
         .route("/metrics", any(move |State(status): State<Arc<Status>>| metrics(status, admin)))
         .fallback((StatusCode::NOT_FOUND, "not found; try /healthz, /readyz or /metrics\n"))
         .with_state(status)
+}
+
+async fn healthz(State(status): State<Arc<Status>>) -> impl IntoResponse {
+    if status.is_healthy() { (StatusCode::OK, "ok\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "stalled\n") }
 }
 
 async fn readyz(State(status): State<Arc<Status>>) -> impl IntoResponse {
@@ -207,6 +229,16 @@ mod tests {
     use super::*;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpStream;
+
+    #[tokio::test]
+    async fn healthz_fails_while_the_driver_is_stalled() {
+        let created = Instant::now() - Duration::from_secs(STALLED_SECONDS + 1);
+        let status = Arc::new(Status { created, ..Status::default() });
+        let code = async || healthz(State(Arc::clone(&status))).await.into_response().status();
+        assert_eq!(code().await, StatusCode::SERVICE_UNAVAILABLE);
+        status.record_progress();
+        assert_eq!(code().await, StatusCode::OK);
+    }
 
     #[tokio::test]
     async fn endpoints_respond_while_scalwsd_hangs() {

@@ -109,6 +109,14 @@ impl Default for Options {
     }
 }
 
+impl Options {
+    /// Lets a test keep an agent or a proxy stopped for as long as it needs.
+    pub fn without_hang_restarts(mut self) -> Options {
+        self.variables.push(("SCALWS_HANG_TIMEOUT_SECONDS".to_owned(), "3600".to_owned()));
+        self
+    }
+}
+
 /// A process found in `/proc`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
@@ -322,13 +330,13 @@ pub fn children_of(parent: i32) -> Vec<Process> {
     out
 }
 
-fn parent_of(pid: i32) -> Option<i32> {
+pub(crate) fn parent_of(pid: i32) -> Option<i32> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     stat.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()
 }
 
 /// Returns the command line, or `None` for a zombie.
-fn command_of(pid: i32) -> Option<Vec<String>> {
+pub(crate) fn command_of(pid: i32) -> Option<Vec<String>> {
     let bytes = fs::read(format!("/proc/{pid}/cmdline")).ok().filter(|b| !b.is_empty())?;
     let words = bytes.split(|b| *b == 0).map(|w| String::from_utf8_lossy(w).into_owned());
     Some(words.filter(|w| !w.is_empty()).collect())

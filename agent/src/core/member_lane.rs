@@ -24,6 +24,8 @@ enum Operation {
     Change(MemberChange, Option<MemberSet>),
     /// A correction of a set that differs in `scalwsd`.
     Repair(Arc<str>, Option<MemberSet>),
+    /// A read of a set that is newer in `scalwsd` than in the journal.
+    Adopt(Arc<str>),
     Compacting,
 }
 
@@ -46,6 +48,13 @@ pub struct MemberLane {
     compared: bool,
     queue: VecDeque<MemberChange>,
     repairs: VecDeque<Arc<str>>,
+    /// Whether `scalwsd` was not compared since this agent started. It gets each update before the journal does, so its
+    /// sets are the newer ones, also if the journal is damaged.
+    first_contact: bool,
+    /// The sets to copy from `scalwsd` to the journal.
+    adoptions: VecDeque<Arc<str>>,
+    /// Whether the journal is damaged.
+    needs_rewrite: bool,
     operation: Operation,
     /// The `scalwsd` start ID and the set digest of the call that a disconnect interrupted.
     interrupted: Option<(Arc<str>, Digest)>,
@@ -70,6 +79,9 @@ impl MemberLane {
             compared: false,
             queue: VecDeque::new(),
             repairs: VecDeque::new(),
+            first_contact: true,
+            adoptions: VecDeque::new(),
+            needs_rewrite: false,
             operation: Operation::Idle,
             interrupted: None,
             crashes: BTreeMap::new(),
@@ -140,13 +152,18 @@ impl MemberLane {
             }
             Operation::Repair(_, result) => self.interrupted = interrupted(result),
             Operation::Compacting => self.operation = Operation::Compacting,
+            Operation::Adopt(_) => self.first_contact = true,
             Operation::Idle | Operation::Listing => {}
         }
+        self.adoptions.clear();
         self.repairs.clear();
     }
 
     fn advance(&mut self, out: &mut Vec<Effect>) {
         while matches!(self.operation, Operation::Idle) {
+            if std::mem::take(&mut self.needs_rewrite) {
+                return self.compact(out);
+            }
             if self.up.is_none() {
                 return;
             }
@@ -155,7 +172,10 @@ impl MemberLane {
                 out.push(Effect::ListUpstreams);
                 return;
             }
-            if let Some(name) = self.repairs.pop_front() {
+            if let Some(set) = self.adoptions.pop_front() {
+                self.operation = Operation::Adopt(set.clone());
+                out.push(Effect::GetMembers { set });
+            } else if let Some(name) = self.repairs.pop_front() {
                 self.repair(name, out);
             } else if let Some(change) = self.queue.pop_front() {
                 self.begin(change, out);
@@ -165,6 +185,27 @@ impl MemberLane {
                 return;
             }
         }
+    }
+
+    /// Rewrites the journal from memory.
+    pub(super) fn damaged(&mut self, out: &mut Vec<Effect>) {
+        self.needs_rewrite = true;
+        self.advance(out);
+    }
+
+    /// Journals a set that was read from `scalwsd`.
+    pub(super) fn adopt(&mut self, members: Option<Vec<Arc<str>>>, out: &mut Vec<Effect>) {
+        let Operation::Adopt(name) = &self.operation else { return };
+        let name = name.clone();
+        self.operation = Operation::Idle;
+        match members {
+            Some(members) => self.record(&name, Some(MemberSet::new(&name, members)), out),
+            None => self.repairs.push_back(name),
+        }
+        if self.adoptions.is_empty() {
+            out.push(Effect::Report(Report::LocalStateChanged));
+        }
+        self.advance(out);
     }
 
     fn crashes_proxy(&self, digest: &Digest) -> bool {
@@ -257,7 +298,9 @@ impl MemberLane {
                 out.push(Effect::PutMembers { set: change.set.clone(), members: set.members.clone() });
                 self.operation = Operation::Change(change, Some(set));
             }
-            (Err(CallError::Refused(message)), _) => self.refused(change, rejection::PROXY_ERROR, message, out),
+            (Err(CallError::Refused(message) | CallError::Journal(message)), _) => {
+                self.refused(change, rejection::PROXY_ERROR, message, out)
+            }
             (Err(CallError::Conflict(_)), None) => {
                 self.refused(change, rejection::READ_BACK, "scalwsd did not drop the set".to_owned(), out);
             }
@@ -282,7 +325,7 @@ impl MemberLane {
                 }
             }
             // The next comparison retries the repair.
-            Err(CallError::Refused(_) | CallError::Conflict(_) | CallError::Gone) => {}
+            Err(_) => {}
         }
     }
 
@@ -299,11 +342,13 @@ impl MemberLane {
                     theirs.keys().filter(|name| !self.sets.contains_key(*name)).cloned().collect();
                 let wrong = self.sets.iter().filter(|(name, set)| theirs.get(*name) != Some(&set.digest));
                 differ.extend(wrong.map(|(name, _)| name.clone()));
-                self.repairs = differ.into_iter().collect();
+                let first_contact = std::mem::take(&mut self.first_contact);
+                (self.adoptions, self.repairs) =
+                    differ.into_iter().partition(|name| first_contact && theirs.contains_key(name));
             }
             Err(CallError::Gone) => self.down(false),
             // An older scalwsd lacks this endpoint. Assume that it matches the journal.
-            Err(CallError::Refused(_) | CallError::Conflict(_)) => self.compared = true,
+            Err(_) => self.compared = true,
         }
         self.advance(out);
     }

@@ -87,6 +87,10 @@ impl AgentCore {
             }
             Input::MembersUpdated(result) => self.members.on_response(result, out),
             Input::Upstreams(result) => self.members.listed(result, out),
+            Input::MembersRead(members) => self.members.adopt(members, out),
+            Input::Damaged(File::Config) => self.config.damaged(out),
+            Input::Damaged(File::Members) => self.members.damaged(out),
+            Input::Keys(valid) => self.config.retain_keys(&valid, out),
             Input::Replaced { file: File::Config, len } => self.config.replaced(len, out),
             Input::Replaced { file: File::Members, len } => self.members.replaced(len.is_some(), out),
             Input::VolumeFailed { file: File::Config, message } => self.config.volume_failed(&message, out),

@@ -40,6 +40,8 @@ pub enum CallError {
     Gone,
     /// The call was rejected and changed nothing.
     Refused(String),
+    /// `scalwsd` could not read the commit from the journal and changed nothing.
+    Journal(String),
     /// The member set in `scalwsd` has this digest instead of the expected base.
     Conflict(Digest),
 }
@@ -102,6 +104,12 @@ pub enum Input {
     MembersUpdated(Result<Option<Digest>, CallError>),
     /// The result of [`Effect::ListUpstreams`].
     Upstreams(Result<Vec<(Arc<str>, Digest)>, CallError>),
+    /// The result of [`Effect::GetMembers`], or `None` if the set could not be read.
+    MembersRead(Option<Vec<Arc<str>>>),
+    /// A journal no longer contains what was written to it.
+    Damaged(File),
+    /// Only these key files are still valid.
+    Keys(BTreeSet<Digest>),
     /// The result of [`Effect::Replace`] or [`Effect::Compact`].
     Replaced {
         /// The journal.
@@ -177,6 +185,11 @@ pub enum Effect {
     },
     /// Call `GET /v1/upstreams`, then report [`Input::Upstreams`].
     ListUpstreams,
+    /// Call `GET /v1/upstreams/{set}`, then report [`Input::MembersRead`].
+    GetMembers {
+        /// The name of the set.
+        set: Arc<str>,
+    },
     /// Call `PUT /v1/upstreams/{set}`, then report [`Input::MembersUpdated`].
     PutMembers {
         /// The name of the set.
@@ -218,6 +231,7 @@ impl Effect {
             | Effect::ReadBack
             | Effect::Check { .. } => Some(File::Config),
             Effect::ListUpstreams
+            | Effect::GetMembers { .. }
             | Effect::PutMembers { .. }
             | Effect::PatchMembers { .. }
             | Effect::DeleteMembers { .. } => Some(File::Members),

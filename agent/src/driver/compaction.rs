@@ -40,6 +40,9 @@ impl Driver {
             }
             Err(e) => {
                 tracing::error!(error = %e, repeats = true, "failed to compact the configuration journal");
+                if matches!(e.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) {
+                    self.volume.set_damaged(File::Config);
+                }
                 None
             }
         };

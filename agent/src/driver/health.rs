@@ -35,8 +35,7 @@ pub(super) fn watch_for_hangs(socket: PathBuf) -> watch::Receiver<bool> {
 }
 
 impl Driver {
-    /// Updates readiness and gauges. A proxy stays ready when it lags or has no controller. It also stays ready when it
-    /// hangs, because removing an overloaded proxy would overload the others.
+    /// Updates readiness and gauges. A proxy stays ready when it lags or has no controller.
     pub(super) fn update_status(&mut self) {
         let facts = self.agent.core.facts();
         self.status.set_ready(facts.scalwsd == ScalwsdState::Ready);

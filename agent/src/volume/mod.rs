@@ -1,6 +1,7 @@
-//! Reads the volume at startup and performs the core's file effects.
+//! Reads the volume at startup, performs the core's file effects and notices changes by other processes.
 
 pub(crate) mod swap;
+mod tamper;
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, OpenOptions, Permissions};
@@ -12,6 +13,7 @@ use proxy_api::{CONFIG_FILE, Compacted, Compaction, Digest, JournalFile, KEYS_DI
 use zeroize::Zeroizing;
 
 use crate::core::{Effect, File, VolumeImage};
+use tamper::TamperCheck;
 
 /// Magic numbers of memory-backed file systems, from `statfs(2)`.
 const TMPFS_MAGIC: u64 = 0x0102_1994;
@@ -23,36 +25,85 @@ pub struct Volume {
     keys: PathBuf,
     config: JournalFile,
     members: JournalFile,
+    keys_check: TamperCheck,
+    config_check: TamperCheck,
+    members_check: TamperCheck,
 }
 
 impl Volume {
     /// Opens a volume and reads its contents. Removes invalid files from `keys/`.
     pub fn open(directory: &Path) -> io::Result<(Volume, VolumeImage)> {
         let keys = directory.join(KEYS_DIR);
-        match DirBuilder::new().mode(0o700).create(&keys) {
-            // Restrict an existing directory too.
-            Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {
-                fs::set_permissions(&keys, Permissions::from_mode(0o700))?
-            }
-            made => made?,
-        }
         let (config, members) = (directory.join(CONFIG_FILE), directory.join(MEMBERS_FILE));
         let image =
             VolumeImage { config: read_or_empty(&config)?, members: read_or_empty(&members)?, keys: read_keys(&keys)? };
-        let volume = Volume { keys, config: JournalFile::open(&config)?, members: JournalFile::open(&members)? };
+        let volume = Volume {
+            config: JournalFile::open(&config)?,
+            members: JournalFile::open(&members)?,
+            config_check: TamperCheck::new(config),
+            members_check: TamperCheck::new(members),
+            keys_check: TamperCheck::new(keys.clone()),
+            keys,
+        };
         Ok((volume, image))
     }
 
     /// Performs a file effect, or returns `None` for any other effect.
     pub fn perform(&mut self, effect: &Effect) -> Option<io::Result<()>> {
-        Some(match effect {
+        self.check_for(effect)?.is_tampered();
+        let result = match effect {
             Effect::WriteKey { digest, bytes } => self.write_key(digest, bytes.bytes()),
             Effect::UnlinkKeys(digests) => self.unlink_keys(digests),
             Effect::Append { file, lines } => self.file(*file).append(lines),
             Effect::Truncate { file, len } => self.file(*file).truncate(*len),
             Effect::Replace { file, content } => self.file(*file).replace(content),
             _ => return None,
-        })
+        };
+        let check = self.check_for(effect)?;
+        match (effect, &result) {
+            (Effect::Replace { .. }, Ok(())) => check.reset(),
+            _ => check.record_write(),
+        }
+        Some(result)
+    }
+
+    fn check_for(&mut self, effect: &Effect) -> Option<&mut TamperCheck> {
+        match effect {
+            Effect::WriteKey { .. } | Effect::UnlinkKeys(_) => Some(&mut self.keys_check),
+            Effect::Append { file, .. } | Effect::Truncate { file, .. } | Effect::Replace { file, .. } => {
+                Some(self.check(*file))
+            }
+            _ => None,
+        }
+    }
+
+    fn check(&mut self, file: File) -> &mut TamperCheck {
+        match file {
+            File::Config => &mut self.config_check,
+            File::Members => &mut self.members_check,
+        }
+    }
+
+    /// Returns whether a journal was changed by another process or marked as damaged since it was last replaced.
+    pub fn is_damaged(&mut self, file: File) -> bool {
+        self.check(file).is_tampered()
+    }
+
+    /// Marks a journal as damaged because it could not be read.
+    pub fn set_damaged(&mut self, file: File) {
+        self.check(file).set_tampered();
+    }
+
+    /// Returns whether another process has added or removed key files since [`Volume::verify_keys`].
+    pub fn keys_changed(&mut self) -> bool {
+        self.keys_check.is_tampered()
+    }
+
+    /// Returns the digests of the valid key files and removes the others. Fails if one cannot be read.
+    pub fn verify_keys(&mut self) -> io::Result<BTreeSet<Digest>> {
+        let valid = read_keys(&self.keys)?;
+        self.keys_check.reset();
+        Ok(valid)
     }
 
     /// Returns the blocking work for [`Effect::Compact`].
@@ -63,7 +114,9 @@ impl Volume {
     /// Switches to the compacted journal and returns the old file, which is slow to close. On error, the old journal
     /// stays.
     pub fn adopt(&mut self, compacted: Compacted) -> io::Result<fs::File> {
-        self.config.adopt(compacted)
+        let old = self.config.adopt(compacted)?;
+        self.config_check.reset();
+        Ok(old)
     }
 
     fn file(&mut self, file: File) -> &mut JournalFile {
@@ -140,8 +193,15 @@ fn read_or_empty(path: &Path) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Returns the digests of the valid secret files, and removes partial or corrupt files.
+/// Returns the digests of the valid secret files, and removes partial or corrupt files. Creates the directory.
 fn read_keys(directory: &Path) -> io::Result<BTreeSet<Digest>> {
+    match DirBuilder::new().mode(0o700).create(directory) {
+        // Restrict an existing directory too.
+        Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {
+            fs::set_permissions(directory, Permissions::from_mode(0o700))?
+        }
+        made => made?,
+    }
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;

@@ -438,6 +438,7 @@ fn a_damaged_journal_is_replaced_by_what_could_be_read() {
     resource(&mut desired, "b", "1", &[]);
     model.push(&desired, (1, 2));
     model.volume.config[good + 20] ^= 0x20;
+    model.restart_scalwsd();
     model.restart_agent();
     assert_eq!(model.core.facts().applied.map(|a| a.0), Some(Version::new(1, 1)));
     model.assert_consistent();

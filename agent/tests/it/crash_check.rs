@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use agent::crash_check::Checker;
+use proxy_api::admin::Checker;
 
 /// Returns the resources blamed when the child prints two and then runs this command.
 async fn found(exit: &str) -> Vec<String> {

@@ -5,6 +5,7 @@ mod ca_rotation;
 mod connection;
 mod core;
 mod crash_check;
+mod damage;
 mod driver;
 mod fake_controller;
 mod fake_proxy;

@@ -53,6 +53,32 @@ fn a_supervised_agent_disables_core_dumps_and_exits_when_stdin_closes() {
 }
 
 #[test]
+fn auto_restart_replaces_a_stopped_or_killed_agent() {
+    use rustix::process::{Pid, Signal, kill_process};
+    let (certificate, ca) = crate::fake_controller::ca();
+    let accepting = crate::fake_controller::Controller::replica(&ca, "127.0.0.1", 1, Role::Leading, 5_000);
+    accepting.handler.fleet.publish(FleetChange::default());
+    let dir = volume();
+    let mut command = agent();
+    command.env("SCALWS_HANG_TIMEOUT_SECONDS", "3").arg("--auto-restart").arg("--volume").arg(dir.path());
+    command.arg("--admin").arg(dir.path().join("admin.sock")).args(accepting.agent_args(dir.path(), &certificate));
+    let supervisor = command.spawn().unwrap();
+    let welcomed = || Ok(accepting.has_event(|event| matches!(event, Event::Welcomed)));
+    for signal in [Signal::STOP, Signal::KILL] {
+        testkit::until(Duration::from_secs(20), "the agent connects", welcomed).unwrap();
+        let children = std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", supervisor.id())).unwrap();
+        accepting.handler.events.lock().unwrap().clear();
+        kill_process(Pid::from_raw(children.trim().parse().unwrap()).unwrap(), signal).unwrap();
+    }
+    testkit::until(Duration::from_secs(20), "the agent connects", welcomed).unwrap();
+    kill_process(Pid::from_child(&supervisor), Signal::TERM).unwrap();
+    let output = end(supervisor);
+    let log = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && log.matches("restarting it").count() == 2, "{log}");
+    assert!(dir.path().join("keys").exists(), "scalwsd may still need the keys");
+}
+
+#[test]
 fn startup_requires_a_memory_backed_volume_and_a_controller() {
     // /proc is neither tmpfs nor ramfs.
     let output = agent()

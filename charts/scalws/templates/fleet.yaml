@@ -9,7 +9,7 @@
 {{- $ingress := mergeOverwrite (dict "publicPorts" (deepCopy .Values.fleet.service.ports)) (.Values.fleet.ingress | default dict) -}}
 {{- /* Maps from each port in use to the value that uses it. */ -}}
 {{- $public := dict -}}
-{{- $container := dict "9446" "the agent's metrics port" -}}
+{{- $container := dict "9446" "the agent's metrics port" "9447" "the probe port of scalwsd" -}}
 {{- range $scheme, $port := .Values.fleet.ports -}}
 {{- include "scalws.reservePort" (list $container (int $port) (print "fleet.ports." $scheme)) -}}
 {{- $_ := set $public (get $ingress.publicPorts $scheme | int | toString) (print "fleet.ingress.publicPorts." $scheme) -}}

@@ -26,6 +26,6 @@ spec:
     matchLabels: {{- include "scalws.proxySelector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: http}, {port: https}, {port: metrics}
+  - ports: [{port: http}, {port: https}, {port: metrics}, {port: 9447}
     {{- range .Values.fleet.extraPorts }}, {port: {{ .containerPort | default .port }}{{ if eq .protocol "UDP" }}, protocol: UDP{{ end }}}{{ end }}]
 {{- end }}

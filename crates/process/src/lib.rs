@@ -1,9 +1,13 @@
 //! This crate holds the process setup that the binaries share.
 //!
 //! - [`hardening`] protects private keys in memory.
+//! - [`heartbeat`] detects a hung child process.
 //! - [`logging`] sets up the log.
 //! - [`sockets`] keeps listening sockets open across worker restarts.
+//! - [`supervisor`] restarts a worker that exits or hangs.
 
 pub mod hardening;
+pub mod heartbeat;
 pub mod logging;
 pub mod sockets;
+pub mod supervisor;

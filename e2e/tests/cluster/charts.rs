@@ -174,6 +174,7 @@ fn extra_ports_restart_no_pod_and_must_not_collide() -> Result<()> {
         (r#"{"port":8080}"#, "fleet.ports.http"),
         (r#"{"port":81,"containerPort":443}"#, "fleet.ports.https"),
         (r#"{"port":9446}"#, "metrics port"),
+        (r#"{"port":9447}"#, "probe port"),
         (r#"{"port":81},{"port":81,"containerPort":82}"#, "fleet.extraPorts[0].port"),
         (r#"{"port":81},{"port":82,"containerPort":81}"#, "fleet.extraPorts[0].containerPort"),
     ] {

@@ -9,7 +9,8 @@ use rustix::process::Signal;
 #[test]
 fn top_shows_stuck_agents_and_stale_data() -> Result<()> {
     let (shop, operator) = (Shop::copy()?, Operator::new(None)?);
-    let up = Up::start(&shop.manifests(), &operator.home().join(".scalws"), &Options::default())?;
+    let up =
+        Up::start(&shop.manifests(), &operator.home().join(".scalws"), &Options::default().without_hang_restarts())?;
     up.wait()?;
     operator.run("top", 1, &["needs a terminal"])?;
     let Some(top) = operator.open_terminal("top")? else { return up.stop() };

@@ -5,6 +5,7 @@ mod cli;
 mod compatibility;
 mod connection_flood;
 mod controller_crash;
+mod healing;
 mod hostile_manifests;
 mod poison;
 mod random_edits;

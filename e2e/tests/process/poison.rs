@@ -40,7 +40,7 @@ async fn unrelated_change(shop: &Shop, up: &Up, turn: usize) -> Result<Duration>
 }
 
 /// Returns an Ingress to a Service whose name triggers a fault in proxies built with the `poison` feature.
-fn poisoned(service: &str) -> String {
+pub(crate) fn poisoned(service: &str) -> String {
     format!(
         "apiVersion: v1\nkind: Service\nmetadata: {{name: {service}, namespace: shop}}\nspec:\n  ports:\n  - {{port: 80, \
          targetPort: 8080}}\n---\n{}",

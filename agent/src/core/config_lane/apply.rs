@@ -136,6 +136,7 @@ impl ConfigLane {
             }
             Err(CallError::Refused(message)) => self.roll_back(rejection::PROXY_ERROR, message, Vec::new(), false, out),
             Err(CallError::Gone | CallError::Conflict(_)) => self.down(),
+            Err(CallError::Journal(message)) => self.roll_back(rejection::VOLUME, message, Vec::new(), true, out),
         }
     }
 

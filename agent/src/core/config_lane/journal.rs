@@ -47,11 +47,17 @@ impl ConfigLane {
     }
 
     pub(super) fn compact(&mut self, out: &mut Vec<Effect>) {
+        let journal = self.begin_replacement();
+        out.push(Effect::Compact { journal, settled: self.settled });
+    }
+
+    /// Returns the ID of a new journal, and stops writing until [`ConfigLane::replaced`] is called.
+    pub(super) fn begin_replacement(&mut self) -> Arc<str> {
         self.journals += 1;
         let journal: Arc<str> = format!("{}-{}", self.boot_id, self.journals).into();
         self.phase = Phase::Compacting;
         self.next_journal = Some(Arc::clone(&journal));
-        out.push(Effect::Compact { journal, settled: self.settled });
+        journal
     }
 
     pub(in crate::core) fn replaced(&mut self, len: Option<u64>, out: &mut Vec<Effect>) {

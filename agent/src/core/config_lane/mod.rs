@@ -4,6 +4,7 @@ mod apply;
 mod journal;
 mod recovery;
 mod reject;
+mod repair;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -94,6 +95,10 @@ pub struct ConfigLane {
     pub(super) floor: u64,
     /// The ID of the journal that a compaction is writing.
     next_journal: Option<Arc<str>>,
+    /// Whether the journal is damaged.
+    needs_rewrite: bool,
+    /// Whether `scalwsd` may still have a damaged journal open.
+    needs_reload: bool,
     up: Option<Running>,
     phase: Phase,
     pending: Option<OpenCommit>,
@@ -133,6 +138,8 @@ impl ConfigLane {
             compact_from: 0,
             floor: compaction::FLOOR,
             next_journal: None,
+            needs_rewrite: false,
+            needs_reload: false,
             up: None,
             phase: Phase::Idle,
             pending: None,
@@ -163,10 +170,14 @@ impl ConfigLane {
                 stream: 0,
             });
         }
-        let all = lane.resources.iter().filter(|(_, stored)| !stored.secrets.is_empty());
-        lane.find_absent(all.map(|(key, _)| key.clone()).collect());
+        lane.find_all_absent();
         lane.unlink_unreferenced(out);
         lane
+    }
+
+    fn find_all_absent(&mut self) {
+        let all = self.resources.iter().filter(|(_, stored)| !stored.secrets.is_empty());
+        self.find_absent(all.map(|(key, _)| key.clone()).collect());
     }
 
     /// Updates the tree for changed and previously absent resources. One with a missing secret counts as absent.
@@ -264,6 +275,12 @@ impl ConfigLane {
     pub(super) fn up(&mut self, response: ConfigResponse, out: &mut Vec<Effect>) {
         self.forget_calls();
         self.set_running(&response);
+        if self.scalwsd_is_ahead() {
+            // A recovered commit is older than what scalwsd runs, and scalwsd has read past the end of the journal.
+            self.pending.take_if(|pending| pending.stream == 0);
+            self.unlink_unreferenced(out);
+            self.needs_rewrite |= response.journal.as_deref() == Some(&*self.journal);
+        }
         self.take_not_live(response.not_live, out);
         self.advance(out);
     }
@@ -310,16 +327,21 @@ impl ConfigLane {
         if self.pending.is_some() {
             return self.recover(out);
         }
+        if std::mem::take(&mut self.needs_rewrite) {
+            return self.rewrite(out);
+        }
         if self.recorded_epoch < self.highest_epoch {
             self.recorded_epoch = self.highest_epoch;
             self.append_settled(&[Record::Epoch { highest: self.highest_epoch }], out);
         }
         let Some(up) = &self.up else { return };
+        // A proxy that is ahead of a damaged journal keeps its configuration until a controller says otherwise.
         if let Some(head) = self.head
-            && up.root != head.root
-            && !up.repair_failed
+            && (up.root != head.root && !up.repair_failed || self.needs_reload)
+            && (up.root == head.root || !self.scalwsd_is_ahead() || self.adoption.is_some())
             && self.waiting.is_none()
         {
+            self.needs_reload = false;
             self.phase = Phase::Repairing;
             out.push(Effect::Reload { journal: self.journal.clone(), commit: head.commit });
             return;

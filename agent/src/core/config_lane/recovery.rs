@@ -92,7 +92,7 @@ impl ConfigLane {
                 self.phase = Phase::Idle;
                 self.take_not_live(response.not_live, out);
             }
-            Err(CallError::Refused(_) | CallError::Conflict(_)) => {
+            Err(CallError::Refused(_) | CallError::Journal(_) | CallError::Conflict(_)) => {
                 self.phase = Phase::Idle;
                 if let Some(up) = &mut self.up {
                     up.repair_failed = true;

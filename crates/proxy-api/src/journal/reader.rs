@@ -156,6 +156,23 @@ impl JournalReader {
         Ok((reader, head))
     }
 
+    /// Returns a reader that has loaded nothing, whatever the journal contains.
+    pub fn empty(path: &Path) -> JournalReader {
+        let mut tree = Tree::default();
+        JournalReader {
+            path: path.to_owned(),
+            file: None,
+            journal: None,
+            commit: 0,
+            root: tree.root(),
+            offset: 0,
+            offset_commit: 0,
+            accepted: None,
+            before: BTreeMap::new(),
+            tree,
+        }
+    }
+
     /// Returns the keys of the loaded resources.
     pub fn keys(&self) -> impl Iterator<Item = &Key> {
         self.tree.iter().map(|(key, _)| key)

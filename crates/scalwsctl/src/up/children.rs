@@ -1,4 +1,4 @@
-//! Spawns one child process, forwards its log and reports its exit.
+//! Spawns one child process, forwards its log, kills it if it hangs and reports its exit.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -6,9 +6,10 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use process::heartbeat::Monitor;
 use rustix::process::{Pid, PidfdFlags, Signal};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
-use tokio::process::{ChildStderr, ChildStdin, Command};
+use tokio::process::{ChildStderr, Command};
 use tokio::sync::mpsc;
 
 use super::log::Log;
@@ -35,8 +36,6 @@ pub struct Child {
     pub since: Instant,
     // A pidfd, so that a signal cannot reach a process that reused the PID.
     process: OwnedFd,
-    // Never written. The child exits when this pipe closes.
-    _stdin: ChildStdin,
 }
 
 impl Child {
@@ -45,28 +44,35 @@ impl Child {
     /// # Errors
     /// Fails if the binary cannot be executed.
     pub fn spawn(role: Role, mut command: Command, events: mpsc::Sender<Exited>, log: Log) -> io::Result<Child> {
+        // The child exits when the monitor's end of its standard input closes.
+        let (mut monitor, stdin) = Monitor::new()?;
         let mut child = command
-            .stdin(Stdio::piped())
+            .stdin(stdin)
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
             .process_group(0)
             .kill_on_drop(true)
             .spawn()?;
         let pid = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
-        let (Some(pid), Some(stdin), Some(stderr)) = (pid, child.stdin.take(), child.stderr.take()) else {
+        let (Some(pid), Some(stderr)) = (pid, child.stderr.take()) else {
             return Err(io::Error::other("the child has no pipes"));
         };
         let process = rustix::process::pidfd_open(pid, PidfdFlags::empty())?;
         let errors = tokio::spawn(forward_log(role, stderr, log));
         tokio::spawn(async move {
-            let cause = match child.wait().await {
-                Ok(status) => describe_exit(status),
-                Err(error) => format!("wait failed: {error}"),
+            let pid = child.id().unwrap_or_default();
+            let exit = tokio::select! {
+                status = child.wait() => status.map(describe_exit),
+                // The controller sends no heartbeats.
+                () = monitor.hung(pid, drop), if role != Role::Controller => {
+                    child.kill().await.map(|()| "not responding".to_owned())
+                }
             };
+            let cause = exit.unwrap_or_else(|error| format!("wait failed: {error}"));
             let _ = tokio::time::timeout(LOG_DRAIN_TIMEOUT, errors).await;
             let _ = events.send(Exited { role, cause }).await;
         });
-        Ok(Child { pid: pid.as_raw_nonzero().get(), since: Instant::now(), process, _stdin: stdin })
+        Ok(Child { pid: pid.as_raw_nonzero().get(), since: Instant::now(), process })
     }
 
     /// Sends a signal, unless the child has already exited.

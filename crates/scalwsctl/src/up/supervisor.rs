@@ -1,4 +1,4 @@
-//! Starts the child processes of `up`, restarts those that exit, and stops them all.
+//! Starts the child processes of `up`, restarts those that exit or hang, and stops them all.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

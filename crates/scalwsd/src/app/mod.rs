@@ -2,6 +2,7 @@
 
 mod check;
 mod cli;
+mod probes;
 mod shutdown;
 mod supervisor;
 mod worker;
@@ -41,9 +42,8 @@ pub fn run() -> anyhow::Result<ExitCode> {
             if options.keeper.is_some() {
                 threads()?.block_on(worker::run(options))?;
             } else {
-                let arguments: Vec<String> = std::env::args().skip(2).collect();
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-                runtime.block_on(supervisor::run(options, &arguments))?;
+                runtime.block_on(supervisor::run(options, std::env::args_os().skip(2)))?;
             }
         }
         None => match &cli.config {

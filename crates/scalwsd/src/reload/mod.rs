@@ -3,6 +3,7 @@
 // A workspace build enables the features of the tests, so the feature alone would not keep this out of a release.
 #[cfg(all(feature = "poison", debug_assertions))]
 pub mod poison;
+pub mod quarantine;
 pub mod standalone;
 pub mod state;
 pub mod watchdog;
@@ -26,6 +27,7 @@ use crate::handler::Proxy;
 use crate::listener::Listeners;
 use crate::resource::{Fault, Faults, Keys, list};
 use crate::upstream::dns::Resolver;
+use quarantine::Quarantine;
 use standalone::ConfigFile;
 use state::{Bodies, Builder, Change, State};
 use watchdog::{AbortOnPanic, Watchdog};
@@ -57,6 +59,7 @@ struct Inner {
     listeners: Listeners,
     /// Resources of kinds that this version does not know.
     unknown_kinds: Faults,
+    quarantine: Quarantine,
     loaded: Loaded,
     watchdog: Watchdog,
 }
@@ -85,18 +88,39 @@ struct Status {
 /// The reasons why a whole configuration was rejected. The previous one stays active.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0.join("; "))]
-pub struct ReloadError(pub Vec<String>);
+pub struct ReloadError(pub Vec<String>, pub Cause);
 
-impl From<String> for ReloadError {
-    fn from(error: String) -> ReloadError {
-        ReloadError(vec![error])
+/// What a [`ReloadError`] is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The request or the configuration is invalid.
+    Invalid,
+    /// The commit cannot be read from the journal, which the agent can rewrite.
+    Journal,
+}
+
+impl ReloadError {
+    fn invalid(errors: Vec<String>) -> ReloadError {
+        ReloadError(errors, Cause::Invalid)
     }
 }
 
-impl Bodies for Source {
+impl From<String> for ReloadError {
+    fn from(error: String) -> ReloadError {
+        ReloadError::invalid(vec![error])
+    }
+}
+
+/// A source whose quarantined resources are disabled.
+struct Filtered<'a>(&'a Source, &'a Quarantine);
+
+impl Bodies for Filtered<'_> {
     fn body(&self, id: &ResourceId) -> std::io::Result<Option<Bytes>> {
-        match self {
-            Source::Volume(reader) => reader.body(&Key::new(id.kind.as_str(), id.name.as_str())),
+        match self.0 {
+            Source::Volume(reader) => {
+                let key = Key::new(id.kind.as_str(), id.name.as_str());
+                Ok(reader.body(&key)?.map(|body| self.1.filter(id, &key, body)))
+            }
             Source::File(file) => file.body(id),
         }
     }
@@ -111,12 +135,18 @@ impl Loader {
             builder,
             listeners,
             unknown_kinds: Faults::new(),
+            quarantine: Quarantine::default(),
             loaded: Loaded::default(),
             watchdog: Watchdog::default(),
         };
         let start = format!("{:032x}", rand::random::<u128>());
         let status = ArcSwap::default();
         Loader { inner: Mutex::new(inner), status, proxy, start, draining: AtomicBool::new(false) }
+    }
+
+    /// Sets the resources that [`Loader::load_volume`] disables.
+    pub async fn set_quarantine(&self, quarantine: Quarantine) {
+        self.inner.lock().await.quarantine = quarantine;
     }
 
     /// Loads the last accepted configuration and the member sets of a volume.
@@ -208,9 +238,12 @@ impl Loader {
         self.status.store(Arc::new(Status { loaded, not_live, listening: inner.listeners.listening() }));
     }
 
-    /// Returns whether a configuration is active and the proxy is not draining.
+    /// Returns whether a configuration is active, the proxy listens and it is not draining. One port that cannot be
+    /// opened does not take the others out of service.
     pub fn is_ready(&self) -> bool {
-        !self.is_draining() && self.status.load().loaded.root.is_some()
+        let status = self.status.load();
+        let listens = !status.listening.is_empty() || status.not_live.iter().all(|n| n.code != codes::PORT_TAKEN);
+        !self.is_draining() && status.loaded.root.is_some() && listens
     }
 
     /// Returns whether draining has started.
@@ -270,11 +303,13 @@ impl Inner {
             return Err("reloading from a volume requires journal and commit".to_owned().into());
         };
         let Source::Volume(reader) = &mut self.source else { return Ok(0) };
-        let staged = reader.read_to(journal, commit).map_err(|e| e.to_string())?;
+        let staged = run_blocking(|| reader.read_to(journal, commit));
+        let staged = staged.map_err(|e| ReloadError(vec![e.to_string()], Cause::Journal))?;
         let changes: Vec<_> = staged.changes.iter().map(|c| (c.key.clone(), c.body.clone())).collect();
         let changed = changes.len();
         let loaded = Loaded { journal: Some(journal.clone()), commit, root: Some(staged.root) };
         self.load(changes, proxy)?;
+        staged.changes.iter().for_each(|change| self.quarantine.release(&change.key));
         if let Source::Volume(reader) = &mut self.source {
             reader.keep(staged);
         }
@@ -284,7 +319,7 @@ impl Inner {
 
     fn reload_file(&mut self, proxy: &Proxy) -> Result<usize, ReloadError> {
         let Source::File(file) = &mut self.source else { return Ok(0) };
-        let read = file.read().map_err(ReloadError)?;
+        let read = file.read().map_err(ReloadError::invalid)?;
         let changes = file.changes(&read);
         let changed = changes.len();
         // Standalone mode has no partial loads, so validate the file on a scratch state first.
@@ -294,15 +329,16 @@ impl Inner {
             resolver: Arc::new(Resolver::default()),
             keys: Keys::Memory(read.keys.clone()),
             buffers: Arc::clone(&self.builder.buffers),
+            outliers: Arc::default(),
         };
         let mut state = State::default();
         // A panic only affects the scratch state. Aborting would lose the previous configuration for good.
         catch_unwind(AssertUnwindSafe(|| state.apply(read.changes(), &trial, &read)))
             .map_err(|_| "panicked while loading the file; this is a bug in scalwsd".to_owned())?
-            .map_err(ReloadError)?;
+            .map_err(ReloadError::invalid)?;
         if !state.faults().is_empty() {
             let errors = state.faults().iter().map(|(name, fault)| format!("{name}: {}", fault.message));
-            return Err(ReloadError(errors.collect()));
+            return Err(ReloadError::invalid(errors.collect()));
         }
         self.builder.keys = Keys::Memory(read.keys.clone());
         self.load(changes, proxy)?;
@@ -325,7 +361,7 @@ impl Inner {
 
     /// Performs the initial load.
     fn fill(&mut self, keys: &[Key], proxy: &Proxy) -> Result<(), ReloadError> {
-        let Inner { source, state, builder, unknown_kinds, watchdog, .. } = self;
+        let Inner { source, state, builder, unknown_kinds, quarantine, watchdog, .. } = self;
         let mut known = Vec::with_capacity(keys.len());
         for key in keys {
             match key.kind.parse::<Kind>() {
@@ -334,7 +370,7 @@ impl Inner {
             }
         }
         let armed = watchdog.arm(watchdog::limit(known.len()));
-        run_blocking(|| state.fill(known, builder, source)).map_err(ReloadError)?;
+        run_blocking(|| state.fill(known, builder, &Filtered(source, quarantine))).map_err(ReloadError::invalid)?;
         drop(armed);
         self.count(proxy);
         Ok(())
@@ -358,9 +394,9 @@ impl Inner {
                 }
             }
         }
-        let Inner { source, state, builder, watchdog, .. } = self;
+        let Inner { source, state, builder, quarantine, watchdog, .. } = self;
         let armed = watchdog.arm(watchdog::limit(known.len()));
-        run_blocking(|| state.apply(known, builder, source)).map_err(ReloadError)?;
+        run_blocking(|| state.apply(known, builder, &Filtered(source, quarantine))).map_err(ReloadError::invalid)?;
         drop(armed);
         for (name, present) in unknown_kinds {
             if present {
@@ -376,9 +412,9 @@ impl Inner {
     /// Rebuilds resources with environment faults. On a panic, restores the faults and returns `false`. Aborting would
     /// not help, because the next process would panic the same way.
     fn retry(&mut self) -> bool {
-        let Inner { source, state, builder, .. } = self;
+        let Inner { source, state, builder, quarantine, .. } = self;
         let faults = state.faults().clone();
-        let done = catch_unwind(AssertUnwindSafe(|| state.retry(builder, source))).is_ok();
+        let done = catch_unwind(AssertUnwindSafe(|| state.retry(builder, &Filtered(source, quarantine)))).is_ok();
         if !done {
             tracing::error!("panicked while rebuilding failed resources; keeping the current configuration");
             state.restore_faults(faults);
@@ -399,8 +435,8 @@ impl Inner {
     }
 
     fn not_live(&self) -> Vec<NotLive> {
-        let listeners = self.listeners.faults();
-        let mut all = list(self.state.faults().iter().chain(&self.unknown_kinds).chain(&listeners));
+        let (listeners, quarantined) = (self.listeners.faults(), self.quarantine.faults());
+        let mut all = list(self.state.faults().iter().chain(&self.unknown_kinds).chain(&listeners).chain(&quarantined));
         all.sort();
         all
     }

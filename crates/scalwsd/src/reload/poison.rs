@@ -7,11 +7,15 @@ pub const TRIGGER: &str = "x-scalws-test-poison";
 /// A Service name prefix followed by the trigger, for manifests that cannot set a header.
 pub const SERVICE: &str = "scalws-test-";
 
-/// Aborts, panics or hangs if `body` contains the matching trigger.
+/// Aborts, panics or hangs if `body` contains the matching trigger. If `SCALWS_TEST_POISON_SWITCH` is set, triggers take
+/// effect only while that file exists.
 ///
 /// # Errors
 /// Fails for the trigger `refuse`.
 pub fn trigger(body: &FragmentBody) -> Result<(), String> {
+    if std::env::var_os("SCALWS_TEST_POISON_SWITCH").is_some_and(|path| !std::path::Path::new(&path).exists()) {
+        return Ok(());
+    }
     for action in &body.actions {
         let set = action.response_headers.set.iter();
         let headers = set.filter(|(name, _)| &**name == TRIGGER).map(|(_, value)| &**value);

@@ -278,6 +278,92 @@ fn a_connection_that_waits_while_the_worker_is_killed_is_served_by_the_next_one(
     assert!(process.ended().success());
 }
 
+/// Starts `scalwsd run` with short timeouts, and returns it with a function that gets the status of a probe.
+fn start_with_probes(volume: &Path) -> (Process, impl Fn(&str) -> Option<u16> + use<>) {
+    let port = free_port();
+    let mut command = scalwsd(&["run", "--volume", volume.to_str().unwrap(), "--probe-port", &port.to_string()]);
+    command.env("SCALWS_HANG_TIMEOUT_SECONDS", "4").env("SCALWS_TEST_LOAD_LIMIT_MS", "2000");
+    let process = Process(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    (process, move |path: &str| get(port, "probe", path)?.get(9..12)?.parse().ok())
+}
+
+#[test]
+fn a_proxy_is_ready_only_with_a_configuration_and_an_open_listener() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+    let admin = dir.path().join("admin.sock");
+    let taken = TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).unwrap();
+    let (_process, probe) = start_with_probes(dir.path());
+    assert_eq!(until(|| fetch(&admin, "GET", "/readyz", "")).0, 503);
+    assert_eq!([probe("/healthz"), probe("/readyz")], [Some(200), Some(503)]);
+    volume(dir.path(), port, &[("a.example", RESPOND)]);
+    assert_eq!(fetch(&admin, "POST", "/v1/reload", r#"{"journal":"j","commit":1}"#).unwrap().0, 200);
+    assert_eq!(fetch(&admin, "GET", "/readyz", "").unwrap().0, 503);
+    drop(taken);
+    until(|| probe("/readyz").filter(|status| *status == 200));
+    assert_eq!(status(port, "a.example"), Some(204));
+}
+
+#[test]
+fn a_stopped_worker_is_unready_and_then_replaced_without_closing_its_sockets() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+    volume(dir.path(), port, &[("a.example", RESPOND)]);
+    let (process, probe) = start_with_probes(dir.path());
+    until(|| probe("/readyz").filter(|status| *status == 200));
+    let worker = children(process.0.id())[0];
+    rustix::process::kill_process(worker, Signal::STOP).unwrap();
+    until(|| probe("/readyz").filter(|status| *status == 503));
+    assert_eq!(probe("/healthz"), Some(200), "the kubelet must leave the restart to the supervisor");
+    assert_eq!(status(port, "a.example"), Some(204), "the connection waits for the next worker");
+    assert_ne!(children(process.0.id()), [worker]);
+    until(|| probe("/readyz").filter(|status| *status == 200));
+}
+
+#[test]
+fn a_pause_of_the_whole_machine_does_not_restart_the_worker() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+    volume(dir.path(), port, &[("a.example", RESPOND)]);
+    let (process, probe) = start_with_probes(dir.path());
+    until(|| probe("/readyz").filter(|status| *status == 200));
+    let worker = children(process.0.id())[0];
+    rustix::process::kill_process(worker, Signal::STOP).unwrap();
+    process.signal(Signal::STOP);
+    // sleep: the pause must be longer than the hang timeout.
+    std::thread::sleep(Duration::from_secs(5));
+    // The supervisor resumes first, so it finds no new heartbeat.
+    process.signal(Signal::CONT);
+    assert_eq!([probe("/healthz"), probe("/healthz")], [Some(200); 2]);
+    rustix::process::kill_process(worker, Signal::CONT).unwrap();
+    assert_eq!(status(port, "a.example"), Some(204));
+    assert_eq!(children(process.0.id()), [worker]);
+}
+
+#[cfg(all(feature = "poison", debug_assertions))]
+#[test]
+fn accepted_resources_that_panic_or_hang_at_startup_return_503() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+    let [panic, hang] = ["panic", "hang"].map(|word| {
+        format!(r#"{{"action":{{"respond":200}},"responseHeaders":{{"set":[["x-scalws-test-poison","{word}"]]}}}}"#)
+    });
+    volume(dir.path(), port, &[("a.example", &hang), ("b.example", RESPOND), ("c.example", &panic)]);
+    let (_process, probe) = start_with_probes(dir.path());
+    until(|| probe("/readyz").filter(|status| *status == 200));
+    assert_eq!(["a.example", "b.example", "c.example"].map(|host| status(port, host)), [503, 204, 503].map(Some));
+}
+
+#[cfg(all(feature = "poison", debug_assertions))]
+#[test]
+fn a_long_initial_load_is_not_mistaken_for_a_hang() {
+    let dir = tempfile::tempdir().unwrap();
+    let slow = r#"{"action":{"respond":200},"responseHeaders":{"set":[["x-scalws-test-poison","hang"]]}}"#;
+    volume(dir.path(), free_port(), &[("a.example", slow)]);
+    let mut command = scalwsd(&["run", "--volume", dir.path().to_str().unwrap()]);
+    command.env("SCALWS_HANG_TIMEOUT_SECONDS", "2").env("SCALWS_TEST_LOAD_LIMIT_MS", "4000");
+    let mut process = Process(command.env("TOKIO_WORKER_THREADS", "1").stderr(Stdio::piped()).spawn().unwrap());
+    let mut log = std::io::BufReader::new(process.0.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let first = log.find(|line| line.contains("ERROR")).unwrap();
+    assert!(first.contains("reload timed out"), "only the load's own timeout applies: {first}");
+}
+
 #[test]
 fn a_worker_exits_with_its_parent() {
     let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
@@ -336,7 +422,6 @@ fn check_identifies_the_resource_that_crashes_or_hangs() {
 }
 
 /// A request to the admin API: the status and the body.
-#[cfg(all(feature = "poison", debug_assertions))]
 fn fetch(admin: &Path, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
     let mut stream = std::os::unix::net::UnixStream::connect(admin).ok()?;
     stream.set_read_timeout(Some(LIMIT)).unwrap();

@@ -7,10 +7,10 @@ use crate::model::{Finding, reasons};
 use crate::objects::{ExtraPort, FleetProtocol, Tenancy};
 use crate::references::policy::Policy;
 
-/// The TCP port on which the agent serves metrics, in the same pod as the proxy.
-const AGENT_PORT: u16 = 9446;
-/// The container port that stands for [`AGENT_PORT`] in a Gateway's own fleet.
-const AGENT_PORT_SUBSTITUTE: u16 = 65446;
+/// The TCP ports that a proxy pod uses for the agent's metrics and the probes of `scalwsd`.
+const POD_PORTS: [u16; 2] = [9446, 9447];
+/// The container ports that stand for [`POD_PORTS`] in a Gateway's own fleet.
+const SUBSTITUTE_PORTS: [u16; 2] = [65446, 65447];
 
 /// The settings of a fleet that apply to the Gateway API.
 #[derive(Debug, PartialEq, Eq)]
@@ -117,6 +117,7 @@ impl FleetPorts {
 
     /// Returns the port that is opened when a listener asks for one that is not offered. The error says why none is.
     pub(crate) fn open(&self, protocol: FleetProtocol, public: u16) -> Result<Port, String> {
+        let reserved = || Err(format!("port {public} is reserved; use another"));
         let container = match (self.opening, protocol.transport(), public) {
             (Opening::Never, ..) => {
                 let offered = self.offered.iter().map(|port| format!("{} {}", port.protocol.as_str(), port.public));
@@ -125,10 +126,11 @@ impl FleetPorts {
                     offered.collect::<Vec<_>>().join(", ")
                 ));
             }
-            (.., 0) | (Opening::InService, Transport::Tcp, AGENT_PORT_SUBSTITUTE) => {
-                return Err(format!("port {public} is reserved; use another"));
+            (.., 0) => return reserved(),
+            (Opening::InService, Transport::Tcp, _) if SUBSTITUTE_PORTS.contains(&public) => return reserved(),
+            (Opening::InService, Transport::Tcp, _) => {
+                POD_PORTS.iter().position(|port| *port == public).map_or(public, |at| SUBSTITUTE_PORTS[at])
             }
-            (Opening::InService, Transport::Tcp, AGENT_PORT) => AGENT_PORT_SUBSTITUTE,
             _ => public,
         };
         Ok(Port { public, container, protocol })

@@ -167,7 +167,8 @@ fn no_class_can_name_the_fleet_of_a_gateway() {
 fn the_service_has_the_ports_of_the_gateway_and_its_listener_sets() {
     let mut fixture = Fixture::new(&json!({}));
     let dns = json!({"name": "dns", "port": 80, "protocol": "UDP"});
-    let listeners = json!([listener("http", 80, None), listener("agent", 9446, None), dns]);
+    let listeners =
+        json!([listener("http", 80, None), listener("agent", 9446, None), listener("probes", 9447, None), dns]);
     fixture.put([gateway(
         "a/web",
         0,
@@ -180,7 +181,10 @@ fn the_service_has_the_ports_of_the_gateway_and_its_listener_sets() {
     fixture.put([set("a", 8080), set("b", 8081)]);
     let ports = fixture.infrastructure("a/web").unwrap().service.ports;
     let ports: Vec<_> = ports.iter().map(|port| (port.port, port.is_udp, port.target_port)).collect();
-    assert_eq!(ports, [(80, false, 80), (80, true, 80), (8080, false, 8080), (9446, false, 65446)]);
+    assert_eq!(
+        ports,
+        [(80, false, 80), (80, true, 80), (8080, false, 8080), (9446, false, 65446), (9447, false, 65447)]
+    );
 }
 
 #[test]

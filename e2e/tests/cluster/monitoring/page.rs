@@ -55,7 +55,7 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
     let shop = Shop::copy()?;
     let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
     let more = vec!["--echo".to_owned(), format!("--status-page={port}")];
-    let up = shop.up(&Options { replicas: 20, more, ..Options::default() })?;
+    let up = shop.up(&Options { replicas: 20, more, ..Options::default() }.without_hang_restarts())?;
     let mut browser = Browser::open(&format!("http://127.0.0.1:{port}/"))?;
     browser.shows("#banner", "Every proxy is current")?;
     browser.value("window.neverReloaded = true")?;

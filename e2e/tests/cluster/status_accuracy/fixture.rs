@@ -12,6 +12,7 @@ use e2e::process::{children_of, scalwsctl, send, stderr};
 use e2e::replicas::controller::{ENROLL, PUSH};
 use e2e::replicas::proxy::Proxy;
 use e2e::replicas::relay::{Relay, RelayMode};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::process::Signal;
 use scalwsctl::up::echo::endpoints::Endpoint;
 use scalwsctl::up::echo::server::{self, Owner};
@@ -78,8 +79,13 @@ impl ProxyPod {
             }
             Fault::AgentStopped => self.signal("scalws-agent", signal)?,
             Fault::ProxyStopped => self.signal("scalwsd", signal)?,
-            Fault::Refusing if begins => fs::rename(keys, away)?,
-            Fault::Refusing => fs::rename(away, keys)?,
+            Fault::Refusing => {
+                // The agent would recreate a missing directory, so swap it with a file.
+                if begins {
+                    fs::write(&away, "")?;
+                }
+                renameat_with(CWD, &keys, CWD, &away, RenameFlags::EXCHANGE)?;
+            }
         }
         Ok(())
     }

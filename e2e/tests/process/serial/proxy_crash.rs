@@ -23,7 +23,7 @@ fn explained(report: &Report, crashes: &[Crash]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_wait_for_a_killed_proxy_and_it_comes_back_without_the_controller() -> Result<()> {
-    let options = Options { replicas: 1, ..Options::default() };
+    let options = Options { replicas: 1, ..Options::default() }.without_hang_restarts();
     let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
     let crashes = CrashWatcher::watch(fixture.up.file().pid, "scalwsd", fixture.traffic.began());
     let mut killed = 0;

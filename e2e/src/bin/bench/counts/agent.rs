@@ -102,7 +102,9 @@ impl Agent {
             Effect::Report(Report::Applied { .. } | Report::LocalStateChanged | Report::MembersApplied { .. }) => {
                 return Ok(());
             }
-            Effect::Report(_) | Effect::Check { .. } | Effect::Fatal(_) => bail!("the agent wants {effect:?}"),
+            Effect::Report(_) | Effect::GetMembers { .. } | Effect::Check { .. } | Effect::Fatal(_) => {
+                bail!("the agent wants {effect:?}")
+            }
         };
         self.agent.handle(state_machine::Input::Core(reply));
         Ok(())

@@ -1,14 +1,15 @@
 //! Runs `scalwsd check` in child processes to find the resources that crash `scalwsd`.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
-use proxy_api::Key;
-use proxy_api::admin::CheckLine;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
+
+use super::check::CheckLine;
+use crate::Key;
 
 /// Timeout for each line of output. The child's own watchdog fires earlier.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -84,11 +85,4 @@ fn killed_externally(status: std::process::ExitStatus) -> bool {
     use std::os::unix::process::ExitStatusExt;
     const OUTSIDE: [Signal; 5] = [Signal::KILL, Signal::TERM, Signal::INT, Signal::HUP, Signal::QUIT];
     status.signal().is_some_and(|signal| OUTSIDE.iter().any(|outside| outside.as_raw() == signal))
-}
-
-/// Returns the path of `scalwsd` in the directory of this executable. Fails if that directory is unknown.
-pub fn default_scalwsd_path() -> std::io::Result<PathBuf> {
-    Ok(std::env::current_exe()?
-        .parent()
-        .map_or_else(|| PathBuf::from("scalwsd"), |directory: &Path| directory.join("scalwsd")))
 }

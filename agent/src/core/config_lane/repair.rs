@@ -1,0 +1,53 @@
+//! Repairs a damaged journal from memory, and reports lost key files so that the controller resends them.
+
+use std::collections::BTreeSet;
+
+use proxy_api::record::encode_transaction;
+use proxy_api::{Digest, Record};
+
+use super::ConfigLane;
+use crate::core::types::{Effect, File, Report};
+
+impl ConfigLane {
+    /// Rewrites the journal as soon as no commit is open.
+    pub(in crate::core) fn damaged(&mut self, out: &mut Vec<Effect>) {
+        self.needs_rewrite = true;
+        self.advance(out);
+    }
+
+    /// Replaces the journal with the accepted state. Its new ID makes `scalwsd` discard its position in the old one.
+    pub(super) fn rewrite(&mut self, out: &mut Vec<Effect>) {
+        let mut content = Vec::new();
+        Record::Journal { id: self.begin_replacement().to_string() }.encode_into(&mut content);
+        if self.highest_epoch > 0 {
+            Record::Epoch { highest: self.highest_epoch }.encode_into(&mut content);
+        }
+        if !self.quarantined.is_empty() {
+            Record::Quarantined { leaves: self.quarantined.clone() }.encode_into(&mut content);
+        }
+        if let Some(head) = self.head {
+            let puts = self.resources.iter().map(|(key, stored)| Record::Put {
+                key: key.clone(),
+                secrets: stored.secrets.clone(),
+                body: stored.body.clone(),
+            });
+            encode_transaction(puts, head.commit, head.version, head.root, &mut content);
+            Record::Accepted { id: head.commit }.encode_into(&mut content);
+        }
+        // scalwsd keeps the damaged file open until its next reload.
+        self.needs_reload = true;
+        out.push(Effect::Replace { file: File::Config, content: content.into() });
+    }
+
+    /// Returns whether `scalwsd` runs a commit that the journal had lost before this agent started.
+    pub(super) fn scalwsd_is_ahead(&self) -> bool {
+        self.up.as_ref().is_some_and(|up| up.commit > self.last_commit)
+    }
+
+    /// Forgets the key files that are not in `valid`. Their resources count as absent until they are pushed again.
+    pub(in crate::core) fn retain_keys(&mut self, valid: &BTreeSet<Digest>, out: &mut Vec<Effect>) {
+        self.keys.retain(|key| valid.contains(key));
+        self.find_all_absent();
+        out.push(Effect::Report(Report::LocalStateChanged));
+    }
+}
