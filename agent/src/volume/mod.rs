@@ -151,7 +151,7 @@ impl Volume {
     fn unlink_keys(&self, digests: &[Digest]) -> io::Result<()> {
         for digest in digests {
             match fs::remove_file(self.keys.join(digest.to_string())) {
-                Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
+                Err(e) if !matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => return Err(e),
                 _ => {}
             }
         }

@@ -191,3 +191,16 @@ fn a_secret_is_written_for_its_owner_only_and_only_under_its_digest() {
     volume.perform(&agent::core::Effect::UnlinkKeys(vec![digest, Digest([1; 32])])).unwrap().unwrap();
     assert!(!path.exists());
 }
+
+#[test]
+fn a_key_that_could_not_be_written_can_be_unlinked() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut volume, _) = volume::Volume::open(dir.path()).unwrap();
+    std::fs::remove_dir(dir.path().join("keys")).unwrap();
+    std::fs::write(dir.path().join("keys"), "").unwrap();
+    let bytes = push::Secret::new(b"a key".to_vec());
+    let digest = bytes.digest();
+    volume.perform(&agent::core::Effect::WriteKey { digest, bytes }).unwrap().unwrap_err();
+    // The rollback does this, and a second failure would make the agent exit.
+    volume.perform(&agent::core::Effect::UnlinkKeys(vec![digest])).unwrap().unwrap();
+}
