@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
-use http_body_util::{BodyExt, Empty};
+use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::SendRequest;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::pem::PemObject;
@@ -36,19 +36,30 @@ impl Reply {
         let body: Value = serde_json::from_slice(&self.body).unwrap_or_default();
         body[field].as_str().unwrap_or_default().to_owned()
     }
+
+    /// Returns the sum of the series of metric `name` that contain `labels`, or `None` if the body has none.
+    pub fn metric(&self, name: &str, labels: &str) -> Option<f64> {
+        let text = String::from_utf8_lossy(&self.body);
+        let lines = text.lines().filter(|line| line.split(['{', ' ']).next() == Some(name) && line.contains(labels));
+        lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).reduce(|sum, value| sum + value)
+    }
 }
 
 /// A keep-alive connection.
 #[derive(Debug)]
 pub struct Connection {
-    sender: SendRequest<Empty<Bytes>>,
+    sender: SendRequest<Full<Bytes>>,
 }
 
 impl Connection {
     /// Connects to a loopback port.
     pub async fn open(port: u16) -> Result<Connection> {
-        let stream = TcpStream::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).await?;
-        Connection::over(TokioIo::new(stream)).await
+        Connection::open_at((Ipv4Addr::LOCALHOST, port).into()).await
+    }
+
+    /// Connects to an address.
+    pub async fn open_at(address: SocketAddr) -> Result<Connection> {
+        Connection::over(TokioIo::new(TcpStream::connect(address).await?)).await
     }
 
     /// Connects to a Unix socket.
@@ -85,7 +96,18 @@ impl Connection {
 
     /// Sends a `GET` and waits up to [`TIMEOUT`] for the response.
     pub async fn get(&mut self, host: &str, path: &str) -> Result<Reply> {
-        let request = Request::get(path).header(http::header::HOST, host).body(Empty::new())?;
+        self.send(Request::get(path), host, String::new()).await
+    }
+
+    /// Sends a `POST` with a JSON body and waits up to [`TIMEOUT`] for the response.
+    pub async fn post(&mut self, host: &str, path: &str, body: &Value) -> Result<Reply> {
+        self.send(Request::post(path).header(http::header::CONTENT_TYPE, "application/json"), host, body.to_string())
+            .await
+    }
+
+    async fn send(&mut self, request: http::request::Builder, host: &str, body: String) -> Result<Reply> {
+        let request = request.header(http::header::HOST, host).body(Full::from(body))?;
+        let path = request.uri().clone();
         let exchange = async {
             self.sender.ready().await?;
             let (head, body) = self.sender.send_request(request).await?.into_parts();
@@ -110,9 +132,7 @@ pub async fn unix_get(path: &Path, resource: &str) -> Result<Reply> {
 pub async fn metric(socket: &Path, name: &str, labels: &str) -> Result<f64> {
     let reply = unix_get(socket, "/metrics").await?;
     ensure!(reply.status == StatusCode::OK, "{reply:?}");
-    let text = String::from_utf8_lossy(&reply.body).into_owned();
-    let lines = text.lines().filter(|line| line.split(['{', ' ']).next() == Some(name) && line.contains(labels));
-    Ok(lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum())
+    Ok(reply.metric(name, labels).unwrap_or_default())
 }
 
 /// Returns the JSON body of a `GET` over a Unix socket.

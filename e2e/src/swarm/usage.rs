@@ -42,6 +42,8 @@ pub struct Memory {
     pub resident: u64,
     /// The peak resident set size.
     pub peak: u64,
+    /// Heap and stacks, resident or swapped. Unlike the resident set, it excludes code, which is paged in on first use.
+    pub anonymous: u64,
 }
 
 /// Returns the memory usage of the process.
@@ -51,7 +53,7 @@ pub fn memory(pid: u32) -> Result<Memory> {
         let line = text.lines().find_map(|line| line.strip_prefix(name));
         line.and_then(|rest| rest.split_whitespace().next()?.parse().ok()).context("no memory statistics")
     };
-    Ok(Memory { resident: field("VmRSS:")?, peak: field("VmHWM:")? })
+    Ok(Memory { resident: field("VmRSS:")?, peak: field("VmHWM:")?, anonymous: field("RssAnon:")? + field("VmSwap:")? })
 }
 
 /// Returns the one-minute load average.

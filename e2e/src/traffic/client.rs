@@ -1,15 +1,14 @@
 //! This module opens the traffic generator's connections and classifies their failures.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use http::{Request, StatusCode};
-use http_body_util::{BodyExt, Empty};
+use http::{Method, Request, StatusCode};
+use http_body_util::{BodyExt, Full};
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
@@ -57,8 +56,8 @@ impl AllowedCertificates {
 
 #[derive(Debug)]
 pub(super) enum Sender {
-    Http1(http1::SendRequest<Empty<Bytes>>),
-    Http2(http2::SendRequest<Empty<Bytes>>),
+    Http1(http1::SendRequest<Full<Bytes>>),
+    Http2(http2::SendRequest<Full<Bytes>>),
 }
 
 pub(super) type Driver = BoxFuture<'static, Result<(), hyper::Error>>;
@@ -74,9 +73,11 @@ impl Sender {
     /// Sends one request and checks its response.
     pub(super) async fn request(&mut self, target: &Target) -> Result<(), FailureKind> {
         let broken = |error: hyper::Error| FailureKind::Reset(error.to_string());
+        let body = Full::from(if target.method == Method::POST { "quantity=1" } else { "" });
+        let request = Request::builder().method(&target.method);
         let response = match self {
             Sender::Http1(sender) => {
-                let request = Request::get(&target.path).header(http::header::HOST, &target.host).body(Empty::new());
+                let request = request.uri(&target.path).header(http::header::HOST, &target.host).body(body);
                 let mut request = request.map_err(|error| FailureKind::Reset(error.to_string()))?;
                 if target.protocol == Protocol::WebSocket {
                     websocket::request(request.headers_mut());
@@ -85,7 +86,7 @@ impl Sender {
                 sender.send_request(request).await.map_err(broken)?
             }
             Sender::Http2(sender) => {
-                let request = Request::get(format!("https://{}{}", target.host, target.path)).body(Empty::new());
+                let request = request.uri(format!("https://{}{}", target.host, target.path)).body(body);
                 let request = request.map_err(|error| FailureKind::Reset(error.to_string()))?;
                 let sent = sender.try_send_request(request).await;
                 // An unprocessed request is safe to retry (RFC 9113, section 8.7).
@@ -115,7 +116,7 @@ impl Sender {
 
 /// Opens a connection. The caller must poll the returned driver.
 pub(super) async fn open(target: &Target, tls: &Arc<ClientConfig>) -> Result<(Sender, Driver), FailureKind> {
-    let stream = TcpStream::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, target.port))).await;
+    let stream = TcpStream::connect((target.address, target.port)).await;
     let stream = stream.map_err(|error| match error.kind() {
         io::ErrorKind::ConnectionRefused => FailureKind::Refused,
         _ => FailureKind::Reset(error.to_string()),

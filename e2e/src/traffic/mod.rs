@@ -7,12 +7,14 @@ pub mod fixture;
 mod report;
 mod websocket;
 
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
+use http::Method;
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use tokio::task::JoinSet;
@@ -38,7 +40,11 @@ pub enum Protocol {
 pub struct Target {
     /// The application protocol.
     pub protocol: Protocol,
-    /// A port on the loopback interface.
+    /// The method. A `POST` has a body.
+    pub method: Method,
+    /// The server's address, by default 127.0.0.1.
+    pub address: IpAddr,
+    /// The server's port.
     pub port: u16,
     /// The `Host` header and the SNI name.
     pub host: String,
@@ -54,7 +60,8 @@ impl Target {
     /// Returns a target for `/` over HTTP.
     pub fn http(port: u16, host: &str, services: &[&str]) -> Target {
         let services = services.iter().map(|service| (*service).to_owned()).collect();
-        Target { protocol: Protocol::Http1, port, host: host.to_owned(), path: "/".to_owned(), tls: None, services }
+        let (protocol, method, address) = (Protocol::Http1, Method::GET, Ipv4Addr::LOCALHOST.into());
+        Target { protocol, method, address, port, host: host.to_owned(), path: "/".to_owned(), tls: None, services }
     }
 
     /// Returns a target for `/` over HTTPS.
@@ -74,12 +81,20 @@ pub struct Plan {
     pub kept: usize,
     /// The request timeout.
     pub limit: Duration,
+    /// No request starts while this many are in flight.
+    pub max_in_flight: usize,
 }
 
 impl Plan {
     /// Returns a plan whose rate suits two cores. Only the nightly tier has optimized binaries.
     pub fn of(targets: Vec<Target>) -> Plan {
-        Plan { targets, per_second: testkit::scaled(100, 200), kept: 4, limit: Duration::from_secs(5) }
+        Plan {
+            targets,
+            per_second: testkit::scaled(100, 200),
+            kept: 4,
+            limit: Duration::from_secs(5),
+            max_in_flight: usize::MAX,
+        }
     }
 
     /// An upgraded connection cannot be reused.
@@ -147,6 +162,17 @@ impl Traffic {
         self.run.report.lock().responses()
     }
 
+    fn completed(&self) -> usize {
+        self.run.report.lock().requests()
+    }
+
+    /// Waits until `more` further requests have succeeded or failed.
+    pub fn wait_completed(&self, more: u32) -> Result<()> {
+        let wanted = self.completed() + more as usize;
+        let limit = 10 * self.run.plan.limit + Duration::from_secs(1) * more / self.run.plan.per_second;
+        testkit::until(limit, "requests complete", || Ok(self.completed() >= wanted))
+    }
+
     /// Stops sending, waits for requests in flight and returns the report.
     pub fn stop(mut self) -> Result<Report> {
         self.end()?;
@@ -188,6 +214,9 @@ impl Run {
                 _ = tick.tick() => {}
             }
             while in_flight.try_join_next().is_some() {}
+            if in_flight.len() >= self.plan.max_in_flight {
+                continue;
+            }
             let (round, which) = (number / self.plan.targets.len(), number % self.plan.targets.len());
             let keeps = self.plan.kept(&self.plan.targets[which]) > 0;
             let connection_use =
@@ -216,6 +245,8 @@ impl Run {
                     ended,
                     kind,
                     connection_use,
+                    method: target.method.clone(),
+                    address: target.address,
                     host: target.host.clone(),
                     phase,
                     after,

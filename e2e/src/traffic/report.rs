@@ -1,8 +1,11 @@
 //! A report lists the traffic's latencies, failed requests and closed keep-alive connections.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+
+use http::Method;
 
 /// The kind of connection that a request used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +48,10 @@ pub struct FailedRequest {
     pub kind: FailureKind,
     /// The kind of connection that a request used.
     pub connection_use: ConnectionUse,
+    /// The request method.
+    pub method: Method,
+    /// The address that the client connected to.
+    pub address: IpAddr,
     /// The target host.
     pub host: String,
     /// The test phase when it started.
@@ -96,6 +103,11 @@ impl Report {
     /// Returns the number of successful responses.
     pub fn responses(&self) -> usize {
         self.good[0] + self.good[1]
+    }
+
+    /// Returns the number of requests, successful or not.
+    pub fn requests(&self) -> usize {
+        self.responses() + self.failed.len()
     }
 
     /// Returns a latency quantile (0 to 1), or zero if no request succeeded.
@@ -156,6 +168,8 @@ mod tests {
             ended: Duration::ZERO,
             kind,
             connection_use: ConnectionUse::KeepAlive,
+            method: Method::GET,
+            address: [127, 0, 0, 1].into(),
             host: String::new(),
             phase: "a".into(),
             after: "b".into(),

@@ -1,10 +1,11 @@
-//! A long run of mixed faults must cause no unexplained failure and no resource growth.
+//! Long runs, with and without faults, must cause no unexplained failure and no resource growth.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use e2e::http_client::Connection;
 use e2e::machine::descriptors::allow_more;
 use e2e::machine::link::{Conditions, Link};
 use e2e::machine::programs::Programs;
@@ -13,11 +14,15 @@ use e2e::shop::{Shop, ingress_tls, tls_secret};
 use e2e::swarm::usage;
 use e2e::traffic::crashes::CrashWatcher;
 use e2e::traffic::fixture::{ShopFixture, at_rate};
-use e2e::traffic::{AllowedCertificates, Plan, Target, Traffic};
+use e2e::traffic::{AllowedCertificates, Plan, Protocol, Target, Traffic};
+use http::Method;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use rustix::process::Signal;
+use serde_json::json;
+use status::WaitResponse;
 use testkit::scaled;
+use tokio::time::MissedTickBehavior;
 
 /// This variable overrides the duration.
 const SECONDS: &str = "SCALWS_SOAK_SECONDS";
@@ -31,9 +36,17 @@ const EVENTS: u32 = 10;
 const ROLLING: &str = "rolling endpoints";
 const CUT: &str = "a network partition";
 const DESCRIPTORS: &str = "no descriptors";
+const MEMORY: &str = "bytes of memory";
+/// The tolerated growth of a program without restarts, in bytes per hour. With 7,200 rounds in an hour, it catches a
+/// leak of 140 bytes per round or 7 per request. A shorter run may grow by the same number of bytes.
+const FLAT: f64 = 1e6;
 
 /// Measurements that must not grow, as (seconds, value) samples.
 type Series = BTreeMap<(String, &'static str), Vec<(f64, f64)>>;
+
+fn seconds() -> u64 {
+    std::env::var(SECONDS).ok().and_then(|text| text.parse().ok()).unwrap_or(scaled(8, 3_600))
+}
 
 /// What a process, or a volume, uses now.
 fn sample(fixture: &ShopFixture, at: f64, series: &mut Series) -> Result<()> {
@@ -42,14 +55,14 @@ fn sample(fixture: &ShopFixture, at: f64, series: &mut Series) -> Result<()> {
         series.entry((who.to_owned(), what)).or_default().push((at, value));
     };
     let mut processes = vec![("up", fixture.up.file().pid)];
-    // The other proxy's processes are killed during the test.
+    // The test with faults kills the other proxy's processes.
     for (name, program, argument) in
         [("controller", "scalws-controller", ""), ("agent", "scalws-agent", "proxy-1"), ("scalwsd", "scalwsd", "/r1")]
     {
         processes.push((name, u32::try_from(fixture.up.find(program, argument)?.pid)?));
     }
     for (name, pid) in processes {
-        note(name, "bytes of memory", usage::memory(pid)?.resident * 1024);
+        note(name, MEMORY, usage::memory(pid)?.anonymous * 1024);
         note(name, "descriptors", fs::read_dir(format!("/proc/{pid}/fd"))?.count() as u64);
         note(name, "threads", fs::read_dir(format!("/proc/{pid}/task"))?.count() as u64);
     }
@@ -76,7 +89,7 @@ fn slope(samples: &[(f64, f64)]) -> f64 {
 /// Returns the tolerated growth.
 fn slack(what: &str, level: f64) -> f64 {
     match what {
-        "bytes of memory" => (level / 5.0).max(8e6),
+        MEMORY => (level / 5.0).max(8e6),
         // A journal grows until it is compacted.
         "bytes of journal" => level.max(1e6),
         _ => (level / 5.0).max(8.0),
@@ -94,7 +107,7 @@ fn edit(fixture: &ShopFixture, slot: u32, rng: &mut StdRng) -> Result<()> {
 
 #[test]
 fn combined_faults_cause_no_failures_or_leaks() -> Result<()> {
-    let seconds: u64 = std::env::var(SECONDS).ok().and_then(|text| text.parse().ok()).unwrap_or(scaled(8, 3_600));
+    let seconds = seconds();
     let link = Link::new(Conditions::default(), SEED, "repeated network partitions")?;
     let mut options = Options::default();
     // Everything runs in the near namespace, except for the agent that gets killed.
@@ -223,5 +236,117 @@ fn combined_faults_cause_no_failures_or_leaks() -> Result<()> {
     }
     ensure!(!series.is_empty(), "no samples were taken");
     ensure!(grown.is_empty(), "it grows: {grown:?}");
+    Ok(())
+}
+
+/// Replaces the oldest of 20 routes and one endpoint of `web`. Returns the new route's host and certificate.
+///
+/// Names, keys and addresses never repeat, so state that outlives its object shows up as growth.
+fn churn(shop: &Shop, web: &str, round: u32) -> Result<(String, String)> {
+    let (name, host) = (format!("soak-{round}"), format!("soak-{round}.example.com"));
+    let (certificate, secret) = tls_secret("shop", &name, &host)?;
+    let route = ingress_tls("shop", &name, &host, "web", 80, &name);
+    shop.write(&format!("shop/soak-{}.yaml", round % 20), &format!("{secret}---\n{route}"))?;
+
+    let (_, template) = web.split_once("---\n").context("web.yaml has no EndpointSlice")?;
+    // An echo server listens from the round before its endpoint is ready until the round after.
+    let slices = [false, true, false].into_iter().zip(round..).map(|(ready, number)| {
+        template
+            .replace("name: web-", &format!("name: web-{number}-"))
+            .replace("19080", &(20_000 + number % 12_000).to_string())
+            .replace("ready: true", &format!("ready: {ready}"))
+    });
+    shop.write("shop/soak-endpoints.yaml", &slices.collect::<Vec<_>>().join("---\n"))?;
+    Ok((host, certificate))
+}
+
+/// Makes one round of changes, waits until both proxies have them and requests the new route.
+async fn run_round(fixture: &ShopFixture, web: &str, round: u32) -> Result<()> {
+    let (host, certificate) = churn(&fixture.shop, web, round)?;
+    let mut controller = Connection::open_unix(&fixture.up.file().controller_socket).await?;
+    let reply = controller.post("localhost", "/v1/wait", &json!({ "replicas": 2, "timeout_ms": 15_000 })).await?;
+    ensure!(serde_json::from_slice::<WaitResponse>(&reply.body)?.live, "round {round}: {reply:?}");
+    let reply = Connection::open_tls(fixture.up.file().https, &host, &certificate).await?.get(&host, "/").await?;
+    ensure!(reply.status == 200, "{host}: {reply:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn memory_is_flat_without_restarts() -> Result<()> {
+    const ROUNDS_PER_SECOND: u32 = 2;
+    const PERIODS: u32 = 6;
+    let seconds = u32::try_from(seconds())?;
+    let shop = Shop::copy()?;
+    let web = shop.read("shop/web.yaml")?;
+    churn(&shop, &web, 0)?;
+    let up = shop.up(&Options::default())?;
+    let (processes, https) = (up.children(), up.file().https);
+    let trusted = AllowedCertificates::only(&shop.certificate("shop/certificate.yaml")?)?;
+    let secure = Target::https(https, "shop.example.com", &["shop/web"], &trusted);
+    let plain = Target::http(up.file().http, "assets.example.com", &["shop/assets"]);
+    let targets = vec![
+        Target { protocol: Protocol::Http2, ..secure.clone() },
+        Target { protocol: Protocol::WebSocket, ..plain.clone() },
+        Target { method: Method::POST, ..secure },
+        plain,
+    ];
+    // Memory follows the peak number of connections, which would otherwise rise with every stall of the machine.
+    let traffic = Traffic::start(Plan { per_second: 40, kept: 4, max_in_flight: 4, ..Plan::of(targets) })?;
+    let fixture = ShopFixture { shop, up, traffic };
+
+    // Fill the controller's histories, which hold 4,096 changes. At the steady rate they would grow for 34 minutes.
+    let (began, warm_up) = (Instant::now(), if u64::from(seconds) >= SETTLED { 4_200 } else { 1 });
+    for round in 1..=warm_up {
+        run_round(&fixture, &web, round).await?;
+    }
+    eprintln!("{warm_up} rounds of warm-up took {} s", began.elapsed().as_secs());
+
+    let (began, mut series) = (Instant::now(), Series::new());
+    let mut tick = tokio::time::interval(Duration::from_secs(1) / ROUNDS_PER_SECOND);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut rounds = 0;
+    while began.elapsed().as_secs() < seconds.into() {
+        tick.tick().await;
+        rounds += 1;
+        run_round(&fixture, &web, warm_up + rounds).await?;
+        if rounds % 10 == 1 {
+            // Scrape, as Prometheus would.
+            fixture.controller_metric("scalws_controller_leader", "").await?;
+            fixture.proxy_metric(1, "scalwsd_requests_total", "").await?;
+            sample(&fixture, began.elapsed().as_secs_f64(), &mut series)?;
+        }
+        if rounds % (60 * ROUNDS_PER_SECOND) == 1 {
+            let memory = series.iter().filter(|((_, what), _)| *what == MEMORY);
+            let last =
+                memory.filter_map(|((who, _), samples)| Some(format!("{who} {:.2} MB", samples.last()?.1 / 1e6)));
+            eprintln!("{:>4} s: {}", began.elapsed().as_secs(), last.collect::<Vec<_>>().join(", "));
+        }
+    }
+    ensure!(fixture.up.children() == processes, "a process was restarted\n{}", fixture.up.logs());
+    let report = fixture.end()?;
+
+    let period = f64::from(seconds) / f64::from(PERIODS);
+    eprintln!("\n{rounds} rounds. Mean anonymous memory in MB per {period:.0} s; the slope omits the first period.\n");
+    eprintln!("| program | 1 | 2 | 3 | 4 | 5 | 6 | MB per hour |\n|---|---|---|---|---|---|---|---|");
+    let mut grown = Vec::new();
+    for ((who, what), samples) in &series {
+        let warm: Vec<_> = samples.iter().filter(|(at, _)| *at >= period).copied().collect();
+        let Some((_, level)) = warm.first() else { continue };
+        let (slope, hours) = (slope(&warm) * 3_600.0, f64::from(seconds) / 3_600.0);
+        if *what == MEMORY {
+            let means = (0..PERIODS).map(|number| {
+                let within = samples.iter().filter(|(at, _)| (at / period) as u32 == number);
+                format!("{:.2}", within.clone().map(|(_, bytes)| bytes / 1e6).sum::<f64>() / within.count() as f64)
+            });
+            eprintln!("| {who} | {} | {:+.2} |", means.collect::<Vec<_>>().join(" | "), slope / 1e6);
+        }
+        // `up` is a development tool, and runs the echo servers.
+        let limit = if *what == MEMORY && who != "up" { FLAT * hours.max(1.0) } else { slack(what, *level) };
+        if u64::from(seconds) >= SETTLED && slope * hours > limit {
+            grown.push(format!("{who}: {slope:+.0} {what} per hour"));
+        }
+    }
+    report.ensure_undisturbed()?;
+    ensure!(grown.is_empty(), "resource usage grows: {grown:?}");
     Ok(())
 }
