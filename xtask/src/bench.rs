@@ -21,6 +21,8 @@ enum Benchmark {
     Footprint,
     /// Startup time, memory, API requests and push lag against a real API server
     Cluster,
+    /// Recovery times and failed requests after faults, with the charts on three nodes
+    Outage,
     /// Instructions, allocations and CPU time of a single change, stage by stage
     Counts,
     /// CPU time of a request in the proxy, with each policy and with none
@@ -43,6 +45,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Benchmark::Fleet => "fleet",
         Benchmark::Footprint => "footprint",
         Benchmark::Cluster => "cluster",
+        Benchmark::Outage => {
+            command::succeed(cargo(["build", "--release", "-p", "e2e", "--bin", "echo-server"]))?;
+            "outage"
+        }
         Benchmark::Counts => "counts",
         Benchmark::Policy => {
             let mut bench = cargo(["bench", "-p", "scalwsd", "--bench", "policy", "--"]);

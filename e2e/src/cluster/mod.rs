@@ -5,6 +5,7 @@ mod connection;
 mod control_plane;
 mod pod;
 mod prerequisites;
+pub mod release;
 
 pub use connection::Connector;
 pub use control_plane::{Component, ControlPlane, Settings};

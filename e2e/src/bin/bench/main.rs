@@ -6,6 +6,7 @@ mod counts;
 mod fleet;
 mod footprint;
 mod handshake;
+mod outage;
 mod plot;
 mod push;
 mod route;
@@ -35,6 +36,8 @@ enum What {
     Footprint(footprint::Options),
     /// Measure startup, API load and write-to-ACK latency against a real API server
     Cluster(cluster::Options),
+    /// Measure recovery times and failed requests after faults, with the charts on three nodes
+    Outage(outage::Options),
     /// Count the instructions, allocations and CPU time of one change per stage
     Counts(counts::Options),
     /// Run the workload that `counts` profiles
@@ -59,6 +62,7 @@ fn main() -> anyhow::Result<()> {
         What::Fleet(mut options) => fleet::run(&mut options),
         What::Footprint(mut options) => footprint::run(&mut options),
         What::Cluster(mut options) => cluster::run(&mut options),
+        What::Outage(options) => outage::run(&options),
         What::Counts(mut options) => counts::run(&mut options),
         What::Single(options) => counts::single(&options),
         What::Naive { manifests, ca_dir, enroll, push } => {

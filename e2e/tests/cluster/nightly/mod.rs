@@ -1,3 +1,4 @@
 //! These tests run only in `cargo xtask nightly`.
 
+mod fault_pairs;
 mod soak;

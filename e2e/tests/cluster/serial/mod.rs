@@ -2,5 +2,6 @@
 
 mod clock_skew;
 mod install;
+mod outage;
 mod resource_limits;
 mod slow_link;

@@ -98,7 +98,8 @@ async fn serve_connection(stream: TcpStream, owner: Owner) {
         auto::Builder::new(TokioExecutor::new()).serve_connection_with_upgrades(TokioIo::new(stream), service).await;
 }
 
-async fn respond(mut request: Request<Incoming>, endpoint: &Endpoint) -> Response<Full<Bytes>> {
+/// Describes the request in JSON, or accepts a WebSocket that echoes messages.
+pub async fn respond(mut request: Request<Incoming>, endpoint: &Endpoint) -> Response<Full<Bytes>> {
     if let Some(accept) = websocket_accept(&request) {
         let upgrade = hyper::upgrade::on(&mut request);
         tokio::spawn(async move {

@@ -6,10 +6,10 @@ mod troubleshooting;
 
 use std::fs;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use e2e::cluster::release::{NAMESPACE, Release, charts, processes_of};
 use e2e::cluster::{Component, ControlPlane, Settings};
 use e2e::http_client::get;
 use e2e::operator::Operator;
@@ -21,7 +21,6 @@ use rustix::process::Signal;
 use testkit::{scaled, until};
 use tokio::runtime::Runtime;
 
-const NAMESPACE: &[&str] = &["--namespace", "scalws-system"];
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// The timeout for a CA rotation, which starts at half the CA's lifetime and takes two certificate lifetimes.
 const REPLACED: Duration = Duration::from_secs(300);
@@ -89,105 +88,48 @@ spec:
     http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {name: http}}}}]}
 ";
 
-fn charts(name: &str) -> String {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../charts").join(name).display().to_string()
+/// `helm install` or `upgrade`, with further values.
+fn helm(release: &Release, verb: &str, changed: &str) -> Result<String> {
+    let values = format!("{VALUES},{}{changed}", scaled("", "controller.caLifetime=240s,"));
+    let values = values.trim_end_matches(',');
+    release.plane.helm(&[&[verb, "scalws", &charts("scalws"), "--set", values], NAMESPACE].concat())
 }
 
-/// An installation of the charts.
-struct Release {
-    plane: ControlPlane,
+fn upgrade(release: &Release, changed: &str) -> Result<()> {
+    helm(release, "upgrade", changed)?;
+    release.is_rolled_out()
 }
 
-impl Release {
-    fn kubectl(&self, arguments: &[&str]) -> Result<String> {
-        self.plane.kubectl(&[arguments, NAMESPACE].concat())
-    }
+/// Returns the CA bundle.
+fn ca_bundle(release: &Release) -> Result<String> {
+    release.kubectl(&["get", "configmap", "scalws-ca-bundle", "--output=jsonpath={.data.ca\\.crt}"])
+}
 
-    /// `helm install` or `upgrade`, with further values.
-    fn helm(&self, verb: &str, changed: &str) -> Result<String> {
-        let values = format!("{VALUES},{}{changed}", scaled("", "controller.caLifetime=240s,"));
-        let values = values.trim_end_matches(',');
-        self.plane.helm(&[&[verb, "scalws", &charts("scalws"), "--set", values], NAMESPACE].concat())
-    }
+/// Switches to a new service account signing key, while the old one stays valid.
+fn rotate_token_key(release: &Release) -> Result<()> {
+    let key = rcgen::KeyPair::generate()?;
+    let public = release.plane.keys().join("sa.pub");
+    let old = fs::read_to_string(&public)?;
+    fs::write(release.plane.keys().join("sa.key"), key.serialize_pem())?;
+    fs::write(public, key.public_key_pem() + &old)?;
+    read_keys(release)
+}
 
-    fn upgrade(&self, changed: &str) -> Result<()> {
-        self.helm("upgrade", changed)?;
-        self.is_rolled_out()
-    }
+/// Invalidates all signing keys but the newest.
+fn drop_old_tokens(release: &Release) -> Result<()> {
+    let public = release.plane.keys().join("sa.pub");
+    let keys = fs::read_to_string(&public)?;
+    let end = "-----END PUBLIC KEY-----";
+    let newest = keys.split_inclusive(end).next().context("no key")?;
+    fs::write(public, format!("{newest}\n"))?;
+    read_keys(release)
+}
 
-    fn is_rolled_out(&self) -> Result<()> {
-        for workload in ["deployment/scalws-controller", "deployment/scalws-default"] {
-            self.kubectl(&["rollout", "status", workload, "--timeout=180s"]).with_context(|| self.logs())?;
-        }
-        Ok(())
-    }
-
-    /// Waits until the ProxyFleet reports three current proxies and `not_live` resources that are not live.
-    fn is_current(&self, not_live: u8) -> Result<()> {
-        let columns =
-            "--output=jsonpath={.items[0].status.agents} {.items[0].status.current} {.items[0].status.notLive}";
-        until(TIMEOUT, &format!("the fleet is current with {not_live} resources not live"), || {
-            Ok(self.kubectl(&["get", "proxyfleets", columns])? == format!("3 3 {not_live}"))
-        })
-        .with_context(|| self.logs())
-    }
-
-    /// The addresses of the proxies, with their nodes.
-    fn proxies(&self) -> Result<Vec<(SocketAddr, String)>> {
-        let columns = "--output=jsonpath={range .items[*]}{.status.podIP}:80 {.spec.nodeName}{\"\\n\"}{end}";
-        let selector = "--selector=app.kubernetes.io/component=proxy";
-        let text = self.kubectl(&["get", "pods", selector, "--field-selector=status.phase=Running", columns])?;
-        text.lines()
-            .map(|line| {
-                let (address, node) = line.split_once(' ').context("a proxy without a node")?;
-                Ok((address.parse()?, node.to_owned()))
-            })
-            .collect()
-    }
-
-    /// Returns the CA bundle.
-    fn ca_bundle(&self) -> Result<String> {
-        self.kubectl(&["get", "configmap", "scalws-ca-bundle", "--output=jsonpath={.data.ca\\.crt}"])
-    }
-
-    /// Returns pods, events and logs for an error message.
-    fn logs(&self) -> String {
-        let look = |arguments: &[&str]| self.kubectl(arguments).unwrap_or_else(|error| format!("{error:#}"));
-        let logs = |part: &str| {
-            let selector = format!("--selector=app.kubernetes.io/component={part}");
-            look(&["logs", &selector, "--all-containers", "--prefix", "--tail=15"])
-        };
-        let pods = look(&["get", "pods,proxyfleets", "--output=wide"]);
-        let events = look(&["get", "events", "--sort-by=.lastTimestamp"]);
-        format!("{pods}\n{events}\n{}\n{}", logs("controller"), logs("proxy"))
-    }
-
-    /// Switches to a new service account signing key, while the old one stays valid.
-    fn rotate_token_key(&self) -> Result<()> {
-        let key = rcgen::KeyPair::generate()?;
-        let public = self.plane.keys().join("sa.pub");
-        let old = fs::read_to_string(&public)?;
-        fs::write(self.plane.keys().join("sa.key"), key.serialize_pem())?;
-        fs::write(public, key.public_key_pem() + &old)?;
-        self.read_keys()
-    }
-
-    /// Invalidates all signing keys but the newest.
-    fn drop_old_tokens(&self) -> Result<()> {
-        let public = self.plane.keys().join("sa.pub");
-        let keys = fs::read_to_string(&public)?;
-        let end = "-----END PUBLIC KEY-----";
-        let newest = keys.split_inclusive(end).next().context("no key")?;
-        fs::write(public, format!("{newest}\n"))?;
-        self.read_keys()
-    }
-
-    /// Restarts the components, which read the keys only at startup.
-    fn read_keys(&self) -> Result<()> {
-        self.plane.kill(Component::ApiServer)?;
-        self.plane.kill(Component::Controllers)?;
-        self.plane.wait_ready()
-    }
+/// Restarts the components, which read the keys only at startup.
+fn read_keys(release: &Release) -> Result<()> {
+    release.plane.kill(Component::ApiServer)?;
+    release.plane.kill(Component::Controllers)?;
+    release.plane.wait_ready()
 }
 
 /// Checks that the PodMonitor's port serves the metrics of both containers.
@@ -209,7 +151,7 @@ fn scrape(release: &Release, runtime: &Runtime) -> Result<()> {
 
 /// Runs the planned maintenance operations.
 fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
-    let bundle = release.ca_bundle()?;
+    let bundle = ca_bundle(release)?;
     let end = "-----END CERTIFICATE-----";
     let first = bundle.split_inclusive(end).next().context("no certificate is trusted")?;
     let began = Instant::now();
@@ -218,25 +160,25 @@ fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
         traffic.set_phase(what);
     };
     phase("tokens are signed with another key");
-    release.rotate_token_key()?;
+    rotate_token_key(release)?;
     phase("upgrade of the controllers, while the proxies are of the release before");
-    release.upgrade("controller.imageTag=0.2.0")?;
-    release.is_current(1)?;
+    upgrade(release, "controller.imageTag=0.2.0")?;
+    release.is_current(3, 1)?;
     phase("upgrade of the proxies");
-    release.upgrade("image.tag=0.2.0")?;
+    upgrade(release, "image.tag=0.2.0")?;
     phase("the old key of tokens is dropped");
     release.plane.kubectl(&["rollout", "restart", "deployment/coredns", "--namespace=kube-system"])?;
     release.plane.kubectl(&["rollout", "status", "deployment/coredns", "--namespace=kube-system", "--timeout=90s"])?;
-    release.drop_old_tokens()?;
+    drop_old_tokens(release)?;
     phase("rollback of everything at once");
     release.plane.helm(&[&["rollback", "scalws", "1"], NAMESPACE].concat())?;
     release.is_rolled_out()?;
-    release.is_current(0)?;
+    release.is_current(3, 0)?;
     phase("upgrade of the proxies, while the controllers are of the release before");
-    release.upgrade("fleet.imageTag=0.2.0")?;
-    release.is_current(0)?;
+    upgrade(release, "fleet.imageTag=0.2.0")?;
+    release.is_current(3, 0)?;
     phase("the proxies are of the release before again");
-    release.upgrade("")?;
+    upgrade(release, "")?;
     phase("a node is drained");
     let node = release.proxies()?.into_iter().map(|(_, node)| node).find(|node| node != "node-1");
     let node = node.context("all proxies are on one node")?;
@@ -247,11 +189,11 @@ fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     if testkit::nightly() {
         phase("CA rotation");
         until(REPLACED, "the first CA leaves the bundle", || {
-            let now = release.ca_bundle()?;
+            let now = ca_bundle(release)?;
             Ok(!now.is_empty() && !now.contains(first))
         })?;
     }
-    release.is_current(0)?;
+    release.is_current(3, 0)?;
     phase("shutdown");
     Ok(())
 }
@@ -265,15 +207,7 @@ fn crash(pod_uid: &str) -> Result<usize> {
 
 /// The process ids of agent and proxy in a pod.
 fn programs_of(pod_uid: &str) -> Result<Vec<i32>> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir("/proc")? {
-        let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse::<i32>().ok()) else { continue };
-        let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
-        if read("cgroup").contains(pod_uid) && ["scalwsd", "scalws-agent"].contains(&read("comm").trim()) {
-            found.push(pid);
-        }
-    }
-    Ok(found)
+    processes_of(pod_uid, &["scalwsd", "scalws-agent"])
 }
 
 /// Without controllers, a restarted proxy serves from its volume and a new pod stays unready.
@@ -309,7 +243,7 @@ fn lose_the_controllers(release: &Release, admin: &Operator, runtime: &Runtime) 
     troubleshooting::without_controllers(admin)?;
     release.kubectl(&["scale", "deployment/scalws-controller", "--replicas=3"])?;
     release.is_rolled_out()?;
-    release.is_current(0)
+    release.is_current(3, 0)
 }
 
 /// A proxy takes up to 10 s to detect an unreachable endpoint and retry another.
@@ -337,7 +271,7 @@ fn lose_a_node(release: &Release, runtime: &Runtime) -> Result<()> {
     release.plane.plug(&lost, true)?;
     until(TIMEOUT, "the node is back", || Ok(release.plane.kubectl(&["get", "node", &lost, ready])? == "True"))?;
     release.is_rolled_out()?;
-    release.is_current(0)?;
+    release.is_current(3, 0)?;
     for (node, traffic, _relay) in asked {
         let report = traffic.stop()?;
         eprintln!("proxy on {node}: {report}");
@@ -375,7 +309,7 @@ fn the_helm_lifecycle_on_three_nodes_drops_no_request() -> Result<()> {
     plane.kubectl(&["label", "namespace", "scalws-system", "pod-security.kubernetes.io/enforce=restricted"])?;
     plane.helm(&[&["install", "scalws-crds", &charts("scalws-crds")], NAMESPACE].concat())?;
     let release = Release { plane };
-    let notes = release.helm("install", "")?;
+    let notes = helm(&release, "install", "")?;
     ensure!(notes.contains("get proxyfleets"), "the release notes lack the next step: {notes}");
     let (certificate, secret) = tls_secret("team", "secure", SECURE)?;
     release.plane.apply(&secret)?;
@@ -393,7 +327,7 @@ fn the_helm_lifecycle_on_three_nodes_drops_no_request() -> Result<()> {
     })
     .with_context(|| release.logs())?;
     eprintln!("installed and serving after {:.1} s", began.elapsed().as_secs_f64());
-    release.is_current(0)?;
+    release.is_current(3, 0)?;
 
     scrape(&release, &runtime)?;
     let traffic = Traffic::start(Plan { per_second: 50, ..Plan::of(targets(&certificate)?) })?;

@@ -5,12 +5,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use e2e::cluster::release::{NAMESPACE, Release, charts};
 use e2e::cluster::{ControlPlane, Settings, gateway_api_crds};
 use serde_json::{Value, json};
 use testkit::until;
 use tokio::runtime::Runtime;
-
-use crate::serial::install::{NAMESPACE, Release, charts};
 
 /// The only backend. Routes in any namespace may use it.
 const BACKEND: &str = "

@@ -1,0 +1,8 @@
+//! This module injects faults into an installation of the charts with their default values, under traffic.
+
+mod installation;
+mod pods;
+pub mod scenarios;
+
+pub use installation::{Installation, Leader, PROXIES, RATE, Undo};
+pub use pods::{PodState, Program};
