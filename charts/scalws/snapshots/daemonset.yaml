@@ -312,11 +312,29 @@ spec:
         - --drain-timeout=30s
         - --buffer-dir=/var/cache/scalws
         - --buffer-size-mib=4096
+        - --service-fallback
+        - --probe-port=9447
         - --access-log=stdout
         - --log=json
+        env:
+        # For topology hints. Kubernetes 1.35 and later copy the zone label from the node; without it the value is empty.
+        - name: SCALWS_NODE
+          valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+        - name: SCALWS_ZONE
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
         ports:
         - {name: http, containerPort: 80}
         - {name: https, containerPort: 443}
+        # Ready once the proxy has a configuration and listens. Lagging or losing the agent or the controller never makes it unready.
+        readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, failureThreshold: 2}
+        # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.
+        livenessProbe:
+          httpGet: {path: /healthz, port: 9447}
+          initialDelaySeconds: 4
+          periodSeconds: 2
+          timeoutSeconds: 2
+          failureThreshold: 4
+          terminationGracePeriodSeconds: 1
         # Keep serving until load balancers have removed the pod.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
@@ -342,6 +360,7 @@ spec:
         - --token=/var/run/secrets/scalws.io/token
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
+        - --auto-restart
         - --metrics-listen=0.0.0.0:9446
         - --name=$(POD_NAME)
         - --log=json
@@ -350,9 +369,8 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         ports:
         - {name: metrics, containerPort: 9446}
-        # Ready once the proxy has a configuration and listens. Lagging or losing the controller never makes it unready.
-        readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2}
-        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
+        # A pod is unready while any container is down, so --auto-restart handles hangs and crashes and this is the last resort.
+        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6, terminationGracePeriodSeconds: 1}
         # Keep applying endpoint changes while the proxy drains.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:

@@ -40,7 +40,7 @@ spec:
       app.kubernetes.io/component: proxy
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: http}, {port: https}, {port: metrics}, {port: 18080}, {port: 9443}, {port: 853}, {port: 53}, {port: 53, protocol: UDP}]
+  - ports: [{port: http}, {port: https}, {port: metrics}, {port: 9447}, {port: 18080}, {port: 9443}, {port: 853}, {port: 53}, {port: 53, protocol: UDP}]
 ---
 # Source: scalws/templates/controller.yaml
 apiVersion: policy/v1
@@ -118,7 +118,7 @@ data:
   scalws.json: "{\"annotations\":{\"list\":[]},\"description\":\"Push lag by fleet and stage, agents, rejections, churn, resources and requests.\",\"editable\":true,\"graphTooltip\":1,\"panels\":[{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":0},\"id\":1,\"panels\":[],\"title\":\"Propagation\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Age of the oldest change that a proxy has yet to acknowledge.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"orange\",\"value\":1},{\"color\":\"red\",\"value\":10}]},\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":0,\"y\":1},\"id\":2,\"targets\":[{\"expr\":\"max(scalws_controller_oldest_unacknowledged_seconds{fleet=~\\\"$fleet\\\"})\",\"instant\":true,\"legendFormat\":\"age\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Oldest unacknowledged\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the controller seeing a change to a proxy acknowledging it, over the time shown.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"orange\",\"value\":1},{\"color\":\"red\",\"value\":10}]},\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":4,\"y\":1},\"id\":3,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__range])))\",\"instant\":true,\"legendFormat\":\"p99\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Push lag, p99\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Proxies that serve everything published up to a second ago.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":8,\"y\":1},\"id\":4,\"targets\":[{\"expr\":\"sum(scalws_controller_agents{fleet=~\\\"$fleet\\\", state=\\\"current\\\"})\",\"instant\":true,\"legendFormat\":\"current\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Proxies current\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The table below names them.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"red\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":12,\"y\":1},\"id\":5,\"targets\":[{\"expr\":\"sum(scalws_controller_agents{fleet=~\\\"$fleet\\\", state!=\\\"current\\\"})\",\"instant\":true,\"legendFormat\":\"not current\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Proxies not current\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Should be 1. Without a leader, nothing is pushed and proxy state is unknown.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":1},{\"color\":\"orange\",\"value\":2}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":16,\"y\":1},\"id\":6,\"targets\":[{\"expr\":\"sum(scalws_controller_leader)\",\"instant\":true,\"legendFormat\":\"leaders\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Leaders\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"1 while a mass deletion awaits verification or scalwsctl confirm.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"red\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":20,\"y\":1},\"id\":7,\"targets\":[{\"expr\":\"max(scalws_controller_updates_paused and scalws_controller_leader == 1)\",\"instant\":true,\"legendFormat\":\"paused\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Updates paused\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From observing a change to its ACK. Gaps mean no changes.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":5},\"id\":8,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99 {{fleet}} {{lane}}\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50 {{fleet}} {{lane}}\",\"refId\":\"B\"}],\"title\":\"Push lag by fleet\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Covers pending changes, which the histograms do not include.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":5},\"id\":9,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (fleet, lane) (scalws_controller_oldest_unacknowledged_seconds{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{fleet}} {{lane}}\",\"refId\":\"A\"}],\"title\":\"Oldest unacknowledged by fleet\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Time spent in each stage. Quantiles do not add up.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":5},\"id\":10,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, stage, le) (rate(scalws_controller_push_stage_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}} {{stage}}\",\"refId\":\"A\"}],\"title\":\"Stages, p99\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":13},\"id\":11,\"panels\":[],\"title\":\"Agents\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Up to 20 per fleet; empty if all are current. Run scalwsctl agents for details.\",\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":10,\"x\":0,\"y\":14},\"id\":12,\"targets\":[{\"expr\":\"max by (fleet, agent, node, state) (scalws_controller_agent_stuck{fleet=~\\\"$fleet\\\"})\",\"format\":\"table\",\"instant\":true,\"range\":false,\"refId\":\"A\"}],\"title\":\"Stuck proxies\",\"transformations\":[{\"id\":\"organize\",\"options\":{\"excludeByName\":{\"Time\":true,\"Value\":true},\"renameByName\":{\"agent\":\"pod\"}}}],\"type\":\"table\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"As reported by the leader.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":40,\"stacking\":{\"group\":\"A\",\"mode\":\"normal\"}},\"min\":0,\"unit\":\"short\"},\"overrides\":[{\"matcher\":{\"id\":\"byName\",\"options\":\"current\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"green\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"lagging\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"yellow\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"not_live\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"orange\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"refused\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"red\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"absent\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"dark-red\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"outdated\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"purple\",\"mode\":\"fixed\"}}]}]},\"gridPos\":{\"h\":8,\"w\":7,\"x\":10,\"y\":14},\"id\":13,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (state) (scalws_controller_agents{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{state}}\",\"refId\":\"A\"}],\"title\":\"Agents by state\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Agent connects, disconnects and attempts deferred by the admission limit.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":7,\"x\":17,\"y\":14},\"id\":14,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalws_controller_connects_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"connected\",\"refId\":\"A\"},{\"expr\":\"sum by (reason) (rate(scalws_controller_disconnects_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"disconnected: {{reason}}\",\"refId\":\"B\"},{\"expr\":\"sum(rate(scalws_controller_admission_rejections_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"not admitted\",\"refId\":\"C\"}],\"title\":\"Connections\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":22},\"id\":15,\"panels\":[],\"title\":\"Rejections\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Configuration problems by reason, in all fleets. scalwsctl status names the objects.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":23},\"id\":16,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (reason) (scalws_controller_findings)\",\"legendFormat\":\"{{reason}}\",\"refId\":\"A\"}],\"title\":\"Findings about objects\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Rejected pushes, and resyncs in which controller and agent compared digests.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":23},\"id\":17,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalws_controller_rejections_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"rejected: {{code}}\",\"refId\":\"A\"},{\"expr\":\"sum by (lane) (rate(scalws_controller_resyncs_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"resync: {{lane}}\",\"refId\":\"B\"}],\"title\":\"Rejections and resyncs\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resources loaded but not served; the maximum over all proxies.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":23},\"id\":18,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (fleet) (scalwsd_resources_not_live{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{fleet}}\",\"refId\":\"A\"}],\"title\":\"Resources not live\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":31},\"id\":19,\"panels\":[],\"title\":\"Churn\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Changes of objects in all fleets, and pushes to agents. Full pushes are for new agents.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":32},\"id\":20,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max(rate(scalws_controller_changes_total[$__rate_interval]))\",\"legendFormat\":\"changes\",\"refId\":\"A\"},{\"expr\":\"sum by (lane, mode) (rate(scalws_controller_pushes_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{lane}} {{mode}}\",\"refId\":\"B\"}],\"title\":\"Changes and pushes\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Should scale with the size of the change, not of the cluster.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":32},\"id\":21,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, le) (rate(scalws_controller_push_size_bytes_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}}\",\"refId\":\"A\"}],\"title\":\"Size of a push, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resources or member sets.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":32},\"id\":22,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, le) (rate(scalws_controller_push_items_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}}\",\"refId\":\"A\"}],\"title\":\"Items in a push, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Queued work in the controllers.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":40},\"id\":23,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (queue) (scalws_controller_queue_depth)\",\"legendFormat\":\"{{queue}}\",\"refId\":\"A\"},{\"expr\":\"max(scalws_controller_status_queue_depth)\",\"legendFormat\":\"status writes\",\"refId\":\"B\"}],\"title\":\"Queues\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Time until a status or Event is written. Pushes never wait for it.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":40},\"id\":24,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalws_controller_status_lag_seconds_bucket[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"}],\"title\":\"Status lag, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Writes to the API server.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":40},\"id\":25,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (kind, result) (rate(scalws_controller_status_writes_total[$__rate_interval]))\",\"legendFormat\":\"{{kind}} {{result}}\",\"refId\":\"A\"}],\"title\":\"Status writes\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":48},\"id\":26,\"panels\":[],\"title\":\"Resources\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"100% is one core.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":0,\"y\":49},\"id\":27,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(process_cpu_seconds_total[$__rate_interval]) and on (job, instance) scalws_controller_leader\",\"legendFormat\":\"{{instance}}\",\"refId\":\"A\"}],\"title\":\"Controller CPU\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resident memory, which grows with the number of objects.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":6,\"y\":49},\"id\":28,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"process_resident_memory_bytes and on (job, instance) scalws_controller_leader\",\"legendFormat\":\"{{instance}}\",\"refId\":\"A\"}],\"title\":\"Controller memory\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Objects of the cluster; resources and member sets of the chosen fleets.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":12,\"y\":49},\"id\":29,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (kind) (scalws_controller_objects)\",\"legendFormat\":\"{{kind}}\",\"refId\":\"A\"},{\"expr\":\"sum(max by (fleet) (scalws_controller_resources{fleet=~\\\"$fleet\\\"}))\",\"legendFormat\":\"resources\",\"refId\":\"B\"},{\"expr\":\"sum(max by (fleet) (scalws_controller_member_sets{fleet=~\\\"$fleet\\\"}))\",\"legendFormat\":\"member sets\",\"refId\":\"C\"}],\"title\":\"Objects and resources\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The next controller and agent certificates to expire. Each is renewed at half its lifetime.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":18,\"y\":49},\"id\":30,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"min(scalws_controller_certificate_expiration_timestamp_seconds > 0) - time()\",\"legendFormat\":\"controllers\",\"refId\":\"A\"},{\"expr\":\"min(scalws_agent_certificate_expiration_timestamp_seconds{fleet=~\\\"$fleet\\\"} > 0) - time()\",\"legendFormat\":\"agents\",\"refId\":\"B\"}],\"title\":\"Certificates: time left\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":57},\"id\":31,\"panels\":[],\"title\":\"Proxies\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"By status code class.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":40,\"stacking\":{\"group\":\"A\",\"mode\":\"normal\"}},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[{\"matcher\":{\"id\":\"byName\",\"options\":\"2xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"green\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"3xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"blue\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"4xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"yellow\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"5xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"red\",\"mode\":\"fixed\"}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":58},\"id\":32,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{code}}\",\"refId\":\"A\"}],\"title\":\"Requests\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The fraction of 5xx responses, including those from backends.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":58},\"id\":33,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (fleet) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\", code=\\\"5xx\\\"}[$__rate_interval])) / sum by (fleet) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{fleet}}\",\"refId\":\"A\"}],\"title\":\"Errors\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the request headers to the end of the response.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":58},\"id\":34,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalwsd_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(scalwsd_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50\",\"refId\":\"B\"}],\"title\":\"Latency\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Open client connections and active requests.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":66},\"id\":35,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(scalwsd_connections_active{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"connections\",\"refId\":\"A\"},{\"expr\":\"sum(scalwsd_requests_active{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"requests\",\"refId\":\"B\"}],\"title\":\"In flight\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Upstream and client-side failures.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":66},\"id\":36,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalwsd_upstream_connect_errors_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"backend unreachable\",\"refId\":\"A\"},{\"expr\":\"sum(rate(scalwsd_upstream_responses_aborted_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"response aborted\",\"refId\":\"B\"},{\"expr\":\"sum(rate(scalwsd_handshakes_failed_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"TLS handshake\",\"refId\":\"C\"}],\"title\":\"Failures\",\"type\":\"timeseries\"}],\"refresh\":\"30s\",\"schemaVersion\":39,\"tags\":[\"scalws\",\"ingress\"],\"templating\":{\"list\":[{\"label\":\"Data source\",\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Fleet\",\"multi\":true,\"name\":\"fleet\",\"query\":\"label_values(scalws_controller_generation, fleet)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"ScalWS\",\"uid\":\"scalws\"}"
 ---
 # Source: scalws/templates/gateway-fleets.yaml
-# Without admission-policy.yaml, this role could run any pod as any service account. The garbage collector deletes the objects.
+# Without admission-policy.yaml, this role could run any pod as any service account.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -130,7 +130,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
 rules:
 - {apiGroups: [""], resources: [configmaps, serviceaccounts, services], verbs: [get, create, patch]}
-- {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch]}
+- {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch, delete]}
 - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch]}
 ---
 # Source: scalws/templates/rbac.yaml
@@ -565,11 +565,29 @@ spec:
         - --drain-timeout=30s
         - --buffer-dir=/var/cache/scalws
         - --buffer-size-mib=4096
+        - --service-fallback
+        - --probe-port=9447
         - --access-log=stdout
         - --log=json
+        env:
+        # For topology hints. Kubernetes 1.35 and later copy the zone label from the node; without it the value is empty.
+        - name: SCALWS_NODE
+          valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+        - name: SCALWS_ZONE
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
         ports:
         - {name: http, containerPort: 8080}
         - {name: https, containerPort: 8443}
+        # Ready once the proxy has a configuration and listens. Lagging or losing the agent or the controller never makes it unready.
+        readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, failureThreshold: 2}
+        # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.
+        livenessProbe:
+          httpGet: {path: /healthz, port: 9447}
+          initialDelaySeconds: 4
+          periodSeconds: 2
+          timeoutSeconds: 2
+          failureThreshold: 4
+          terminationGracePeriodSeconds: 1
         # Keep serving until load balancers have removed the pod.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
@@ -595,6 +613,7 @@ spec:
         - --token=/var/run/secrets/scalws.io/token
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
+        - --auto-restart
         - --metrics-listen=0.0.0.0:9446
         - --name=$(POD_NAME)
         - --log=json
@@ -603,9 +622,8 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         ports:
         - {name: metrics, containerPort: 9446}
-        # Ready once the proxy has a configuration and listens. Lagging or losing the controller never makes it unready.
-        readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2}
-        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
+        # A pod is unready while any container is down, so --auto-restart handles hangs and crashes and this is the last resort.
+        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6, terminationGracePeriodSeconds: 1}
         # Keep applying endpoint changes while the proxy drains.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
@@ -894,6 +912,15 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: ScalwsEndpointsStale
+      annotations:
+        description: It forwards to cluster IPs, without session affinity. Run `scalwsctl
+          check`.
+        summary: Proxy {{ $labels.pod }} of fleet {{ $labels.fleet }} has had no current
+          endpoints for over a minute.
+      expr: max by (fleet, pod) (scalwsd_endpoints_stale_seconds) > 60
+      labels:
+        severity: warning
 ---
 # Source: scalws/templates/fleet.yaml
 apiVersion: scalws.io/v1alpha1
@@ -1007,8 +1034,26 @@ spec:
         - --drain-timeout=30s
         - --buffer-dir=/var/cache/scalws
         - --buffer-size-mib=4096
+        - --service-fallback
+        - --probe-port=9447
         - --access-log=stdout
         - --log=json
+        env:
+        # For topology hints. Kubernetes 1.35 and later copy the zone label from the node; without it the value is empty.
+        - name: SCALWS_NODE
+          valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+        - name: SCALWS_ZONE
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+        # Ready once the proxy has a configuration and listens. Lagging or losing the agent or the controller never makes it unready.
+        readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, failureThreshold: 2}
+        # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.
+        livenessProbe:
+          httpGet: {path: /healthz, port: 9447}
+          initialDelaySeconds: 4
+          periodSeconds: 2
+          timeoutSeconds: 2
+          failureThreshold: 4
+          terminationGracePeriodSeconds: 1
         # Keep serving until load balancers have removed the pod.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
@@ -1034,6 +1079,7 @@ spec:
         - --token=/var/run/secrets/scalws.io/token
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
+        - --auto-restart
         - --metrics-listen=0.0.0.0:9446
         - --name=$(POD_NAME)
         - --log=json
@@ -1042,9 +1088,8 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         ports:
         - {name: metrics, containerPort: 9446}
-        # Ready once the proxy has a configuration and listens. Lagging or losing the controller never makes it unready.
-        readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2}
-        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
+        # A pod is unready while any container is down, so --auto-restart handles hangs and crashes and this is the last resort.
+        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6, terminationGracePeriodSeconds: 1}
         # Keep applying endpoint changes while the proxy drains.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
@@ -1122,16 +1167,17 @@ spec:
   matchConstraints:
     resourceRules:
     - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [configmaps, secrets, serviceaccounts, services]}
-    - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [deployments]}
+    - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [deployments]}
     - {apiGroups: [policy], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [poddisruptionbudgets]}
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"
   variables:
   - {name: kind, expression: request.kind.kind}
-  - {name: name, expression: object.metadata.name}
-  - {name: new, expression: dyn(object)}
-  - {name: old, expression: 'request.operation == "UPDATE" ? dyn(oldObject) : dyn({})'}
+  # A deletion is checked like an update that changes nothing.
+  - {name: new, expression: 'request.operation == "DELETE" ? dyn(oldObject) : dyn(object)'}
+  - {name: old, expression: 'request.operation == "CREATE" ? dyn({}) : dyn(oldObject)'}
+  - {name: name, expression: string(variables.new.metadata.name)}
   - {name: selector, expression: '{"scalws.io/gateway-fleet": variables.name}'}
   - name: isBundle
     expression: variables.kind == "ConfigMap" && variables.name == "scalws-ca-bundle"
@@ -1165,27 +1211,29 @@ spec:
     expression: >-
       {
       "scalwsd": {
-        "args": dyn([dyn("run"), dyn("--volume=/run/scalws"), dyn("--admin=/run/scalws/admin.sock"), dyn("--drain-timeout=30s"), dyn("--buffer-dir=/var/cache/scalws"), dyn("--buffer-size-mib=4096"), dyn("--access-log=stdout"), dyn("--log=json")]),
+        "args": dyn([dyn("run"), dyn("--volume=/run/scalws"), dyn("--admin=/run/scalws/admin.sock"), dyn("--drain-timeout=30s"), dyn("--buffer-dir=/var/cache/scalws"), dyn("--buffer-size-mib=4096"), dyn("--service-fallback"), dyn("--probe-port=9447"), dyn("--access-log=stdout"), dyn("--log=json")]),
         "command": dyn([dyn("/usr/local/bin/scalwsd")]),
+        "env": dyn([dyn({"name": dyn("SCALWS_NODE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("spec.nodeName")})})}), dyn({"name": dyn("SCALWS_ZONE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.labels['topology.kubernetes.io/zone']")})})})]),
         "image": dyn("registry.example.com/scalws/scalws-proxy:0.1.0"),
         "imagePullPolicy": dyn("IfNotPresent"),
         "lifecycle": dyn({"preStop": dyn({"sleep": dyn({"seconds": dyn(10)})})}),
+        "livenessProbe": dyn({"failureThreshold": dyn(4), "httpGet": dyn({"path": dyn("/healthz"), "port": dyn(9447), "scheme": dyn("HTTP")}), "initialDelaySeconds": dyn(4), "periodSeconds": dyn(2), "successThreshold": dyn(1), "terminationGracePeriodSeconds": dyn(1), "timeoutSeconds": dyn(2)}),
         "name": dyn("scalwsd"),
+        "readinessProbe": dyn({"failureThreshold": dyn(2), "httpGet": dyn({"path": dyn("/readyz"), "port": dyn(9447), "scheme": dyn("HTTP")}), "periodSeconds": dyn(1), "successThreshold": dyn(1), "timeoutSeconds": dyn(1)}),
         "securityContext": dyn({"allowPrivilegeEscalation": dyn(false), "capabilities": dyn({"drop": dyn([dyn("ALL")])}), "readOnlyRootFilesystem": dyn(true)}),
         "terminationMessagePath": dyn("/dev/termination-log"),
         "terminationMessagePolicy": dyn("File"),
         "volumeMounts": dyn([dyn({"mountPath": dyn("/run/scalws"), "name": dyn("volume")}), dyn({"mountPath": dyn("/var/cache/scalws"), "name": dyn("request-buffer")})]),},
       "agent": {
-        "args": dyn([dyn("--controller=scalws-agents.scalws-system.svc"), dyn("--ca-file=/etc/scalws/ca-bundle/ca.crt"), dyn("--token=/var/run/secrets/scalws.io/token"), dyn("--volume=/run/scalws"), dyn("--admin=/run/scalws/admin.sock"), dyn("--metrics-listen=0.0.0.0:9446"), dyn("--name=$(POD_NAME)"), dyn("--log=json")]),
+        "args": dyn([dyn("--controller=scalws-agents.scalws-system.svc"), dyn("--ca-file=/etc/scalws/ca-bundle/ca.crt"), dyn("--token=/var/run/secrets/scalws.io/token"), dyn("--volume=/run/scalws"), dyn("--admin=/run/scalws/admin.sock"), dyn("--auto-restart"), dyn("--metrics-listen=0.0.0.0:9446"), dyn("--name=$(POD_NAME)"), dyn("--log=json")]),
         "command": dyn([dyn("/usr/local/bin/scalws-agent")]),
         "env": dyn([dyn({"name": dyn("POD_NAME"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.name")})})})]),
         "image": dyn("registry.example.com/scalws/scalws-proxy:0.1.0"),
         "imagePullPolicy": dyn("IfNotPresent"),
         "lifecycle": dyn({"preStop": dyn({"sleep": dyn({"seconds": dyn(10)})})}),
-        "livenessProbe": dyn({"failureThreshold": dyn(6), "httpGet": dyn({"path": dyn("/healthz"), "port": dyn("metrics"), "scheme": dyn("HTTP")}), "periodSeconds": dyn(10), "successThreshold": dyn(1), "timeoutSeconds": dyn(1)}),
+        "livenessProbe": dyn({"failureThreshold": dyn(6), "httpGet": dyn({"path": dyn("/healthz"), "port": dyn("metrics"), "scheme": dyn("HTTP")}), "periodSeconds": dyn(10), "successThreshold": dyn(1), "terminationGracePeriodSeconds": dyn(1), "timeoutSeconds": dyn(1)}),
         "name": dyn("agent"),
         "ports": dyn([dyn({"containerPort": dyn(9446), "name": dyn("metrics"), "protocol": dyn("TCP")})]),
-        "readinessProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/readyz"), "port": dyn("metrics"), "scheme": dyn("HTTP")}), "periodSeconds": dyn(2), "successThreshold": dyn(1), "timeoutSeconds": dyn(1)}),
         "securityContext": dyn({"allowPrivilegeEscalation": dyn(false), "capabilities": dyn({"drop": dyn([dyn("ALL")])}), "readOnlyRootFilesystem": dyn(true)}),
         "terminationMessagePath": dyn("/dev/termination-log"),
         "terminationMessagePolicy": dyn("File"),
@@ -1214,8 +1262,9 @@ spec:
   - message: the name must be gw-NAME-HASH and the controlling owner must be a Gateway
     expression: >-
       variables.kind == "Secret" || variables.isBundle ||
-      variables.name.matches("^gw-([a-z0-9-]*-)?[0-9a-f]{10}$") && variables.new.metadata.?ownerReferences.orValue([]).exists(owner,
-        owner.apiVersion == "gateway.networking.k8s.io/v1" && owner.kind == "Gateway" && owner.?controller.orValue(false))
+      variables.name.matches("^gw-([a-z0-9-]*-)?[0-9a-f]{10}$") && (request.operation == "DELETE" ||
+        variables.new.metadata.?ownerReferences.orValue([]).exists(owner,
+          owner.apiVersion == "gateway.networking.k8s.io/v1" && owner.kind == "Gateway" && owner.?controller.orValue(false)))
   - message: the object was not created by the controller
     expression: >-
       request.operation == "CREATE" || variables.kind == "Secret" || (variables.isBundle ?
@@ -1246,7 +1295,7 @@ spec:
     expression: >-
       !(variables.kind in ["Deployment", "PodDisruptionBudget", "Service"]) ||
       variables.new.spec.?selector.orValue({}) == (variables.kind == "Service" ? dyn(variables.selector) : dyn({"matchLabels": variables.selector})) ||
-      request.operation == "UPDATE" && variables.new.spec.?selector == variables.old.spec.?selector
+      request.operation != "CREATE" && variables.new.spec.?selector == variables.old.spec.?selector
   - message: the type or class of the Service is not allowed by gatewayFleets
     expression: >-
       variables.kind != "Service" ||

@@ -37,6 +37,7 @@ pub enum Role {
 
 /// An event for the session.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "inputs are not queued, and a box would cost an allocation per message")]
 pub enum Input {
     /// The agent sent a message.
     Received(AgentMessage),

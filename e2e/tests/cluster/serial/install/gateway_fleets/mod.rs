@@ -82,39 +82,28 @@ fn no_pod_is_replaced(fixture: &Fixture) -> Result<()> {
     add_listener(8080, "after a restart of all controllers")
 }
 
-fn orphans_get_nothing_of_the_successor(fixture: &Fixture, secrets: &mut Secrets) -> Result<()> {
-    let (old, new) = (GATEWAYS[1], ["blog", "web", "successors.test"]);
-    let orphan = pods(fixture, old, "metadata.uid")?.pop().context("no pod")?;
-    let deployment = fixture.kubectl("get deployments -n blog -o name")?;
-    let deployment = deployment.trim();
+/// Pods that outlived their fleet would keep serving routes and grants that were revoked since.
+fn pods_stop_when_their_gateway_leaves(fixture: &Fixture, secrets: &mut Secrets) -> Result<()> {
+    let (orphaning, moving, successor) = (GATEWAYS[1], GATEWAYS[2], ["blog", "web", "successors.test"]);
+    let set_class = |class: &str| {
+        fixture.kubectl(&format!(
+            r#"patch gateway admin -n shop --type=merge -p {{"spec":{{"gatewayClassName":"{class}"}}}}"#
+        ))
+    };
+    let old = [pods(fixture, orphaning, "metadata.uid")?, pods(fixture, moving, "metadata.uid")?].concat();
+    let address = fixture.address("shop", "admin")?;
+    set_class("elsewhere")?;
     fixture.kubectl("delete gateway web -n blog --cascade=orphan")?;
-    create(fixture, secrets, new)?;
-    wait_until_served(fixture, new, 443)?;
-    let found = received(&orphan, secrets)?;
-    ensure!(found.is_subset(&only(old[2])), "the orphan received {found:?}");
-
-    // Now the old Deployment claims the successor as its owner, and a new pod of it tries to enroll.
-    let uid = fixture.kubectl("get gateway web -n blog -o jsonpath={.metadata.uid}")?;
-    let owner = serde_json::json!({
-        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway", "name": "web", "uid": uid, "controller": true,
-    });
-    fixture.kubectl(&format!(
-        r#"patch {deployment} -n blog --type=merge -p {{"metadata":{{"ownerReferences":[{owner}]}}}}"#
-    ))?;
-    let known = pods(fixture, new, "metadata.name")?;
-    fixture.kubectl(&format!("scale {deployment} -n blog --replicas=2"))?;
-    let mut intruder = String::new();
-    fixture.until("the controller logs that it rejected the new pod", || {
-        intruder =
-            pods(fixture, new, "metadata.name")?.into_iter().find(|pod| !known.contains(pod)).unwrap_or_default();
-        let log =
-            fixture.release.kubectl(&["logs", "--selector=app.kubernetes.io/component=controller", "--tail=-1"])?;
-        Ok(!intruder.is_empty() && log.lines().any(|line| line.contains(&intruder) && line.contains("WARN")))
+    create(fixture, secrets, successor)?;
+    fixture.until("the old pods are gone", || {
+        let all = fixture.kubectl("get pods -A -o jsonpath={.items[*].metadata.uid}")?;
+        Ok(!old.iter().any(|uid| all.contains(uid)))
     })?;
-    let intruder = fixture.kubectl(&format!("get pod {intruder} -n blog -o jsonpath={{.metadata.uid}}"))?;
-    let found = [received(&orphan, secrets)?, received(&intruder, secrets)?];
-    ensure!(found[0].is_subset(&only(old[2])) && found[1].is_empty(), "the orphans received {found:?}");
-    Ok(())
+    set_class("scalws-per-gateway")?;
+    wait_until_served(fixture, successor, 443)?;
+    let found = received(&pods(fixture, successor, "metadata.uid")?.pop().context("no pod")?, secrets)?;
+    ensure!(found == only(successor[2]), "the successor received {found:?}");
+    fixture.until("the Gateway is served at its old address", || serves(address, 443, moving[2]))
 }
 
 #[test]
@@ -133,7 +122,7 @@ fn each_gateway_keeps_its_own_pods_which_receive_only_its_configuration() -> Res
         let found = received(&uids[0], &secrets)?;
         ensure!(found == only(gateway[2]), "{gateway:?} received {found:?}");
     }
-    orphans_get_nothing_of_the_successor(&fixture, &mut secrets)?;
+    pods_stop_when_their_gateway_leaves(&fixture, &mut secrets)?;
 
     fixture.kubectl("delete gateways --all -A")?;
     fixture.until("the objects of deleted Gateways in shop are gone", || {
