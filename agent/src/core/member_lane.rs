@@ -316,16 +316,10 @@ impl MemberLane {
         result: Result<Option<Digest>, CallError>,
         out: &mut Vec<Effect>,
     ) {
-        match result {
-            Ok(_) => {
-                // This also records an update whose stream has closed.
-                if self.sets.get(&name) != wanted.as_ref() {
-                    self.record(&name, wanted, out);
-                    out.push(Effect::Report(Report::LocalStateChanged));
-                }
-            }
-            // The next comparison retries the repair.
-            Err(_) => {}
+        // This also records an update whose stream has closed. After an error, the next comparison retries the repair.
+        if result.is_ok() && self.sets.get(&name) != wanted.as_ref() {
+            self.record(&name, wanted, out);
+            out.push(Effect::Report(Report::LocalStateChanged));
         }
     }
 
