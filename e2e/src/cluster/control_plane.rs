@@ -27,7 +27,7 @@ const NOTICED: &str = "--node-monitor-grace-period=20s --node-monitor-period=1s"
 const READY: &str = "https://127.0.0.1:6443/readyz";
 const STORE: &str = "http://127.0.0.1:2379";
 
-/// A control plane process.
+/// A Kubernetes process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Component {
     /// etcd.
@@ -36,6 +36,8 @@ pub enum Component {
     ApiServer,
     /// kube-controller-manager, which runs only in a cluster with nodes.
     Controllers,
+    /// kube-proxy on `node-1`.
+    KubeProxy,
 }
 
 impl Component {
@@ -45,6 +47,7 @@ impl Component {
             Component::Etcd => "etcd",
             Component::ApiServer => "kube-apiserver",
             Component::Controllers => "kube-controller-manager",
+            Component::KubeProxy => "kube-proxy",
         }
     }
 }

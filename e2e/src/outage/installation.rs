@@ -34,8 +34,8 @@ pub const PROXIES: usize = 2;
 pub(super) const CONTROLLERS: usize = 3;
 const BACKENDS: usize = 3;
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The timeout of every wait, with a margin for slow machines.
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// The timeout of every wait. After an API server outage, Kubernetes components can take a minute to watch again.
+const TIMEOUT: Duration = Duration::from_secs(120);
 const SYSTEM: &str = NAMESPACE[1];
 
 /// The Services `web` and `zonal` select the same pods, one on each node.

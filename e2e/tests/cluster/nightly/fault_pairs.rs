@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use e2e::cluster::Component;
+use e2e::cluster::{Component, ControlPlane};
 use e2e::outage::{Installation, Leader, PROXIES, PodState, Program, RATE, Undo};
 use e2e::traffic::{FailedRequest, FailureKind, Report, Traffic};
 use rand::rngs::StdRng;
@@ -70,6 +70,18 @@ struct Windows {
     node_unnoticed: Option<(Instant, Instant)>,
 }
 
+/// Stops kube-apiserver, and kube-controller-manager too, which in production exits when it cannot renew its Lease. Left
+/// running, it would miss heartbeats while its watches back off, and mark healthy nodes as lost.
+fn stop_control_plane(plane: &ControlPlane) -> Result<Undo<'_>> {
+    let undo = Undo::new(|| {
+        plane.start_again(Component::ApiServer)?;
+        plane.wait_ready().and(plane.start_again(Component::Controllers))
+    });
+    plane.stop(Component::ApiServer)?;
+    plane.stop(Component::Controllers)?;
+    Ok(undo)
+}
+
 impl Round {
     fn choose(installation: &Installation, mut pair: Pair, rng: &mut StdRng) -> Result<Round> {
         pair.shuffle(rng);
@@ -103,10 +115,7 @@ impl Round {
             match fault {
                 Fault::Leader if leader_lost => installation.successor(&self.leader)?.pod.kill(Program::Controller)?,
                 Fault::Leader => self.leader.pod.kill(Program::Controller)?,
-                Fault::ApiServer => {
-                    api_down = Some(Undo::new(|| plane.start_again(Component::ApiServer)));
-                    plane.stop(Component::ApiServer)?;
-                }
+                Fault::ApiServer => api_down = Some(stop_control_plane(plane)?),
                 Fault::Agent => {
                     // A pod is unready while the kubelet restarts a container, which may leave the Service empty.
                     let hit = |pod: &PodState| self.faults.contains(&(Fault::Agent, pod.clone()));
@@ -129,9 +138,9 @@ impl Round {
         }
 
         // Also gives the kubelet time to report a killed container.
-        traffic.wait_completed(RATE * if api_down.is_some() { self.api_outage_seconds } else { 2 })?;
+        let api_failed = api_down.is_some();
+        traffic.wait_completed(RATE * if api_failed { self.api_outage_seconds } else { 2 })?;
         drop(api_down);
-        plane.wait_ready()?;
         if let (Some(_cut), Some((_, end))) = (node_down, &mut windows.node_unnoticed) {
             installation.wait_noticed(&self.node)?;
             // The change has yet to reach kube-proxy and the proxies.
@@ -141,6 +150,10 @@ impl Round {
         }
         installation.wait_rollout(&old_pods)?;
         let ingress = installation.converge()?;
+        if api_failed {
+            // Its watches may still be backing off, and would miss the replacement of a proxy pod.
+            plane.kill(Component::KubeProxy)?;
+        }
         if let Some((_, end)) = &mut windows.proxy_down {
             traffic.wait_completed(RATE)?;
             *end = Instant::now();
