@@ -139,6 +139,11 @@ impl AgentCore {
         self.config.not_live()
     }
 
+    /// Returns the byte offset from which the configuration journal was unreadable when the agent started.
+    pub fn damaged_at_start(&self) -> Option<u64> {
+        self.config.damaged_at_start
+    }
+
     /// Returns whether no transfer is queued or in progress.
     pub fn is_settled(&self) -> bool {
         self.config.is_settled()

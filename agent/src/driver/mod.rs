@@ -133,6 +133,12 @@ impl Driver {
             started: false,
             end: None,
         };
+        if let Some(offset) = driver.agent.core.damaged_at_start() {
+            tracing::warn!(
+                offset,
+                "journal is damaged; if scalwsd restarts, it stays unready until a controller responds"
+            );
+        }
         driver.drain();
         driver.started = true;
         Ok(driver)

@@ -429,7 +429,7 @@ fn a_compaction_that_finds_no_room_leaves_the_old_journal() {
 }
 
 #[test]
-fn a_damaged_journal_is_replaced_by_what_could_be_read() {
+fn a_corrupt_journal_is_discarded_except_for_its_epoch() {
     let mut model = Model::new();
     let mut desired = Desired::new();
     resource(&mut desired, "a", "1", &[]);
@@ -440,7 +440,7 @@ fn a_damaged_journal_is_replaced_by_what_could_be_read() {
     model.volume.config[good + 20] ^= 0x20;
     model.restart_scalwsd();
     model.restart_agent();
-    assert_eq!(model.core.facts().applied.map(|a| a.0), Some(Version::new(1, 1)));
+    assert_eq!((model.core.facts().applied, model.core.facts().highest_epoch), (None, 1));
     model.assert_consistent();
     model.push(&desired, (1, 3));
     assert_eq!(model.core.facts().root, root_of(&desired));

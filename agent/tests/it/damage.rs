@@ -67,6 +67,17 @@ fn an_agent_that_starts_on_a_damaged_journal_takes_nothing_from_scalwsd() {
 }
 
 #[test]
+fn a_restarted_proxy_never_serves_an_older_commit_that_damage_has_exposed() {
+    for_each_damage(|mut model, desired, _| {
+        model.restart_agent();
+        model.restart_scalwsd();
+        assert!(model.scalwsd.state.is_empty() || model.scalwsd.root() == root_of(desired));
+        model.push(desired, (1, 2));
+        model.assert_consistent();
+    });
+}
+
+#[test]
 fn a_proxy_that_is_ahead_of_the_journal_goes_back_if_the_controller_wants_the_older_root() {
     let (mut model, mut desired) = (Model::new(), Desired::new());
     resource(&mut desired, "a", "1", &[]);
@@ -76,7 +87,8 @@ fn a_proxy_that_is_ahead_of_the_journal_goes_back_if_the_controller_wants_the_ol
     model.push(&desired, (1, 2));
     model.volume.config.truncate(len);
     model.restart_agent();
-    model.feed(Input::Adopt { version: Version::new(1, 3), root });
+    desired.pop_last();
+    model.push(&desired, (1, 3));
     assert_eq!(model.core.facts().applied, Some((Version::new(1, 3), root)));
     model.assert_consistent();
 }

@@ -136,7 +136,7 @@ impl Scalwsd {
 
     pub fn start(&mut self, volume: &Volume) {
         self.starts += 1;
-        let replay = Replay::of(&volume.config);
+        let replay = Replay::of(&volume.config).unless_corrupt();
         self.state = replay.resources.iter().map(|(k, s)| (k.clone(), s.body.clone())).collect();
         (self.journal, self.commit) = (replay.journal, replay.head.map_or(0, |h| h.commit));
         self.sets = MembersReplay::of(&volume.members).sets;

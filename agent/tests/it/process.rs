@@ -59,6 +59,7 @@ fn auto_restart_replaces_a_stopped_or_killed_agent() {
     let accepting = crate::fake_controller::Controller::replica(&ca, "127.0.0.1", 1, Role::Leading, 5_000);
     accepting.handler.fleet.publish(FleetChange::default());
     let dir = volume();
+    std::fs::write(dir.path().join("config.jsonl"), "garbage\n").unwrap();
     let mut command = agent();
     command.env("SCALWS_HANG_TIMEOUT_SECONDS", "3").arg("--auto-restart").arg("--volume").arg(dir.path());
     command.arg("--admin").arg(dir.path().join("admin.sock")).args(accepting.agent_args(dir.path(), &certificate));
@@ -75,6 +76,7 @@ fn auto_restart_replaces_a_stopped_or_killed_agent() {
     let output = end(supervisor);
     let log = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success() && log.matches("restarting it").count() == 2, "{log}");
+    assert_eq!(log.matches("journal is damaged").count(), 1, "only the first worker finds the damage: {log}");
     assert!(dir.path().join("keys").exists(), "scalwsd may still need the keys");
 }
 

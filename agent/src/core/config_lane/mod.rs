@@ -95,6 +95,8 @@ pub struct ConfigLane {
     pub(super) floor: u64,
     /// The ID of the journal that a compaction is writing.
     next_journal: Option<Arc<str>>,
+    /// The offset of the first unreadable record when the agent started.
+    pub(super) damaged_at_start: Option<u64>,
     /// Whether the journal is damaged.
     needs_rewrite: bool,
     /// Whether `scalwsd` may still have a damaged journal open.
@@ -111,7 +113,7 @@ pub struct ConfigLane {
 
 impl ConfigLane {
     pub(super) fn open(text: &[u8], keys: BTreeSet<Digest>, boot_id: &str, out: &mut Vec<Effect>) -> ConfigLane {
-        let replay = Replay::of(text);
+        let replay = Replay::of(text).unless_corrupt();
         let len = text.len() as u64;
         let mut references = BTreeMap::new();
         for secret in replay.resources.values().flat_map(|stored| stored.secrets.iter()) {
@@ -138,6 +140,7 @@ impl ConfigLane {
             compact_from: 0,
             floor: compaction::FLOOR,
             next_journal: None,
+            damaged_at_start: replay.corrupt.as_ref().map(|corrupt| corrupt.offset),
             needs_rewrite: false,
             needs_reload: false,
             up: None,
@@ -148,8 +151,9 @@ impl ConfigLane {
             not_live: Vec::new(),
             stream: 1,
         };
-        if replay.journal.is_none() || replay.corrupt.is_some() {
-            // The journal is missing or corrupt. Write a new one from the readable part.
+        if replay.corrupt.is_some() {
+            lane.rewrite(out);
+        } else if replay.journal.is_none() {
             lane.compact(out);
         } else if let Some(open) = replay.open {
             let stored = |put: proxy_api::Put| Stored { body: put.body(text), secrets: put.secrets };
@@ -278,8 +282,13 @@ impl ConfigLane {
         if self.scalwsd_is_ahead() {
             // A recovered commit is older than what scalwsd runs, and scalwsd has read past the end of the journal.
             self.pending.take_if(|pending| pending.stream == 0);
+            if response.journal.as_deref() == Some(&*self.journal) {
+                self.needs_rewrite = true;
+                if self.pending.is_none() && !self.scalwsd_runs_head() {
+                    self.discard_outdated(out);
+                }
+            }
             self.unlink_unreferenced(out);
-            self.needs_rewrite |= response.journal.as_deref() == Some(&*self.journal);
         }
         self.take_not_live(response.not_live, out);
         self.advance(out);

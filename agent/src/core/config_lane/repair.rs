@@ -44,6 +44,13 @@ impl ConfigLane {
         self.up.as_ref().is_some_and(|up| up.commit > self.last_commit)
     }
 
+    /// Discards an accepted state that is older than what `scalwsd` runs. A restarted `scalwsd` must stay unready
+    /// rather than serve it, because it may lack a later restriction.
+    pub(super) fn discard_outdated(&mut self, out: &mut Vec<Effect>) {
+        (self.head, self.resources, self.tree, self.absent, self.references) = Default::default();
+        out.push(Effect::Report(Report::LocalStateChanged));
+    }
+
     /// Forgets the key files that are not in `valid`. Their resources count as absent until they are pushed again.
     pub(in crate::core) fn retain_keys(&mut self, valid: &BTreeSet<Digest>, out: &mut Vec<Effect>) {
         self.keys.retain(|key| valid.contains(key));

@@ -123,6 +123,7 @@ pub struct JournalReader {
 
 impl JournalReader {
     /// Opens a journal at its last accepted commit, which is also returned. A missing file yields an empty state.
+    /// So does a corrupt one, because its readable commits may lack a later restriction.
     ///
     /// # Errors
     /// Fails if the file exists but cannot be read.
@@ -137,6 +138,9 @@ impl JournalReader {
             Err(e) => return Err(e),
         };
         let outline = Outline::of(&text);
+        if outline.corrupt.is_some() {
+            return Ok((JournalReader::empty(path), None));
+        }
         let head = outline.head.filter(|_| outline.journal.is_some());
         let commit = outline.head.map_or(0, |h| h.commit);
         let mut tree = outline.tree;

@@ -83,6 +83,14 @@ impl Replay {
         Replay { journal, highest_epoch, quarantined, head, resources, tree, settled, open, corrupt }
     }
 
+    /// Discards the configuration of a corrupt journal, whose readable commits may lack a later restriction.
+    #[must_use]
+    pub fn unless_corrupt(self) -> Replay {
+        let Some(corrupt) = self.corrupt else { return self };
+        let Replay { highest_epoch, quarantined, .. } = self;
+        Replay { highest_epoch, quarantined, corrupt: Some(corrupt), ..Replay::default() }
+    }
+
     /// Replays a file, or returns `None` if it does not exist.
     ///
     /// # Errors

@@ -242,7 +242,8 @@ impl Loader {
     /// opened does not take the others out of service.
     pub fn is_ready(&self) -> bool {
         let status = self.status.load();
-        let listens = !status.listening.is_empty() || status.not_live.iter().all(|n| n.code != codes::PORT_TAKEN);
+        let is_listener = |it: &NotLive| it.resource.split('/').next() == Some(Kind::Listener.as_str());
+        let listens = !status.listening.is_empty() || !status.not_live.iter().any(is_listener);
         !self.is_draining() && status.loaded.root.is_some() && listens
     }
 

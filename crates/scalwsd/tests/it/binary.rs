@@ -214,7 +214,7 @@ fn a_check_names_each_mistake_in_a_file() {
 fn volume(dir: &Path, port: u16, bodies: &[(&str, &str)]) {
     use proxy_api::record::encode_transaction;
     use proxy_api::{Key, Record, Tree, digest};
-    let mut puts = vec![(Key::new("listener", &format!("tcp/{port}")), r#"{"body":{"protocol":"http"}}"#.to_owned())];
+    let mut puts = vec![(Key::new("listener", &format!("tcp/{port}")), LISTENER.to_owned())];
     for (domain, action) in bodies {
         let host = r#"{"body":{"owner":"t"}}"#.to_owned();
         puts.push((Key::new("host", &format!("tcp/{port}/{domain}")), host));
@@ -239,6 +239,7 @@ fn volume(dir: &Path, port: u16, bodies: &[(&str, &str)]) {
     std::fs::write(dir.join("config.jsonl"), lines).unwrap();
 }
 
+const LISTENER: &str = r#"{"body":{"protocol":"http"}}"#;
 const RESPOND: &str = r#"{"action":{"respond":204}}"#;
 
 /// The process ids of the children of a process.
@@ -301,6 +302,26 @@ fn a_proxy_is_ready_only_with_a_configuration_and_an_open_listener() {
     drop(taken);
     until(|| probe("/readyz").filter(|status| *status == 200));
     assert_eq!(status(port, "a.example"), Some(204));
+}
+
+#[test]
+fn a_proxy_is_not_ready_on_a_corrupt_journal_or_with_its_only_listener_quarantined() {
+    for is_corrupt in [true, false] {
+        let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+        volume(dir.path(), port, &[("a.example", RESPOND)]);
+        if is_corrupt {
+            let mut journal = std::fs::OpenOptions::new().append(true).open(dir.path().join("config.jsonl")).unwrap();
+            journal.write_all(b"a later commit, which may have added an allow list\n").unwrap();
+        } else {
+            let name = format!("tcp/{port}");
+            let leaf = proxy_api::digest::leaf(&proxy_api::Key::new("listener", &name), LISTENER.as_bytes());
+            let record = serde_json::json!({ "failed_starts": 0, "quarantined": [["listener", name, leaf]] });
+            std::fs::write(dir.path().join("startup.json"), record.to_string()).unwrap();
+        }
+        let _running = start_with_probes(dir.path());
+        assert_eq!(until(|| fetch(&dir.path().join("admin.sock"), "GET", "/readyz", "")).0, 503);
+        assert_eq!(status(port, "a.example"), None, "corrupt: {is_corrupt}");
+    }
 }
 
 #[test]
