@@ -73,7 +73,8 @@ impl Pool {
     /// Returns whether a UDP flow may stay with its member.
     pub(crate) fn keeps_flow(&self, member: &Member) -> bool {
         match self.active_fallback() {
-            Some((cluster_ip, _)) if cluster_ip.address == member.address => true,
+            // Like an open stream, it outlasts the fallback: a new source port would break a DTLS or QUIC session.
+            _ if self.is_cluster_ip(member) => true,
             Some((_, Staleness::Expired)) => false,
             _ => self.targets.load().binary_search_by_key(&member.address, |member| member.address).is_ok(),
         }

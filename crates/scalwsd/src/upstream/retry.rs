@@ -134,6 +134,7 @@ impl Attempts<'_> {
             request.body_mut().keep_for_replay(&self.pool.account, self.retry.replay_bytes as usize);
         }
         let until_ms = (self.retry.within_ms > 0).then(|| clock::now_ms() + self.retry.within_ms);
+        let is_idempotent = request.method().is_idempotent();
         let (mut tried, mut left, mut fresh) = (Vec::new(), self.retries, false);
         loop {
             let load = self.pool.select(self.strategy, &tried).ok_or_else(SendError::no_member)?;
@@ -148,13 +149,14 @@ impl Attempts<'_> {
             if !fresh {
                 tried.push(address);
             }
-            // The cluster IP stands for any number of members.
-            if decision == Decision::RetryOtherMember
-                && !self.retry.same_member
-                && self.pool.active_fallback().is_none()
-            {
-                // Never resend to a member that has received the request, even if all others fail.
-                left = left.min(self.untried_members(&tried));
+            if decision == Decision::RetryOtherMember && !self.retry.same_member {
+                match self.pool.active_fallback() {
+                    // Never resend to a member that has received the request, even if all others fail.
+                    None => left = left.min(self.untried_members(&tried)),
+                    // The cluster IP stands for any number of members, including that one.
+                    Some(_) if !is_idempotent => left = 0,
+                    Some(_) => {}
+                }
             }
             if left == 0 || !request.body().rewind() {
                 return result;

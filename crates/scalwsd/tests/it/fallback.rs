@@ -187,8 +187,10 @@ async fn an_idle_connection_to_a_stale_member_is_not_reused() {
 #[tokio::test]
 async fn only_an_idempotent_request_is_resent_through_the_cluster_ip() {
     let (closes, connections) = scripted(|_, mut stream| async move { drop(read_head(&mut stream).await) }).await;
-    for (request, status, resent) in [(POST, 502, 0), ("GET / HTTP/1.1\r\nHost: a.example\r\n\r\n", 200, 1)] {
-        let (fixture, service) = fixture_with(&[&closes], |_| {}).await;
+    let get = "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n";
+    for (request, non_idempotent, status, resent) in [(POST, false, 502, 0), (POST, true, 502, 0), (get, false, 200, 1)]
+    {
+        let (fixture, service) = fixture_with(&[&closes], |it| it.options.retry.non_idempotent = non_idempotent).await;
         fixture.lose_controller().await;
         assert_eq!(send(&mut connect(fixture.http).await, request).await.status, status);
         assert_eq!((connections.swap(0, Ordering::SeqCst), service.requests()), (1, resent));

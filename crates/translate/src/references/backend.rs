@@ -147,7 +147,7 @@ pub(crate) fn read<'a>(
         let slices: Vec<&EndpointSlice> = slices.filter(|slice| slice.address_type != AddressType::FQDN).collect();
         for port in &spec.ports {
             let Some(key) = port.transport().map(|transport| (transport, port.port)) else { continue };
-            let gathered = gather(&slices, port, allow_loopback);
+            let gathered = gather(&slices, port, spec.ports.len(), allow_loopback);
             // The cluster IP would also reach the forbidden endpoints.
             let cluster_ip = info.cluster_ip.filter(|_| gathered.excluded.is_empty());
             let fallback = cluster_ip.and_then(|cluster_ip| derived::fallback(spec, cluster_ip, port.port));
@@ -193,7 +193,7 @@ fn state(conditions: EndpointConditions) -> State {
     }
 }
 
-fn gather(slices: &[&EndpointSlice], port: &ServicePort, allow_loopback: bool) -> Gathered {
+fn gather(slices: &[&EndpointSlice], port: &ServicePort, ports: usize, allow_loopback: bool) -> Gathered {
     let mut best: BTreeMap<SocketAddr, (State, Option<&EndpointHints>)> = BTreeMap::new();
     let mut excluded = BTreeMap::new();
     let (mut joined, mut endpoints) = (false, false);
@@ -225,7 +225,7 @@ fn gather(slices: &[&EndpointSlice], port: &ServicePort, allow_loopback: bool) -
     let chosen = best.iter().filter(|(_, (state, _))| Some(*state) == wanted);
     let members: BTreeMap<Arc<str>, _> =
         chosen.map(|(address, (_, hints))| (address.to_string().into(), *hints)).collect();
-    let hinted = if wanted == Some(State::Ready) { derived::hinted(&members) } else { Vec::new() };
+    let hinted = if wanted == Some(State::Ready) { derived::hinted(&members, ports) } else { Vec::new() };
     Gathered { members: members.into_keys().collect(), hinted, excluded, mismatched: endpoints && !joined }
 }
 

@@ -265,7 +265,7 @@ async fn a_datagram_is_never_sent_to_a_listener_of_the_proxy() {
 }
 
 #[tokio::test]
-async fn flows_use_the_cluster_ip_only_while_members_are_stale() {
+async fn flows_move_to_the_cluster_ip_only_while_members_are_stale() {
     let mut fixture = Fixture::new().await;
     fixture.cluster_ip("a", &echo("127.0.0.1:0", b's').await);
     let route = serve(&mut fixture).await;
@@ -277,5 +277,6 @@ async fn flows_use_the_cluster_ip_only_while_members_are_stale() {
     assert_eq!([ask(&fixture, &old).await, ask(&fixture, &new).await], [Some('s'); 2]);
     assert_eq!(metric(&fixture, "service_fallbacks_total"), 2);
     fixture.confirm_members();
-    assert_eq!([ask(&fixture, &old).await, ask(&fixture, &new).await], [Some('a'); 2]);
+    let later = client(&route).await;
+    assert_eq!([ask(&fixture, &new).await, ask(&fixture, &later).await], [Some('s'), Some('a')], "sessions survive");
 }
