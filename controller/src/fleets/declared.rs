@@ -15,7 +15,7 @@ pub struct Declared {
     pub fleets: BTreeMap<FleetName, Declaration>,
     /// The GatewayClasses that give each Gateway its own fleet.
     pub(crate) template_classes: BTreeSet<String>,
-    /// The UIDs of the Gateways that exist and have no fleet of their own.
+    /// The UIDs of the Gateways that are terminating or have no fleet of their own.
     pub(crate) gateways_without_fleet: BTreeSet<String>,
 }
 

@@ -117,10 +117,12 @@ impl ClusterState {
     }
 
     /// Returns the UIDs of the Gateways, of any controller, to which this one gives no fleet of their own.
+    /// That includes terminating ones: their CA bundle is no longer updated, and a finalizer can keep them forever.
     pub fn gateways_without_fleet(&self) -> BTreeSet<String> {
         let placements = place(self);
         let has_fleet = |key| placements.get(key).is_some_and(|placement| placement.fleet.is_ok());
-        let others = self.gateways().filter(|gateway| !has_fleet(&gateway.metadata.key));
+        let others =
+            self.gateways().filter(|gateway| gateway.metadata.is_terminating || !has_fleet(&gateway.metadata.key));
         others.map(|gateway| gateway.metadata.uid.to_string()).collect()
     }
 }

@@ -148,6 +148,9 @@ fn a_deployment_is_deleted_when_its_gateway_leaves_or_orphans_it_but_not_when_it
     let orphaned = uid(&fixture, 1)?;
     fixture.patch(&format!("deployment {}", names[1]), &json!({ "metadata": { "ownerReferences": null } }))?;
     fixture.until("the orphan is deleted", || Ok(uid(&fixture, 1)? != orphaned))?;
+    fixture.patch("gateway moved", &json!({ "metadata": { "finalizers": ["example.com/forever"] } }))?;
+    fixture.kubectl("delete gateway moved --namespace=team --wait=false")?;
+    fixture.until("the Deployment of the terminating Gateway is deleted", || Ok(uid(&fixture, 0)?.is_null()))?;
 
     let mut template = fixture.get("proxyfleettemplate", "scalws", "own")?;
     fixture.kubectl("delete proxyfleettemplate own --namespace=scalws")?;
