@@ -24,6 +24,7 @@ use crate::telemetry::metrics::Registry;
 const MAX_BODY_BYTES: usize = 64 * 1024;
 /// RFC 1035 section 2.3.4.
 const MAX_HOST_BYTES: usize = 255;
+const SYNCING: &str = "the initial sync is not complete";
 const OBJECTS: &str = "/v1/objects/";
 
 /// The state of the admin API's handlers.
@@ -73,7 +74,8 @@ pub(super) fn router(api: Api, access: Access) -> Router {
 
 async fn authorize(State(access): State<Access>, request: Request, next: Next) -> Response {
     let (head, body) = request.into_parts();
-    let is_probe = head.method == Method::GET && matches!(head.uri.path(), "/healthz" | "/readyz" | "/metrics" | "/identity");
+    let is_probe =
+        head.method == Method::GET && matches!(head.uri.path(), "/healthz" | "/readyz" | "/metrics" | "/identity");
     match access.denial(&head).filter(|_| !is_probe) {
         Some(why) if access == Access::Probes => failure(StatusCode::NOT_FOUND, why),
         Some(why) => failure(StatusCode::FORBIDDEN, why),
@@ -96,6 +98,9 @@ async fn metrics(State(api): State<Api>) -> impl IntoResponse {
 }
 
 async fn overview(State(api): State<Api>) -> Response {
+    if api.is_starting() {
+        return failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING);
+    }
     blocking(move || json(StatusCode::OK, &Overview { stale_reason: api.watch_error(), ..api.status.overview() })).await
 }
 
@@ -106,6 +111,9 @@ async fn object(State(api): State<Api>, uri: Uri) -> Response {
     };
     let (object, error) = (ObjectId::new(kind, NamespacedName::new(namespace, name)), api.watch_error());
     let StatusView { report: shared, fleets } = &api.status;
+    if shared.read(Report::leads) && !fleets.is_published() {
+        return failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING);
+    }
     match shared.read(|report| report.leads().then(|| report.why(&object, error, fleets, shared.now_us()))) {
         None => api.not_leading(),
         Some(None) => failure(
@@ -132,7 +140,7 @@ async fn host(State(api): State<Api>, uri: Uri) -> Response {
     blocking(move || match api.status.fleets.is_published().then(|| api.status.excerpts(&name)) {
         Some(Some(fleets)) => json(StatusCode::OK, &Excerpts { fleets, stale_reason }),
         Some(None) => failure(StatusCode::SERVICE_UNAVAILABLE, "the host changed while it was being read; try again"),
-        None => failure(StatusCode::SERVICE_UNAVAILABLE, "the initial sync is not complete"),
+        None => failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING),
     })
     .await
 }
@@ -201,6 +209,12 @@ fn agents(report: &Report) -> Value {
 }
 
 impl Api {
+    /// Returns whether the initial sync is under way and nothing holds it up, so that an overview would be empty.
+    fn is_starting(&self) -> bool {
+        let leads_unpaused = |report: &Report| report.leads() && report.paused().is_none();
+        !self.status.fleets.is_published() && self.watch_error().is_none() && self.status.report.read(leads_unpaused)
+    }
+
     /// Describes the first failing watch.
     fn watch_error(&self) -> Option<String> {
         self.watches.errors().lines().next().map(str::to_owned)

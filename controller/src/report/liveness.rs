@@ -124,6 +124,8 @@ impl<'a> Requirements<'a> {
             Some(why.to_owned())
         } else if let Some(why) = self.rejection(agent) {
             Some(why)
+        } else if applied == 0 && self.generation > 0 {
+            Some("the proxy has not yet acknowledged a configuration from this leader".to_owned())
         } else if applied < self.generation {
             Some(format!("the proxy runs generation {applied}; this version needs generation {}", self.generation))
         } else {

@@ -648,6 +648,17 @@ async fn access_rules_cover_the_api_the_page_and_unknown_paths() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_starting_controller_does_not_report_objects_as_missing() {
+    let mut controller = Controller::start(&two_ingresses());
+    let status = Publisher::new([fleet()], 1, &mut Default::default()).status();
+    controller.socket = controller.dir.path().join("starting.sock");
+    tokio::spawn(admin::serve(admin::bind(&controller.socket).unwrap(), Api { status, ..controller.api.clone() }));
+    for path in ["/v1/overview", "/v1/objects/Ingress/default/a", "/v1/hosts/a.example"] {
+        assert_eq!(controller.call("GET", path, Value::Null).await.0, 503, "{path}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn idle_connections_do_not_block_probes() {
     let controller = served(&two_ingresses()).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
