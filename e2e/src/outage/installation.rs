@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -23,7 +24,7 @@ use super::pods::{PodState, Program};
 use crate::cluster::release::{NAMESPACE, Release, charts};
 use crate::cluster::{ControlPlane, Settings};
 use crate::http_client::{Connection, Reply};
-use crate::process::send;
+use crate::process::{send, stderr};
 use crate::traffic::{Plan, Target, Traffic};
 
 /// Requests per second.
@@ -232,11 +233,7 @@ impl Installation {
 
     /// Starts GET and POST requests for the Ingress `name`, at [`RATE`] in total.
     pub fn traffic(&self, name: &str, addresses: impl IntoIterator<Item = IpAddr>) -> Result<Traffic> {
-        let get = Target::http(80, &host(name), &["team/web"]);
-        let targets = addresses
-            .into_iter()
-            .flat_map(|address| [Method::GET, Method::POST].map(|method| Target { method, address, ..get.clone() }));
-        Traffic::start(Plan { per_second: RATE, kept: 2, limit: CLIENT_TIMEOUT, ..Plan::of(targets.collect()) })
+        Traffic::start(plan(name, addresses))
     }
 
     fn create_ingress(&self, name: &str, service: &str) -> Result<()> {
@@ -281,11 +278,21 @@ impl Installation {
         Ok(Undo::new(move || plane.plug(&node, true)))
     }
 
-    /// Waits until Kubernetes has marked the proxies and backends on a lost node as not ready.
+    /// Waits until Kubernetes has noticed a lost node, and the client's kube-proxy forwards to none of its proxies and
+    /// backends.
     pub fn wait_noticed(&self, node: &str) -> Result<()> {
-        self.wait("the pods of the lost node are not ready", || {
-            let pods = [self.pods(Program::Proxy)?, self.pods(Program::Backend)?].concat();
-            ensure!(!pods.iter().any(|pod| pod.node == node && pod.ready), "a pod on {node} is ready");
+        self.wait("the pods of the lost node are out of their Services", || {
+            let mut pods = [self.pods(Program::Proxy)?, self.pods(Program::Backend)?].concat();
+            pods.retain(|pod| pod.node == node);
+            ensure!(!pods.iter().any(|pod| pod.ready), "a pod on {node} is ready");
+            let output = Command::new("nft").args(["list", "table", "ip", "kube-proxy"]).output()?;
+            ensure!(output.status.success(), "nft: {}", stderr(&output));
+            let rules = String::from_utf8(output.stdout)?;
+            let mut words = rules.lines().filter(|rule| rule.contains("dnat")).flat_map(|rule| rule.split([' ', ':']));
+            ensure!(
+                !words.any(|word| pods.iter().any(|pod| word.parse() == Ok(pod.address))),
+                "kube-proxy uses {node}"
+            );
             Ok(())
         })
     }
@@ -323,6 +330,14 @@ impl Installation {
         }
         self.converge().map(drop)
     }
+}
+
+pub(super) fn plan(name: &str, addresses: impl IntoIterator<Item = IpAddr>) -> Plan {
+    let get = Target::http(80, &host(name), &["team/web"]);
+    let targets = addresses
+        .into_iter()
+        .flat_map(|address| [Method::GET, Method::POST].map(|method| Target { method, address, ..get.clone() }));
+    Plan { per_second: RATE, kept: 2, limit: CLIENT_TIMEOUT, ..Plan::of(targets.collect()) }
 }
 
 fn host(ingress: &str) -> String {

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-use super::installation::{CONTROLLERS, Installation, RATE, Undo};
+use super::installation::{CONTROLLERS, Installation, RATE, Undo, plan};
 use super::pods::{PodState, Program};
-use crate::traffic::{Report, Traffic};
+use crate::traffic::{Plan, Report, Traffic};
 
 /// The name of the time from the loss of the leader until every proxy serves an Ingress that was created afterwards.
 pub const LIVE: &str = "a new Ingress is live";
@@ -25,8 +25,9 @@ pub struct Scenario {
 }
 
 /// All scenarios. Those that restart a proxy pod's containers come last, because replacing that pod takes time.
-pub const ALL: [Scenario; 9] = [
-    Scenario { name: "endpoint-hangs", allowed_failures: 6, inject: endpoint_hangs },
+pub const ALL: [Scenario; 10] = [
+    Scenario { name: "endpoint-hangs", allowed_failures: 6, inject: |at| endpoint_hangs(at, usize::MAX) },
+    Scenario { name: "endpoint-hangs-sequential", allowed_failures: 6, inject: |at| endpoint_hangs(at, 1) },
     Scenario { name: "leader-killed", allowed_failures: 0, inject: leader_killed },
     Scenario { name: "leader-frozen", allowed_failures: 0, inject: leader_frozen },
     Scenario { name: "leader-cut-off", allowed_failures: 0, inject: leader_cut_off },
@@ -199,15 +200,17 @@ fn agent_frozen(installation: &Installation) -> Result<Outcome> {
 }
 
 /// The kernel accepts connections for a frozen process, so its pod stays ready.
-fn endpoint_hangs(installation: &Installation) -> Result<Outcome> {
+///
+/// Least-request balancing avoids it while requests wait there. With one request in flight at a time, only outlier
+/// detection can.
+fn endpoint_hangs(installation: &Installation, max_in_flight: usize) -> Result<Outcome> {
     let backend = installation.pods(Program::Backend)?.pop().context("no backend")?;
     warm_traffic(installation)?.stop()?.ensure_undisturbed()?;
     // A later round must not find this endpoint ejected already.
     let _replace = Undo::new(|| installation.delete(&backend));
     let _frozen = Undo::freeze(backend.process(Program::Backend)?)?;
-    let traffic = installation.traffic("web", [installation.service])?;
-    // Long enough for clients to give up, after which the endpoint no longer looks busy.
-    traffic.wait_completed(6 * RATE)?;
+    let traffic = Traffic::start(Plan { max_in_flight, ..plan("web", [installation.service]) })?;
+    traffic.wait_completed(2 * RATE)?;
     finish(traffic, Vec::new())
 }
 

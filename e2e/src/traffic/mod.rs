@@ -169,7 +169,7 @@ impl Traffic {
     /// Waits until `more` further requests have succeeded or failed.
     pub fn wait_completed(&self, more: u32) -> Result<()> {
         let wanted = self.completed() + more as usize;
-        let limit = 10 * self.run.plan.limit + Duration::from_secs(1) * more / self.run.plan.per_second;
+        let limit = 20 * self.run.plan.limit + Duration::from_secs(1) * more / self.run.plan.per_second;
         testkit::until(limit, "requests complete", || Ok(self.completed() >= wanted))
     }
 

@@ -141,9 +141,10 @@ impl Round {
         let api_failed = api_down.is_some();
         traffic.wait_completed(RATE * if api_failed { self.api_outage_seconds } else { 2 })?;
         drop(api_down);
-        if let (Some(_cut), Some((_, end))) = (node_down, &mut windows.node_unnoticed) {
+        if let (Some(_cut), Some((start, end))) = (node_down, &mut windows.node_unnoticed) {
             installation.wait_noticed(&self.node)?;
-            // The change has yet to reach kube-proxy and the proxies.
+            eprintln!("  Kubernetes noticed after {:.1?}", start.elapsed());
+            // The change has yet to reach the proxies.
             traffic.wait_completed(2 * RATE)?;
             *end = Instant::now();
             traffic.wait_completed(2 * RATE)?;
