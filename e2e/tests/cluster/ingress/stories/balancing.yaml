@@ -37,6 +37,7 @@
     / => a
     /b => b
 
+# With an odd number of requests, taking turns cannot repeat the previous sequence.
 - story: Each Ingress of a Service balances in its own way.
   of: [bug 63 https://github.com/kubernetes/ingress-nginx/issues/4043]
   services: {web: [one, two]}
@@ -46,10 +47,22 @@
     c: {at: h.test/c, to: web, affinity: cookie}
   requests: |
     /a | 40 times => in turn | no set-cookie
-    /b | X-User: <n> | 40 times => one and two | no set-cookie
-    /b/x | X-User: <n> | 40 times => as before
+    /b | X-User: <n> | 41 times => one and two | no set-cookie
+    /b/x | X-User: <n> | 41 times => as before
     /c | 40 times => one and two
     /c | last cookie | 40 times => as before
+
+- story: Round robin gives a busy endpoint its turn, and the default does not.
+  services: {web: [one]}
+  ingresses:
+    a: {at: h.test/a, to: web, load-balance: round_robin}
+    b: {at: h.test/b, to: web}
+  requests: "/a | tell-one: silence => waits at one"
+  then:
+  - services: {web: [one, two]}
+    requests: |
+      /a | 10 times => in turn
+      /b | 10 times => two
 
 - story: One Ingress of a Service sends to its cluster IP, and another to its endpoints.
   of: [bug 64 https://github.com/kubernetes/ingress-nginx/issues/4024]
