@@ -14,6 +14,7 @@ use e2e::replicas::workload::{NAMESPACE, STILL};
 use e2e::shop::{ingress, ingress_tls, tls_secret};
 use proto::v1::agent_message::Message as Up;
 use proto::v1::{Hello, MembersResync, Resync, Version};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::process::{Pid, Signal, kill_process};
 use scalwsctl::up::echo::endpoints::Endpoint;
 use scalwsctl::up::echo::server::{self, Owner};
@@ -23,10 +24,12 @@ use crate::telemetry::fixture::{ENDPOINT, FAKE_AGENTS, LIMIT, TelemetryFixture};
 use crate::telemetry::{fake_agent, reference};
 
 const PROVISIONING: &str = "it needs a Gateway with its own fleet; gateway_api/provisioning checks it";
+const FALLBACK: &str = "it needs --service-fallback and kube-proxy; serial/outage.rs checks it";
+const OUTLIERS: &str = "it needs an endpoint that hangs for seconds; the tests of scalwsd move it";
 const STREAMS: &str = "it needs a stream listener; the tests of scalwsd move it";
 
 /// Metrics that stay zero in this test, with the reason.
-const STAY: [(&str, &str); 10] = [
+const STAY: [(&str, &str); 14] = [
     ("scalws_controller_provision_failed_gateways", PROVISIONING),
     ("scalws_controller_provision_writes", PROVISIONING),
     ("scalws_controller_ca_expiration_timestamp_seconds", "it needs a CA Secret; enrollment.rs checks it"),
@@ -35,6 +38,10 @@ const STAY: [(&str, &str); 10] = [
         "this proxy has no access log, and losing a line takes over 8,192 unread ones",
     ),
     ("scalwsd_spans_dropped", "it needs a ProxyFleet with a collector; the tests of scalwsd move it"),
+    ("scalwsd_endpoints_stale_seconds", FALLBACK),
+    ("scalwsd_service_fallbacks", FALLBACK),
+    ("scalwsd_upstream_ejections", OUTLIERS),
+    ("scalwsd_upstream_members_ejected", OUTLIERS),
     ("scalwsd_streams", STREAMS),
     ("scalwsd_streams_active", STREAMS),
     ("scalwsd_stream_bytes", STREAMS),
@@ -171,7 +178,10 @@ fn requests(fixture: &TelemetryFixture) -> Result<()> {
 
 fn refusals(fixture: &TelemetryFixture) -> Result<()> {
     let (keys, aside) = (fixture.proxy.volume().join("keys"), fixture.proxy.volume().join("aside"));
-    fs::rename(&keys, &aside)?;
+    // The agent would recreate a missing directory, so swap it with a file.
+    let swap = || renameat_with(CWD, &keys, CWD, &aside, RenameFlags::EXCHANGE);
+    fs::write(&aside, "")?;
+    swap()?;
     let (_, secret) = tls_secret(NAMESPACE, "tls", "tls.example.com")?;
     fixture
         .apply(&format!("{secret}\n---\n{}", ingress_tls(NAMESPACE, "tls", "tls.example.com", "still", 80, "tls")))?;
@@ -179,7 +189,7 @@ fn refusals(fixture: &TelemetryFixture) -> Result<()> {
     fixture.is("scalws_controller_agents state=refused", 1)?;
     fixture.is("scalws_controller_tls_certificates state=valid", 1)?;
     fixture.rises("scalws_controller_tls_certificate_expiration_timestamp_seconds secret=team/tls")?;
-    fs::rename(&aside, &keys)?;
+    swap()?;
 
     let lost = ingress(NAMESPACE, "lost", "lost.example.com", "no-such-service", 80);
     fixture.apply(&format!("{lost}\n---\n{}", route("scalws-test-refuse", &[1])))?;
