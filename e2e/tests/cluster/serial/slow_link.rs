@@ -144,7 +144,8 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
     link.set(Conditions { bytes_per_second: Some(NARROW), ..fast });
     fixture.traffic.set_phase("a 20 MB transfer");
     std::fs::rename(outside, inside)?;
-    until(TIMEOUT, "a large transfer begins", || Ok(sent(configuration)? > before + 1e6))?;
+    until(TIMEOUT, "a large transfer begins", || Ok(sent(configuration)? > before + 1e6))
+        .with_context(|| fixture.up.logs())?;
     let began = Instant::now();
 
     // A change counts only if it is served before the large configuration is applied.

@@ -71,7 +71,9 @@ pub(crate) fn literal_prefix(expression: &str) -> String {
 
 /// Returns whether a path was probably meant as a regex. `.`, `+`, `$` and parentheses also occur in literal paths.
 pub(crate) fn looks_like_regex(path: &str) -> bool {
-    path.contains(['*', '|', '[', '^'])
+    // A search for one character uses `memchr`. Paths can have kilobytes, and several stages ask this.
+    let has_any = |chars: &[char]| chars.iter().any(|char| path.contains(*char));
+    has_any(&['*', '|', '[', '^'])
         || path.ends_with('$')
-        || [".+", "\\d", "\\w", "\\."].iter().any(|part| path.contains(part))
+        || has_any(&['+', '\\']) && [".+", "\\d", "\\w", "\\."].iter().any(|part| path.contains(part))
 }
