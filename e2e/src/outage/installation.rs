@@ -294,7 +294,14 @@ impl Installation {
                 "kube-proxy uses {node}"
             );
             Ok(())
-        })
+        })?;
+        // An unanswered SYN keeps its conntrack entry for two minutes, which would send a later connection from the same
+        // port to the lost pod. The exit code is 1 if there is no such entry.
+        Command::new("conntrack")
+            .args(["--delete", "--proto=tcp", "--state=SYN_SENT"])
+            .output()
+            .context("conntrack")?;
+        Ok(())
     }
 
     fn all_ready(&self, program: Program, count: usize) -> Result<Vec<PodState>> {

@@ -213,13 +213,14 @@ fn run_round(installation: &Installation, pair: Pair, rng: &mut StdRng, tally: &
     let failovers = installation.leader().map_or(0, |leader| leader.transitions.abs_diff(round.leader.transitions));
     tally.rounds += 1;
     tally.failovers += failovers;
-    // Replacing restarted pods is part of the round, and must not fail a request either.
+    // Replacing restarted pods must not fail a request through the Service. The direct client would keep using a deleted pod.
+    let stop = |traffic: Traffic| (traffic.began(), traffic.stop());
+    let direct: Vec<_> = clients.drain(1..).map(stop).collect();
     let settled = installation.settle();
 
     let mut problems = Vec::new();
-    for (index, traffic) in clients.into_iter().enumerate() {
-        let (began, at_survivor) = (traffic.began(), index == 1);
-        let report: Report = traffic.stop()?;
+    for (index, (began, report)) in clients.into_iter().map(stop).chain(direct).enumerate() {
+        let (report, at_survivor): (Report, _) = (report?, index == 1);
         eprintln!("  {}: {report}", if at_survivor { "surviving proxies" } else { "Service" });
         tally.requests[index].0 += report.requests();
         tally.requests[index].1 += report.failed.len();
