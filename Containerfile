@@ -1,7 +1,7 @@
 # The images: `docker build --file Containerfile --target controller|proxy|scalwsctl --build-arg SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) .`
 # For a release, pin both base images (--build-arg BUILD=rust@sha256:... --build-arg BASE=...@sha256:...).
 ARG BUILD=docker.io/library/rust:1.95-bookworm
-# The base image needs a CA bundle in /etc/ssl/certs, which scalwsd uses to verify backends.
+# The base image needs a CA bundle in /etc/ssl/certs, which scalwsd uses to verify backends and the controller to verify an ACME CA.
 ARG BASE=gcr.io/distroless/cc-debian12:nonroot
 
 FROM ${BUILD} AS build

@@ -133,6 +133,31 @@ gatewayFleets:
   # Proxy settings in the format of fleet.ingress, which these proxies do not inherit.
   ingress: {}
 
+# Automatic certificates for hosts without a usable Secret, in every fleet (docs/guides/certificates-acme.md). A fleet opts out with
+# fleet.ingress.tls.acme or gatewayFleets.ingress.tls.acme set to false.
+acme:
+  # The directory URL of the CA, such as https://acme-v02.api.letsencrypt.org/directory. Empty disables ACME.
+  directory: ""
+  # An email address for the account. Some CAs require one.
+  contact: ""
+  # Accept the CA's terms of service. Required with `directory`.
+  acceptTerms: false
+  # PEM certificates to trust for the connection to a private CA, instead of the system's roots: --set-file acme.caBundle=ca.pem
+  caBundle: ""
+  # External account binding. The base64url HMAC key is in an existing Secret in the release namespace, and is read at startup.
+  externalAccount: {keyId: "", secretName: "", secretKey: secret}
+  # The domain suffixes that each namespace may order. Without entries, every namespace may order; with any, an unlisted one may not.
+  # There is no default, because Helm can drop `shop: null` when it merges maps, and that would allow everything.
+  # domains:
+  #   shop: [shop.example.com, example.org]
+  #   platform: ["*"]
+  # New orders per namespace. Renewals do not count.
+  ordersPerHour: 50
+  # -- Defaults to RELEASE-NAMESPACE-acme. It holds the keys of all accounts and certificates, and must hold nothing else.
+  namespace: ""
+  # Create that namespace. `helm uninstall` keeps it.
+  createNamespace: true
+
 # NetworkPolicies for controllers and proxies. Disable them if the network plugin does not support them.
 networkPolicies:
   enabled: true

@@ -204,6 +204,21 @@ tests:
         summary: Hosts are served with expiring certificates.
         description: Renew them. `scalwsctl status` names the Secrets.
   - {alertname: ScalwsHostCertificateExpiring, eval_time: 6m, exp_alerts: []}
+- name: renewals keep failing, also across a failover
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_acme_failing_renewals{pod="a"}', values: 2x30 0x40}
+  - {series: 'scalws_controller_acme_failing_renewals{pod="b"}', values: 0x30 2x30 0x9}
+  alert_rule_test:
+  - {alertname: ScalwsRenewalFailing, eval_time: 59m, exp_alerts: []}
+  - alertname: ScalwsRenewalFailing
+    eval_time: 60m
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations:
+        summary: ACME renewal is failing for 2 host(s).
+        description: Their current certificates are served until they expire. Run `scalwsctl status`.
+  - {alertname: ScalwsRenewalFailing, eval_time: 62m, exp_alerts: []}
 - name: endpoints stay stale, and a failover does not fire
   interval: 1m
   input_series:

@@ -79,6 +79,14 @@ groups:
     annotations:
       summary: Hosts are served with {{ $labels.state }} certificates.
       description: Renew them. `scalwsctl status` names the Secrets.
+  # An hour outlasts the first retries and a brief outage of the CA.
+  - alert: ScalwsRenewalFailing
+    expr: max(scalws_controller_acme_failing_renewals) > 0
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: ACME renewal is failing for {{ $value }} host(s).
+      description: Their current certificates are served until they expire. Run `scalwsctl status`.
   # Requires one request per second; below that, a single failure dominates the ratio.
   - alert: ScalwsProxyErrors
     expr: |-

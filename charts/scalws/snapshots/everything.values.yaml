@@ -33,6 +33,18 @@ gatewayFleets:
   service: {loadBalancerClass: example.com/balancer, annotations: {example.com/scheme: internal}}
   limits: {gateways: 50, serviceTypes: [ClusterIP], addresses: [198.51.100.0/24], labels: [team, example.com/*], annotations: [note]}
   ingress: {forwarded: {trustedProxies: [10.0.0.0/24]}}
+acme:
+  directory: https://ca.example.com/directory
+  contact: admin@example.com
+  acceptTerms: true
+  caBundle: |
+    -----BEGIN CERTIFICATE-----
+    ZXhhbXBsZQ==
+    -----END CERTIFICATE-----
+  externalAccount: {keyId: kid-1, secretName: eab, secretKey: hmac}
+  domains: {shop: [shop.example.com, "*.example.org"], blog: [blog.example.com]}
+  ordersPerHour: 10
+  namespace: certificates
 serviceMonitor: {enabled: true, labels: {release: prometheus}}
 prometheusRule: {enabled: true, labels: {release: prometheus}, without: [ScalwsProxyErrors]}
 grafanaDashboard: {enabled: true, namespace: monitoring}

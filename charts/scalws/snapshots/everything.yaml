@@ -1,4 +1,17 @@
 ---
+# Source: scalws/templates/acme.yaml
+# Kept at uninstall: ordering every certificate again could exceed the CA's rate limits.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: "certificates"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+  annotations: {helm.sh/resource-policy: keep}
+---
 # Source: scalws/templates/network.yaml
 # Controllers accept probes, scrapes and agents from anywhere; agents authenticate themselves. Egress is unrestricted because a
 # NetworkPolicy cannot select the API server.
@@ -101,6 +114,19 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+---
+# Source: scalws/templates/acme.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: scalws-acme-ca
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+data:
+  ca.crt: "-----BEGIN CERTIFICATE-----\nZXhhbXBsZQ==\n-----END CERTIFICATE-----\n"
 ---
 # Source: scalws/templates/dashboard.yaml
 apiVersion: v1
@@ -220,6 +246,21 @@ roleRef:
 subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
 ---
+# Source: scalws/templates/acme.yaml
+# A test checks that these rules match docs/reference/acme-rights.yaml.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: scalws-controller
+  namespace: "certificates"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+rules:
+- {apiGroups: [""], resources: [secrets], verbs: [get, list, watch, create, update, delete]}
+---
 # Source: scalws/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -290,6 +331,21 @@ rules:
   resources: [configmaps]
   resourceNames: [scalws-ca-bundle]
   verbs: [get]
+---
+# Source: scalws/templates/acme.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: scalws-controller
+  namespace: "certificates"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-controller}
+subjects:
+- {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
 ---
 # Source: scalws/templates/gateway-fleets.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -417,6 +473,8 @@ spec:
         app.kubernetes.io/version: "0.1.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: controller
+      # The bundle is read at startup.
+      annotations: {checksum/acme-ca: "dac8fb8a05d70259fcf140d3e1082b28b8f2dd4ffd291a3c27984dc8c4253e14"}
     spec:
       serviceAccountName: scalws-controller
       # Long enough to release the Lease.
@@ -459,6 +517,16 @@ spec:
         - --namespace=scalws-system
         - --trace-endpoint=http://collector.monitoring:4317
         - --trace-sample-ratio=0.5
+        - "--acme-directory=https://ca.example.com/directory"
+        - --acme-accept-terms
+        - --acme-namespace=certificates
+        - --acme-orders-per-hour=10
+        - "--acme-contact=admin@example.com"
+        - --acme-ca-bundle=/etc/scalws/acme-ca/ca.crt
+        - "--acme-eab-key-id=kid-1"
+        - --acme-eab-key-file=/etc/scalws/acme-eab/key
+        - "--acme-domains=blog=blog.example.com"
+        - "--acme-domains=shop=shop.example.com,*.example.org"
         - "--gateway-api=true"
         env:
         - name: POD_IP
@@ -483,10 +551,15 @@ spec:
         volumeMounts:
         - {name: state, mountPath: /var/lib/scalws}
         - {name: run, mountPath: /run/scalws}
+        - {name: acme-ca, mountPath: /etc/scalws/acme-ca, readOnly: true}
+        - {name: acme-eab, mountPath: /etc/scalws/acme-eab, readOnly: true}
       volumes:
       # Local state. It never holds keys, and the epoch is stored on the Lease.
       - {name: state, emptyDir: {sizeLimit: 256Mi}}
       - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
+      - {name: acme-ca, configMap: {name: scalws-acme-ca}}
+      - name: acme-eab
+        secret: {secretName: "eab", items: [{key: "hmac", path: key}]}
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
@@ -912,6 +985,15 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: ScalwsRenewalFailing
+      annotations:
+        description: Their current certificates are served until they expire. Run `scalwsctl
+          status`.
+        summary: ACME renewal is failing for {{ $value }} host(s).
+      expr: max(scalws_controller_acme_failing_renewals) > 0
+      for: 1h
+      labels:
+        severity: warning
     - alert: ScalwsEndpointsStale
       annotations:
         description: It forwards to cluster IPs, without session affinity. Run `scalwsctl
@@ -1149,6 +1231,33 @@ spec:
   endpoints:
   - {port: metrics, interval: 15s}
 ---
+# Source: scalws/templates/acme.yaml
+# Restricts that Role to the controllers' own Secrets, even if their token is stolen or the namespace is shared by mistake.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: scalws-system-scalws-acme
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [secrets]}
+  matchConditions:
+  - name: controller
+    expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"
+  - name: store
+    expression: request.namespace == "certificates"
+  validations:
+  # Kubernetes would fill a Secret of type service-account-token with the token of any account in the namespace.
+  - message: a Secret in the ACME store must have the type Opaque and the label scalws.io/acme
+    expression: >-
+      [object, oldObject].all(secret, secret == null || secret.type == "Opaque" && "scalws.io/acme" in secret.metadata.?labels.orValue({}))
+---
 # Source: scalws/templates/admission-policy.yaml
 # Restricts the controllers to the objects that they create for Gateways, even if their token is stolen. In general, a field must have
 # the value from this chart or stay unchanged, so that the controllers can still update an object that others have edited.
@@ -1172,6 +1281,9 @@ spec:
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"
+  # The ACME store has its own policy.
+  - name: not-acme
+    expression: request.kind.kind != "Secret" || request.namespace != "certificates"
   variables:
   - {name: kind, expression: request.kind.kind}
   # A deletion is checked like an update that changes nothing.
@@ -1257,7 +1369,7 @@ spec:
   # Kubernetes would fill a Secret of type service-account-token with the token of any account in the namespace.
   - message: the only Secret that the controller may write is its CA
     expression: >-
-      variables.kind != "Secret" ||
+      variables.kind != "Secret" || request.namespace == "scalws-system" &&
       variables.name == "scalws-ca" && variables.new.type == variables.old.?type.orValue("Opaque")
   - message: the name must be gw-NAME-HASH and the controlling owner must be a Gateway
     expression: >-
@@ -1316,6 +1428,20 @@ spec:
     expression: >-
       variables.kind != "ConfigMap" || variables.new.?binaryData == variables.old.?binaryData &&
       variables.new.?data.orValue({}).all(key, key == "ca.crt" || variables.new.data[?key] == variables.old.?data[?key])
+---
+# Source: scalws/templates/acme.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: scalws-system-scalws-acme
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  policyName: scalws-system-scalws-acme
+  validationActions: [Deny]
 ---
 # Source: scalws/templates/admission-policy.yaml
 apiVersion: admissionregistration.k8s.io/v1

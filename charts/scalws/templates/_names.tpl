@@ -35,6 +35,11 @@
 {{- include "scalws.name" . }}-per-gateway
 {{- end -}}
 
+{{/* The namespace of the ACME store. */}}
+{{- define "scalws.acmeNamespace" -}}
+{{- .Values.acme.namespace | default (printf "%s-acme" (trunc 58 .Release.Namespace)) -}}
+{{- end -}}
+
 {{- define "scalws.labels" -}}
 app.kubernetes.io/name: scalws
 app.kubernetes.io/instance: {{ .Release.Name }}

@@ -20,6 +20,11 @@ spec:
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ include "scalws.name" . }}-controller"
+  {{- if .Values.acme.directory }}
+  # The ACME store has its own policy.
+  - name: not-acme
+    expression: request.kind.kind != "Secret" || request.namespace != "{{ include "scalws.acmeNamespace" . }}"
+  {{- end }}
   variables:
   - {name: kind, expression: request.kind.kind}
   # A deletion is checked like an update that changes nothing.
@@ -71,7 +76,7 @@ spec:
   # Kubernetes would fill a Secret of type service-account-token with the token of any account in the namespace.
   - message: the only Secret that the controller may write is its CA
     expression: >-
-      variables.kind != "Secret" ||
+      variables.kind != "Secret" || request.namespace == "{{ .Release.Namespace }}" &&
       variables.name == "{{ include "scalws.name" . }}-ca" && variables.new.type == variables.old.?type.orValue("Opaque")
   - message: the name must be gw-NAME-HASH and the controlling owner must be a Gateway
     expression: >-

@@ -1,4 +1,5 @@
 {{- if .Values.controller.enabled -}}
+{{- $acme := empty .Values.acme.directory | ternary (dict "externalAccount" dict) .Values.acme -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -16,6 +17,10 @@ spec:
     metadata:
       labels: {{- include "scalws.labels" . | nindent 8 }}
         app.kubernetes.io/component: controller
+      {{- with $acme.caBundle }}
+      # The bundle is read at startup.
+      annotations: {checksum/acme-ca: {{ sha256sum . | quote }}}
+      {{- end }}
     spec:
       serviceAccountName: {{ include "scalws.name" . }}-controller
       # Long enough to release the Lease.
@@ -74,6 +79,25 @@ spec:
         - --trace-endpoint={{ . }}
         - --trace-sample-ratio={{ $.Values.controller.traces.sampleRatio }}
         {{- end }}
+        {{- if $acme.directory }}
+        - {{ print "--acme-directory=" $acme.directory | quote }}
+        - --acme-accept-terms
+        - --acme-namespace={{ include "scalws.acmeNamespace" . }}
+        - --acme-orders-per-hour={{ int $acme.ordersPerHour }}
+        {{- end }}
+        {{- with $acme.contact }}
+        - {{ print "--acme-contact=" . | quote }}
+        {{- end }}
+        {{- if $acme.caBundle }}
+        - --acme-ca-bundle=/etc/scalws/acme-ca/ca.crt
+        {{- end }}
+        {{- with $acme.externalAccount.keyId }}
+        - {{ print "--acme-eab-key-id=" . | quote }}
+        - --acme-eab-key-file=/etc/scalws/acme-eab/key
+        {{- end }}
+        {{- range $namespace, $suffixes := $acme.domains }}
+        - {{ printf "--acme-domains=%s=%s" $namespace (join "," $suffixes) | quote }}
+        {{- end }}
         {{- range .Values.controller.extraArgs }}
         - {{ . | quote }}
         {{- end }}
@@ -92,10 +116,23 @@ spec:
         volumeMounts:
         - {name: state, mountPath: /var/lib/scalws}
         - {name: run, mountPath: /run/scalws}
+        {{- if $acme.caBundle }}
+        - {name: acme-ca, mountPath: /etc/scalws/acme-ca, readOnly: true}
+        {{- end }}
+        {{- if $acme.externalAccount.secretName }}
+        - {name: acme-eab, mountPath: /etc/scalws/acme-eab, readOnly: true}
+        {{- end }}
       volumes:
       # Local state. It never holds keys, and the epoch is stored on the Lease.
       - {name: state, emptyDir: {sizeLimit: 256Mi}}
       - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
+      {{- if $acme.caBundle }}
+      - {name: acme-ca, configMap: {name: {{ include "scalws.name" . }}-acme-ca}}
+      {{- end }}
+      {{- with $acme.externalAccount.secretName }}
+      - name: acme-eab
+        secret: {secretName: {{ quote . }}, items: [{key: {{ quote $acme.externalAccount.secretKey }}, path: key}]}
+      {{- end }}
       topologySpreadConstraints:
       {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
       - maxSkew: 1

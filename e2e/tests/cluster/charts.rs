@@ -155,6 +155,58 @@ fn only_enabled_inputs_get_a_class_and_rbac_rules() -> Result<()> {
     Ok(())
 }
 
+const ACME: &str = "--set=acme.directory=https://ca.example.com/directory,acme.acceptTerms=true";
+
+#[test]
+fn acme_gets_one_role_in_its_own_namespace_and_restarts_no_proxy() -> Result<()> {
+    let Some(before) = release(&[]).transpose()? else { return Ok(()) };
+    let documented = rules(&objects(include_str!("../../../docs/reference/acme-rights.yaml"))?, "Role")?;
+    for (values, store, is_created) in [
+        ("acme.contact=admin@example.com", "scalws-system-acme", true),
+        ("acme.namespace=keys,acme.createNamespace=false", "keys", false),
+    ] {
+        let mut changed = release(&[ACME, "--set", values]).context("no helm")??;
+        changed.retain(|object| !before.contains(object));
+        let named = |kind: &str, field: &str| -> Vec<_> {
+            changed.iter().filter(|object| object["kind"] == kind).map(|object| &object["metadata"][field]).collect()
+        };
+        ensure!(named("Deployment", "name") == ["scalws-controller"], "{changed:#?}");
+        ensure!(named("Namespace", "name") == Vec::from_iter(is_created.then_some(store)), "{changed:#?}");
+        ensure!(named("Role", "namespace") == [store] && named("ClusterRole", "name").is_empty(), "{changed:#?}");
+        ensure!(rules(&changed, "Role")? == documented, "the Role differs from acme-rights.yaml: {changed:#?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn incomplete_acme_values_and_malformed_domain_policies_are_rejected() -> Result<()> {
+    for (wrong, named) in [
+        ("acme.acceptTerms=false", "acme.acceptTerms"),
+        ("acme.directory=", "acme.directory"),
+        ("acme.directory=http://ca.example.com", "directory"),
+        ("acme.contact=admin", "contact"),
+        ("acme.caBundle=ca.pem", "caBundle"),
+        ("acme.caBundle=-----BEGIN CERTIFICATE----- -----BEGIN PRIVATE KEY-----", "private key"),
+        ("acme.externalAccount.keyId=kid", "secretName"),
+        ("acme.externalAccount.secretName=eab", "keyId"),
+        ("acme.namespace=scalws-system", "acme.namespace"),
+        ("acme.namespace=shop,controller.watchNamespaces={shop}", "acme.namespace"),
+        ("controller.enabled=false", "controller.enabled"),
+        ("acme.domains.shop=null", "shop"),
+        ("json:acme.domains.shop=[]", "shop"),
+        ("acme.domains.shop=example.com", "shop"),
+        ("acme.domains.shop={.example.com}", "shop"),
+        (r"acme.domains.shop={a.example\,com}", "shop"),
+        ("acme.domains.Shop={example.com}", "Shop"),
+    ] {
+        let arguments = wrong.strip_prefix("json:").map_or([ACME, "--set", wrong], |json| [ACME, "--set-json", json]);
+        let Some(rendered) = release(&arguments) else { return Ok(()) };
+        let error = rendered.err().with_context(|| format!("--set {wrong} was accepted"))?;
+        ensure!(error.to_string().contains(named), "--set {wrong}: {error}");
+    }
+    Ok(())
+}
+
 #[test]
 fn extra_ports_restart_no_pod_and_must_not_collide() -> Result<()> {
     let with = |ports: &str| {

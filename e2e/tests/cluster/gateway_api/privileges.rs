@@ -249,6 +249,39 @@ fn the_controller_cannot_take_over(plane: &ControlPlane, account: &Value) -> Res
     Ok(())
 }
 
+/// `certificates` is the namespace of the ACME store.
+fn the_controller_writes_only_its_own_acme_secrets(plane: &ControlPlane) -> Result<()> {
+    let secret = |namespace: &str, name: &str, label: &str, kind: &str| {
+        let annotations = json!({ "kubernetes.io/service-account.name": "admin" });
+        let metadata =
+            json!({ "name": name, "namespace": namespace, "labels": { label: "account" }, "annotations": annotations });
+        json!({ "apiVersion": "v1", "kind": "Secret", "type": kind, "metadata": metadata })
+    };
+    let write = |verb, secret: &Value| plane.kubectl_stdin(&secret.to_string(), &[verb, "--filename=-", AS_CONTROLLER]);
+    let (label, reason) = ("scalws.io/acme", "a Secret in the ACME store");
+    let own = secret("certificates", "own", label, "Opaque");
+    ["create", "replace", "delete"].into_iter().try_for_each(|verb| write(verb, &own).map(drop))?;
+
+    let token = write("create", &secret("certificates", "token", label, "kubernetes.io/service-account-token"));
+    ensure!(is_denied(&token, reason), "{token:?}");
+    plane.create(&secret("certificates", "foreign", "other", "Opaque"))?;
+    for verb in ["replace", "delete"] {
+        let result = write(verb, &secret("certificates", "foreign", label, "Opaque"));
+        ensure!(is_denied(&result, reason), "{verb}: {result:?}");
+    }
+
+    let tenant = write("create", &secret("shop", "own", label, "Opaque"));
+    ensure!(format!("{tenant:?}").contains("is forbidden: User"), "{tenant:?}");
+    // The policy also holds if RBAC grants too much.
+    let account = "--serviceaccount=scalws-system:scalws-controller";
+    plane.kubectl(&["create", "rolebinding", "mistake", "--namespace=blog", "--clusterrole=cluster-admin", account])?;
+    for name in ["own", "scalws-ca"] {
+        let tenant = secret("blog", name, label, "Opaque");
+        until(TIMEOUT, "the policy denies the write", || Ok(is_denied(&write("create", &tenant), "the only Secret")))?;
+    }
+    Ok(())
+}
+
 fn the_controller_deletes_only_its_own_deployments(plane: &ControlPlane, own: &str) -> Result<()> {
     let delete = |name| plane.kubectl(&["delete", "deployment", name, "-n", "shop", "--dry-run=server", AS_CONTROLLER]);
     delete(own)?;
@@ -361,5 +394,6 @@ fn neither_a_gateway_nor_the_controller_can_choose_what_runs() -> Result<()> {
     drop(controller);
     the_controller_deletes_only_its_own_deployments(&plane, name)?;
     plane.kubectl(&["delete", "secret", "scalws-ca", "--namespace=scalws-system"])?;
-    the_controller_cannot_take_over(&plane, account)
+    the_controller_cannot_take_over(&plane, account)?;
+    the_controller_writes_only_its_own_acme_secrets(&plane)
 }

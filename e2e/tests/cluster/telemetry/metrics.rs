@@ -23,13 +23,17 @@ use testkit::until;
 use crate::telemetry::fixture::{ENDPOINT, FAKE_AGENTS, LIMIT, TelemetryFixture};
 use crate::telemetry::{fake_agent, reference};
 
+const ACME: &str = "it needs an ACME CA; the tests in acme/ have one";
 const PROVISIONING: &str = "it needs a Gateway with its own fleet; gateway_api/provisioning checks it";
 const FALLBACK: &str = "it needs --service-fallback and kube-proxy; serial/outage.rs checks it";
 const OUTLIERS: &str = "it needs an endpoint that hangs for seconds; the tests of scalwsd move it";
 const STREAMS: &str = "it needs a stream listener; the tests of scalwsd move it";
 
 /// Metrics that stay zero in this test, with the reason.
-const STAY: [(&str, &str); 14] = [
+const STAY: [(&str, &str); 17] = [
+    ("scalws_controller_acme_hosts", ACME),
+    ("scalws_controller_acme_orders", ACME),
+    ("scalws_controller_acme_failing_renewals", ACME),
     ("scalws_controller_provision_failed_gateways", PROVISIONING),
     ("scalws_controller_provision_writes", PROVISIONING),
     ("scalws_controller_ca_expiration_timestamp_seconds", "it needs a CA Secret; enrollment.rs checks it"),
