@@ -153,6 +153,8 @@ fn no_controller_rollout(installation: &Installation, drop_packets: bool) -> Res
         Ok(())
     })?;
     let times = vec![("the fallback ends, after scaling up", began.elapsed())];
+    // Handshakes that began before the end may still reach the cluster IP.
+    traffic.wait_completed(RATE)?;
     // Round robin reaches every new pod, whereas a connection to the cluster IP stays with one.
     let ended = metric(FALLBACKS)?;
     for proxy in &proxies {

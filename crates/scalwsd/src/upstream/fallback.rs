@@ -92,7 +92,8 @@ impl Pool {
             async move { member.connect(left_ms).await.map(|stream| (stream, member)) }
         };
         let mut race = FuturesUnordered::from_iter([connect(Arc::clone(load.member()))]);
-        let mut joined = 0;
+        // A member that was selected while stale may be a deleted pod, even if members turn current during the handshake.
+        let (mut joined, initial) = (0, self.active_fallback());
         loop {
             let delay_ms = RACE_DELAY_MS << joined;
             let delay = tokio::time::sleep(Duration::from_millis(delay_ms));
@@ -127,7 +128,7 @@ impl Pool {
                 }
                 other => other,
             };
-            match (self.active_fallback(), error) {
+            match (self.active_fallback().or_else(|| initial.clone()), error) {
                 (Some((cluster_ip, _)), _) => {
                     race.push(connect(cluster_ip));
                     joined += 1;

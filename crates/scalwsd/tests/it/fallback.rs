@@ -119,6 +119,20 @@ async fn a_pending_handshake_is_raced_once_members_turn_stale() {
 }
 
 #[tokio::test]
+async fn a_handshake_that_began_while_members_were_stale_is_still_raced_once_they_are_current() {
+    let (deleted, new) = (DeletedPod::new().await, Backend::start("new").await);
+    let (fixture, _service) = fixture_with(&[&deleted.address], without_retries_or_timeout).await;
+    let member = Arc::clone(&fixture.worker.members.targets(&set_name(HOST).to_string()).load()[0]);
+    fixture.lose_controller().await;
+    let recovery = async {
+        until(|| member.load() == 1).await;
+        fixture.members(HOST, &[&new.address]);
+        fixture.confirm_members();
+    };
+    assert_eq!(tokio::join!(responder(&fixture), recovery).0, "service");
+}
+
+#[tokio::test]
 async fn a_member_is_used_until_it_expires_and_again_once_it_is_confirmed() {
     let member = Backend::start("member").await;
     let (fixture, _service) = fixture_with(&[&member.address], |_| {}).await;
