@@ -17,6 +17,7 @@ pub(super) fn redact(body: &mut Body) {
         Body::Fragment(fragment) => fragment.actions.iter_mut().for_each(route),
         Body::Pool(pool) => pool.tls.iter_mut().flat_map(|tls| &mut tls.ca_bundle).for_each(blank),
         Body::Certificate(certificate) => blank(&mut certificate.key),
+        Body::Challenge(_) => {}
         Body::Policy(policy) => {
             policy.basic.iter_mut().for_each(|basic| blank(&mut basic.users));
             if let Some(external) = &mut policy.external {

@@ -11,7 +11,7 @@ use translate::{FleetDelta, FleetName};
 
 /// Returns a resource's wire key. The strings are shared, because there can be 100,000s of keys.
 pub fn key(id: &ResourceId) -> Key {
-    static KINDS: LazyLock<[(Kind, Arc<str>); 6]> =
+    static KINDS: LazyLock<[(Kind, Arc<str>); Kind::ALL.len()]> =
         LazyLock::new(|| Kind::ALL.map(|kind| (kind, kind.as_str().into())));
     let kind = KINDS.iter().find(|(kind, _)| *kind == id.kind).map(|(_, text)| Arc::clone(text));
     Key { kind: kind.unwrap_or_else(|| id.kind.as_str().into()), name: id.name.shared() }

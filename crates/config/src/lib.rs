@@ -26,6 +26,7 @@ pub use validate::body::check_route;
 pub use validate::claims::{check_claims, check_match};
 pub use validate::options::read_secret_headers;
 
+pub use body::challenge::{ACME_CHALLENGE_PATH, ChallengeBody};
 pub use body::changes::{HeaderChanges, PathRewrite};
 pub use body::forwarding::{
     Affinity, BODY_BYTES_DEFAULT, Balancing, Canary, CanaryHeader, CanaryRule, ErrorPages, ForwardOptions, Mirror,
@@ -51,8 +52,8 @@ pub use matching::{HeaderMatch, Match, Method, OrderKey, OrderParts, PathMatch, 
 pub use name::id::{ResourceId, SecretDigest};
 pub use name::typed::TypedName;
 pub use name::{
-    CertificateName, FragmentName, HostName, Kind, ListenerName, MemberSetName, Name, NameError, ObjectRef, PolicyName,
-    PoolName, Transport,
+    CertificateName, ChallengeName, FragmentName, HostName, Kind, ListenerName, MemberSetName, Name, NameError,
+    ObjectRef, PolicyName, PoolName, Transport,
 };
 pub use standalone::convert::{Standalone, StandaloneFiles};
 pub use standalone::{

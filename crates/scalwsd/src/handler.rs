@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use http::header::{CONNECTION, HeaderValue, LOCATION};
+use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue, LOCATION};
 use http::request::Parts;
-use http::{Request, Response, StatusCode, Version};
+use http::{Method, Request, Response, StatusCode, Version};
 use hyper::upgrade::OnUpgrade;
 use router::redirect;
 use tokio::sync::watch;
@@ -132,6 +132,15 @@ impl Handler {
             record.skip_access_log();
             let status = if *self.draining.borrow() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
             return finish(local_response(record, status));
+        }
+        if !peer.tls
+            && matches!(head.method, Method::GET | Method::HEAD)
+            && let Some(body) = snapshot.challenges.find(&authority.host, head.uri.path())
+        {
+            record.set_reason("an ACME challenge");
+            let mut response = fixed_response(record, StatusCode::OK, body);
+            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+            return finish(response);
         }
         let is_other_host = |host: &MatchedHost<'_>| sni_host.as_ref().map(MatchedHost::name) != Some(host.name());
         if peer.tls && (is_gateway || is_gateway_sni) && host.as_ref().is_some_and(is_other_host) {

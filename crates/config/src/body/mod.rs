@@ -1,5 +1,6 @@
 //! Defines the body of each resource kind. Unknown fields are errors; default values are not serialized.
 
+pub(crate) mod challenge;
 pub(crate) mod changes;
 pub(crate) mod forwarding;
 pub(crate) mod host;
@@ -13,8 +14,8 @@ pub(crate) mod template;
 use std::collections::BTreeSet;
 
 use crate::{
-    BackendTls, CertificateBody, FragmentBody, HostBody, HostTls, Kind, ListenerBody, PolicyBody, PoolBody,
-    SecretDigest,
+    BackendTls, CertificateBody, ChallengeBody, FragmentBody, HostBody, HostTls, Kind, ListenerBody, PolicyBody,
+    PoolBody, SecretDigest,
 };
 
 /// The body of a resource, by kind.
@@ -32,6 +33,8 @@ pub enum Body {
     Certificate(CertificateBody),
     /// A policy.
     Policy(PolicyBody),
+    /// The response to an ACME challenge.
+    Challenge(ChallengeBody),
 }
 
 impl Body {
@@ -44,6 +47,7 @@ impl Body {
             Body::Pool(_) => Kind::Pool,
             Body::Certificate(_) => Kind::Certificate,
             Body::Policy(_) => Kind::Policy,
+            Body::Challenge(_) => Kind::Challenge,
         }
     }
 
@@ -61,6 +65,7 @@ impl Body {
             Body::Pool(body) => serde_json::to_string(body),
             Body::Certificate(body) => serde_json::to_string(body),
             Body::Policy(body) => serde_json::to_string(body),
+            Body::Challenge(body) => serde_json::to_string(body),
         };
         text.expect("bodies have only string keys")
     }
@@ -77,6 +82,7 @@ impl Body {
             Kind::Pool => serde_json::from_str(text).map(Body::Pool),
             Kind::Certificate => serde_json::from_str(text).map(Body::Certificate),
             Kind::Policy => serde_json::from_str(text).map(Body::Policy),
+            Kind::Challenge => serde_json::from_str(text).map(Body::Challenge),
         };
         body.map_err(|e| e.to_string())
     }

@@ -34,7 +34,7 @@ impl Body {
             }
             Body::Pool(body) => named.add(Kind::Certificate, body.tls.iter().flat_map(|tls| &tls.client_certificate)),
             Body::Policy(body) => named.add(Kind::Pool, body.external.iter().flat_map(|external| &external.pool)),
-            Body::Certificate(_) => {}
+            Body::Certificate(_) | Body::Challenge(_) => {}
         }
         named.0
     }

@@ -28,6 +28,7 @@ JSON Schema: [configuration.schema.json](configuration.schema.json).
 | `pool` | [PoolBody](#poolbody) | every share that references it returns 503 |
 | `certificate` | [CertificateBody](#certificatebody) | the host's fallback is served |
 | `policy` | [PolicyBody](#policybody) | every route that references it returns 503 |
+| `challenge` | [ChallengeBody](#challengebody) | requests for its token are routed like any other |
 
 Without an agent, `scalwsd --config scalws.yaml` reads a [StandaloneFile](#standalonefile) instead.
 

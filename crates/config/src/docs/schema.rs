@@ -51,6 +51,7 @@ pub(crate) fn document() -> Value {
     kinds.insert("pool", generator.subschema_for::<PoolBody>());
     kinds.insert("certificate", generator.subschema_for::<CertificateBody>());
     kinds.insert("policy", generator.subschema_for::<PolicyBody>());
+    kinds.insert("challenge", generator.subschema_for::<crate::ChallengeBody>());
     kinds.insert("file", generator.subschema_for::<StandaloneFile>());
     let defs = generator.take_definitions(true);
     serde_json::json!({

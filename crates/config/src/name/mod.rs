@@ -48,12 +48,14 @@ pub enum Kind {
     Certificate,
     /// A policy that several routes share. Named by [`PolicyName`].
     Policy,
+    /// The response to an ACME HTTP-01 challenge. Named by [`ChallengeName`].
+    Challenge,
 }
 
 impl Kind {
     /// All kinds in load order: a resource references only resources of earlier kinds.
-    pub const ALL: [Kind; 6] =
-        [Kind::Certificate, Kind::Pool, Kind::Policy, Kind::Listener, Kind::Host, Kind::Fragment];
+    pub const ALL: [Kind; 7] =
+        [Kind::Certificate, Kind::Pool, Kind::Policy, Kind::Listener, Kind::Host, Kind::Fragment, Kind::Challenge];
 
     /// Returns the lowercase wire name.
     pub fn as_str(self) -> &'static str {
@@ -64,6 +66,7 @@ impl Kind {
             Kind::Pool => "pool",
             Kind::Certificate => "certificate",
             Kind::Policy => "policy",
+            Kind::Challenge => "challenge",
         }
     }
 }
@@ -243,6 +246,17 @@ pub struct PolicyName {
     pub variant: String,
 }
 
+/// Names the response to an ACME challenge: `domain/token/owner`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct ChallengeName {
+    /// The host that the CA validates.
+    pub domain: Domain,
+    /// The last segment of the path that the CA requests.
+    pub token: String,
+    /// The namespace that the order is for. After a change of ownership, two orders can share a token.
+    pub owner: String,
+}
+
 /// Names a member set: `namespace/service:port/protocol` (the port is the Service's).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct MemberSetName {
@@ -292,7 +306,7 @@ macro_rules! typed_name {
         }
     )+};
 }
-typed_name!(ListenerName, HostName, FragmentName, PoolName, CertificateName, PolicyName, MemberSetName);
+typed_name!(ListenerName, HostName, FragmentName, PoolName, CertificateName, PolicyName, ChallengeName, MemberSetName);
 
 fn parse_transport(text: &str) -> Result<Transport, NameError> {
     match text {
@@ -409,6 +423,22 @@ impl PolicyName {
     pub fn from_name(name: &Name) -> Result<PolicyName, NameError> {
         let [namespace, object, variant] = name.decode()?;
         Ok(PolicyName { namespace, name: object, variant })
+    }
+}
+
+impl ChallengeName {
+    /// Encodes the name.
+    pub fn to_name(&self) -> Name {
+        Name::encode(&[self.domain.as_str(), &self.token, &self.owner])
+    }
+
+    /// Decodes a name.
+    ///
+    /// # Errors
+    /// Fails unless it is a canonical challenge name.
+    pub fn from_name(name: &Name) -> Result<ChallengeName, NameError> {
+        let [domain, token, owner] = name.decode()?;
+        Ok(ChallengeName { domain: parse_domain(&domain)?, token, owner })
     }
 }
 

@@ -1,8 +1,8 @@
 //! Decodes the name of a resource according to its kind.
 
 use crate::{
-    CertificateName, FragmentName, HostName, Kind, ListenerName, NameError, PolicyName, PoolName, ResourceId,
-    limits::NAME_BYTES_MAX,
+    CertificateName, ChallengeName, FragmentName, HostName, Kind, ListenerName, NameError, PolicyName, PoolName,
+    ResourceId, limits::NAME_BYTES_MAX,
 };
 
 /// The typed name of a resource, by kind.
@@ -20,6 +20,8 @@ pub enum TypedName {
     Certificate(CertificateName),
     /// A policy.
     Policy(PolicyName),
+    /// The response to an ACME challenge.
+    Challenge(ChallengeName),
 }
 
 impl TypedName {
@@ -39,6 +41,7 @@ impl TypedName {
             Kind::Pool => TypedName::Pool(PoolName::from_name(name)?),
             Kind::Certificate => TypedName::Certificate(CertificateName::from_name(name)?),
             Kind::Policy => TypedName::Policy(PolicyName::from_name(name)?),
+            Kind::Challenge => TypedName::Challenge(ChallengeName::from_name(name)?),
         })
     }
 
@@ -51,6 +54,7 @@ impl TypedName {
             TypedName::Pool(_) => Kind::Pool,
             TypedName::Certificate(_) => Kind::Certificate,
             TypedName::Policy(_) => Kind::Policy,
+            TypedName::Challenge(_) => Kind::Challenge,
         }
     }
 }

@@ -23,6 +23,7 @@ pub(crate) fn check_body(name: &TypedName, claims: Option<&Claims>, body: &Body)
         (TypedName::Pool(_), Body::Pool(body)) => check_pool(body),
         (TypedName::Certificate(_), Body::Certificate(body)) => check_certificate(body),
         (TypedName::Policy(_), Body::Policy(body)) => check_policy(body),
+        (TypedName::Challenge(name), Body::Challenge(body)) => body.check(&name.token),
         _ => Err("the kinds of the body and the name do not match".to_owned()),
     }
 }

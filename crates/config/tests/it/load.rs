@@ -17,6 +17,7 @@ fn name_of(kind: Kind) -> &'static str {
         Kind::Pool => "demo/web/80/",
         Kind::Certificate => "demo/tls",
         Kind::Policy => "demo/shop/allow",
+        Kind::Challenge => "shop.example.com/token/demo",
     }
 }
 

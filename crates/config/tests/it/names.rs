@@ -66,6 +66,7 @@ proptest! {
                 TypedName::Fragment(name) => name.to_name(),
                 TypedName::Pool(name) => name.to_name(),
                 TypedName::Certificate(name) => name.to_name(),
+                TypedName::Challenge(name) => name.to_name(),
                 TypedName::Policy(name) => name.to_name(),
             };
             prop_assert_eq!(again, id.name);

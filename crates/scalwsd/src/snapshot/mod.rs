@@ -1,5 +1,6 @@
 //! Defines the immutable configuration snapshot. A request uses the snapshot that it started with.
 
+mod challenges;
 mod listener_options;
 pub mod route;
 pub(crate) mod stream;
@@ -12,6 +13,7 @@ use config::ListenerName;
 use crate::tls::Termination;
 use crate::tls::certificate::Candidates;
 use crate::tls::client_auth::ClientAuth;
+pub use challenges::Challenges;
 pub use listener_options::ListenerOptions;
 use route::{Route, Routes};
 
@@ -75,6 +77,8 @@ pub struct Snapshot {
     pub router: Router,
     /// Listeners that are live.
     pub listeners: BTreeMap<ListenerName, Arc<Listener>>,
+    /// The responses to ACME challenges.
+    pub challenges: Challenges,
 }
 
 /// How a host handles TLS handshakes.

@@ -24,6 +24,30 @@ async fn unknown_hosts_and_routes_are_404_and_empty_pools_503() {
 }
 
 #[tokio::test]
+async fn an_acme_challenge_is_served_before_routing_for_exactly_its_host_and_token() {
+    let mut fixture = Fixture::new().await;
+    let id = |owner: &str| {
+        let name =
+            config::ChallengeName { domain: "a.example".parse().unwrap(), token: "Tok".into(), owner: owner.into() };
+        config::ResourceId { kind: Kind::Challenge, name: name.to_name() }
+    };
+    let challenge = |owner, text: &str| raw(id(owner), None, &format!(r#"{{"keyAuthorization":"{text}"}}"#));
+    let denies = fragment(&[fixture.http], "a.example", vec![("/", act(Action::Respond(403)))]);
+    let path = "/.well-known/acme-challenge/Tok";
+    fixture.commit([challenge("old", "Tok.key"), challenge("new", "Tok.key")]).await;
+    assert_eq!(get(fixture.http, "A.example:80", path).await.body, "Tok.key", "the host need not exist");
+    fixture.commit([host(fixture.http, "a.example", None), denies, Edit::Remove(id("old"))]).await;
+    assert_eq!(get(fixture.http, "a.example", path).await.body, "Tok.key");
+    assert_eq!(get(fixture.http, "b.example", path).await.status, 404);
+    for other in ["", "To", "tok", "Tok/", "Tokk", "Tok/../../../admin"] {
+        let reply = get(fixture.http, "a.example", &format!("/.well-known/acme-challenge/{other}")).await;
+        assert_eq!(reply.status, 403, "{other}");
+    }
+    assert_eq!(fixture.commit([challenge("new", "Tok.<b>")]).await.not_live[0].code, codes::INVALID);
+    assert_eq!(get(fixture.http, "a.example", path).await.status, 403);
+}
+
+#[tokio::test]
 async fn a_fragment_that_is_not_live_keeps_its_claims_and_returns_503() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;

@@ -86,6 +86,11 @@ impl Builder {
                 state.policies.remove(&name);
                 Ok(())
             }
+            (TypedName::Challenge(name), body) => {
+                let response = if let Some(Body::Challenge(body)) = body { Some(body.key_authorization) } else { None };
+                state.snapshot.challenges.set(name, response);
+                Ok(())
+            }
             (TypedName::Host(name), body) => {
                 let built = match body {
                     Some(Body::Host(body)) if body.gateway_listener => {

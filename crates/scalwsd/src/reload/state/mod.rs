@@ -290,6 +290,7 @@ impl State {
             }
             TypedName::Pool(_) => self.remove_pool(&id.name),
             TypedName::Policy(name) => self.policies.remove(&name),
+            TypedName::Challenge(name) => self.snapshot.challenges.set(name, None),
             TypedName::Host(name) => batch.router.push(router::Change::NoHost(name)),
             TypedName::Fragment(name) => batch.router.push(router::Change::NoFragment(name)),
         }
