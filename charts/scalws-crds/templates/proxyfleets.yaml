@@ -667,6 +667,11 @@ spec:
                   tls:
                     description: TLS settings for client connections.
                     properties:
+                      acme:
+                        description: >-
+                          Order ACME certificates, if the controller has a directory. Set it to false if
+                          the CA cannot reach the fleet.
+                        type: boolean
                       defaultCertificate:
                         description: >-
                           The Secret, in the namespace of the ProxyFleet, for hosts without a
@@ -1510,6 +1515,11 @@ spec:
                   tls:
                     description: TLS settings for client connections.
                     properties:
+                      acme:
+                        description: >-
+                          Order ACME certificates, if the controller has a directory. Set it to false if
+                          the CA cannot reach the fleet.
+                        type: boolean
                       defaultCertificate:
                         description: >-
                           The Secret, in the namespace of the ProxyFleet, for hosts without a

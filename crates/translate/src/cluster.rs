@@ -52,6 +52,8 @@ pub struct Settings {
     /// Whether the proxies run without a Service, as under `scalwsctl up`. They then open any port that a Gateway asks
     /// for, and its ports 80 and 443 stand for the fleet's HTTP and HTTPS ports.
     pub opens_ports: bool,
+    /// The namespace of the Secrets with ACME certificates and challenges. `None` switches ACME off.
+    pub acme_namespace: Option<String>,
 }
 
 impl Settings {
@@ -68,6 +70,7 @@ impl Settings {
             builtin_classes: true,
             gateway_controller: gateway_types::GATEWAY_CONTROLLER.to_owned(),
             opens_ports: true,
+            acme_namespace: None,
         }
     }
 }
@@ -381,6 +384,17 @@ impl ClusterState {
             Some(Object::Secret(o)) => Some(o),
             _ => None,
         }
+    }
+
+    /// Returns whether a Secret is in [`Settings::acme_namespace`].
+    pub(crate) fn is_acme_secret(&self, key: &NamespacedName) -> bool {
+        self.settings.acme_namespace.as_deref() == Some(&*key.namespace)
+    }
+
+    /// Returns the names of the Secrets in [`Settings::acme_namespace`], sorted.
+    pub(crate) fn acme_secrets(&self) -> impl Iterator<Item = &NamespacedName> {
+        let secrets = self.settings.acme_namespace.iter().flat_map(|_| self.secrets.sorted());
+        secrets.map(|(key, _)| key).filter(|key| self.is_acme_secret(key))
     }
 
     /// Looks up a ConfigMap.

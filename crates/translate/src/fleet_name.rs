@@ -3,6 +3,8 @@
 use std::fmt;
 use std::ops::Deref;
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
 use crate::objects::{NameParts, NamespacedName};
 
 /// The number of hexadecimal digits that stand for a Gateway's UID in the names of its fleet and objects.
@@ -74,5 +76,19 @@ impl Deref for FleetName {
 impl fmt::Display for FleetName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.namespace, self.name)
+    }
+}
+
+impl Serialize for FleetName {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for FleetName {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<FleetName, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let (namespace, name) = text.split_once('/').ok_or_else(|| de::Error::custom("expected namespace/name"))?;
+        Ok(FleetName::new(namespace, name))
     }
 }

@@ -52,6 +52,11 @@ pub fn translate(cluster: &ClusterState) -> Translation {
     fleet_outputs(cluster, &mut stages, &mut translation);
     serve_all(&stages, &mut translation);
     gateway_outputs(cluster, &mut stages, &mut translation);
+    for key in cluster.acme_secrets() {
+        if let Some((fleet, resource)) = View::new(cluster, &stages, &Unit::Challenge(key.clone())).challenge(key) {
+            translation.fleets.entry(fleet).or_default().resources.insert(resource.id.clone(), resource);
+        }
+    }
     translation
 }
 

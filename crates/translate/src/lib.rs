@@ -39,8 +39,10 @@ pub use full::translate;
 pub use gateway::placement::GATEWAY_CLASS_LABEL;
 pub use ingress::annotations;
 pub use model::{
-    BackendRef, Condition, Delta, Draft, Finding, FleetConfig, FleetDelta, GatewayDraft, GatewayPort, GatewayService,
-    GatewayStatus, Infrastructure, ListenerDraft, Members, ParentDraft, Served, Severity, Translation, reasons,
+    AcmeChallenge, AcmeHost, BackendRef, CertificateRequest, Condition, Delta, Draft, Finding, FleetConfig, FleetDelta,
+    GatewayDraft, GatewayPort, GatewayService, GatewayStatus, Infrastructure, ListenerDraft, Members, ParentDraft,
+    Served, Severity, Translation, reasons,
 };
 pub use objects::{DecodeError, NamespacedName, Object, ObjectId, SecretBytes};
+pub use references::certificate::leaf_of;
 pub use references::pool::set_name;

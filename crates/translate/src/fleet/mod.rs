@@ -134,6 +134,7 @@ fn gateway_fleet(ports: FleetPorts, rules: &Rules) -> GatewayFleet {
     });
     GatewayFleet {
         ports,
+        acme: rules.settings.tls.acme,
         tenancy: rules.settings.tenancy.clone(),
         address_policies: rules.policies.address_lists(),
         global_auth: rules.policies.auth().cloned(),
@@ -206,7 +207,7 @@ fn draft(
         served: if usable.is_some() { served } else { Served::Refused },
         fleets: usable.iter().map(|_| name.clone()).collect(),
         resources: resources.into_iter().map(|id| (name.clone(), id)).collect(),
-        uncertified: Box::default(),
+        certificate_requests: Box::default(),
         gateway: None,
     })
 }

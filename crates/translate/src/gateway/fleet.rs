@@ -16,6 +16,8 @@ const SUBSTITUTE_PORTS: [u16; 2] = [65446, 65447];
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct GatewayFleet {
     pub(crate) ports: FleetPorts,
+    /// Whether listeners may order ACME certificates.
+    pub(crate) acme: bool,
     pub(crate) tenancy: Tenancy,
     /// The fleet's allow and deny lists.
     pub(crate) address_policies: Vec<Policy>,

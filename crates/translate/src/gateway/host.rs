@@ -25,7 +25,9 @@ pub(crate) fn build(
     for (port, owner) in owners.iter().filter(|(_, owner)| owner.is_listener()) {
         let Some(claims) = claims.get(port) else { continue };
         let (mut origin, mut certificates, mut client_auth) = (vec![owner.claim.source.reference()], Vec::new(), None);
-        for ((claim, id), listener) in claims.listeners.iter() {
+        // A Secret of any listener takes precedence over an ACME certificate.
+        let using_acme = |acme| claims.listeners.iter().filter(move |(_, listener)| listener.uses_acme == acme);
+        for ((claim, id), listener) in using_acme(false).chain(using_acme(true)) {
             if owner.listeners.get(id) != Some(&Decision::Serves) {
                 continue;
             }

@@ -96,6 +96,14 @@ impl DraftParts {
         resources.dedup();
         resources.shrink_to_fit();
         let gateway = Some(Box::new(GatewayDraft { generation, status }));
-        Arc::new(Draft { findings, conditions, served, fleets, resources, uncertified: Box::default(), gateway })
+        Arc::new(Draft {
+            findings,
+            conditions,
+            served,
+            fleets,
+            resources,
+            certificate_requests: Box::default(),
+            gateway,
+        })
     }
 }

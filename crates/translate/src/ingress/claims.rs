@@ -36,7 +36,9 @@ impl Registration {
             let has_root = claim.routes.iter().any(|route| route.kind == PathKind::Prefix && &*route.path == "/");
             // Each copy also costs a fragment.
             let size = 1 + claim.size();
-            let claim = HostClaim { claimant: parsed.claimant(claim), has_rule, has_root, size, certificates };
+            let uses_acme = choices.is_some_and(|choices| choices.uncovered.contains_key(&key.domain));
+            let claim =
+                HostClaim { claimant: parsed.claimant(claim), has_rule, has_root, size, certificates, uses_acme };
             Some((key, (claim, request)))
         });
         let mut slots: Vec<_> = parsed.slots().collect();

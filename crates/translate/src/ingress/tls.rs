@@ -9,6 +9,7 @@ use super::resolve::{self, ResolvedAnnotations};
 use super::rules::FleetView;
 use crate::model::{Finding, reasons};
 use crate::objects::{FINDINGS_MAX, NamespacedName};
+use crate::references::acme;
 use crate::references::certificate::{Certificate, CertificateState};
 
 /// The limit per host. A client gets the first certificate that it supports, so one per key type is enough.
@@ -20,8 +21,8 @@ const SECRETS_MAX: usize = 256;
 /// The certificates and resolved annotations of an Ingress.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TlsChoices {
-    /// The hosts whose Secret does not exist, with that Secret.
-    pub(crate) missing: Box<[(Domain, NamespacedName)]>,
+    /// The hosts that depend on ACME because no Secret covers them, and whether they name a missing Secret.
+    pub(crate) uncovered: BTreeMap<Domain, bool>,
     /// The hosts with TLS. The list is empty if no certificate is usable.
     pub(crate) certificates: BTreeMap<Domain, Vec<CertificateName>>,
     pub(crate) findings: Vec<Finding>,
@@ -35,12 +36,16 @@ impl TlsChoices {
 }
 
 /// Chooses certificates. Entries that list the host come first, then the first other Secret of the Ingress that covers
-/// it. If there is none, the host uses the default certificate.
+/// it. If there is none, the host uses its ACME certificate or else the default certificate.
 pub(crate) fn choose(view: &dyn FleetView, parsed: &Parsed) -> TlsChoices {
     let mut search =
         Search { entries: Vec::new(), by_host: BTreeMap::new(), reported: BTreeSet::new(), findings: Vec::new() };
     for (i, entry) in parsed.tls.iter().enumerate() {
-        search.entries.push(entry.secret.as_ref().map(|secret| (secret, usable(view, secret))));
+        search.entries.push(entry.secret.as_ref().map(|secret| {
+            let may_order = parsed.acme.as_ref().is_some_and(|acme| acme.may_order) && !entry.hosts.is_empty();
+            let has_acme = may_order && entry.hosts.iter().all(|host| acme_secret(view, parsed, host).is_some());
+            (secret, usable(view, secret, has_acme))
+        }));
         entry.hosts.iter().for_each(|host| search.by_host.entry(host).or_default().push(i));
         if entry.hosts.is_empty() {
             search.report_secret(i);
@@ -52,8 +57,21 @@ pub(crate) fn choose(view: &dyn FleetView, parsed: &Parsed) -> TlsChoices {
             certificates.insert(domain.clone(), search.host(domain));
         }
     }
-    let missing = certificates.keys().filter_map(|host| Some((host.clone(), search.missing(host)?.clone()))).collect();
-    TlsChoices { missing, certificates, findings: search.findings, resolved: resolve::resolve(view, parsed) }
+    let mut uncovered = BTreeMap::new();
+    for (host, found) in certificates.iter_mut().filter(|(_, found)| found.is_empty()) {
+        if let Some(secret) = acme_secret(view, parsed, host) {
+            found.extend(acme::covering(view, secret, host));
+            uncovered.insert(host.clone(), search.names_missing_secret(host));
+        }
+    }
+    TlsChoices { uncovered, certificates, findings: search.findings, resolved: resolve::resolve(view, parsed) }
+}
+
+/// Returns where the ACME certificate of a host is stored, unless the fleet's default certificate covers the host.
+fn acme_secret<'a>(view: &dyn FleetView, parsed: &'a Parsed, host: &Domain) -> Option<&'a NamespacedName> {
+    let hosts = parsed.acme.as_ref()?;
+    let default = hosts.default_certificate.as_ref().and_then(|secret| acme::covering(view, secret, host));
+    hosts.secrets.get(host).filter(|_| default.is_none())
 }
 
 struct Search<'a> {
@@ -73,12 +91,9 @@ impl Search<'_> {
         }
     }
 
-    /// Returns the first missing Secret of a host.
-    fn missing(&self, domain: &Domain) -> Option<&NamespacedName> {
-        self.by_host.get(domain)?.iter().find_map(|entry| match &self.entries[*entry] {
-            Some((secret, Err(finding))) if finding.reason == reasons::SECRET_MISSING => Some(*secret),
-            _ => None,
-        })
+    fn names_missing_secret(&self, domain: &Domain) -> bool {
+        let mut entries = self.by_host.get(domain).into_iter().flatten().map(|entry| &self.entries[*entry]);
+        entries.any(|entry| matches!(entry, Some((_, Err(finding))) if finding.reason == reasons::SECRET_MISSING))
     }
 
     /// Reports a problem with the Secret of an entry, at most once.
@@ -145,9 +160,15 @@ fn name(secret: &NamespacedName) -> CertificateName {
     CertificateName { namespace: secret.namespace.to_string(), name: secret.name.to_string() }
 }
 
-fn usable<'a>(view: &'a dyn FleetView, secret: &NamespacedName) -> Result<&'a Certificate, Finding> {
+/// With `has_acme`, all hosts of the entry get ACME certificates, so a missing Secret is not a fault.
+fn usable<'a>(view: &'a dyn FleetView, secret: &NamespacedName, has_acme: bool) -> Result<&'a Certificate, Finding> {
     match view.certificate(secret) {
         CertificateState::Usable(certificate) => Ok(certificate.as_ref()),
+        CertificateState::Missing if has_acme => Err(Finding::note(
+            reasons::SECRET_MISSING,
+            "",
+            format!("Secret {secret} does not exist; its hosts use ACME until it does"),
+        )),
         CertificateState::Missing => Err(Finding::warning(
             reasons::SECRET_MISSING,
             "",
@@ -156,7 +177,10 @@ fn usable<'a>(view: &'a dyn FleetView, secret: &NamespacedName) -> Result<&'a Ce
         CertificateState::Invalid(why) => Err(Finding::warning(
             reasons::CERTIFICATE_INVALID,
             "",
-            format!("Secret {secret} is invalid: {why}; the default certificate is served"),
+            format!(
+                "Secret {secret} is invalid: {why}; {}",
+                if has_acme { "its hosts use ACME" } else { "the default certificate is served" }
+            ),
         )),
     }
 }

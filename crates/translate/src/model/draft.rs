@@ -3,12 +3,11 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use config::{Domain, ResourceId};
+use config::ResourceId;
 use gateway_types::ParentReference;
 
-use super::{Finding, Infrastructure};
+use super::{CertificateRequest, Finding, Infrastructure};
 use crate::cluster::FleetName;
-use crate::objects::NamespacedName;
 
 /// How much of an object is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,8 +58,8 @@ pub struct Draft {
     pub fleets: Vec<FleetName>,
     /// The resources that must be live for the object to be live, sorted.
     pub resources: Vec<(FleetName, ResourceId)>,
-    /// The hosts that are candidates for automatic issuance, sorted, each with its missing Secret.
-    pub uncertified: Box<[(Domain, NamespacedName)]>,
+    /// The hosts that need an ACME certificate, sorted.
+    pub certificate_requests: Box<[CertificateRequest]>,
     /// The rest of the status of a Gateway API object.
     pub gateway: Option<Box<GatewayDraft>>,
 }

@@ -37,6 +37,8 @@ pub(crate) struct HostClaim {
     pub(crate) size: usize,
     /// `None` without TLS; empty if TLS is requested but no certificate is usable.
     pub(crate) certificates: Option<Vec<CertificateName>>,
+    /// Whether no Secret of the object covers the host, so that it depends on ACME.
+    pub(crate) uses_acme: bool,
 }
 
 impl HostKey {

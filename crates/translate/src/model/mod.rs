@@ -1,5 +1,6 @@
 //! These types are shared by all inputs: host claims, shared resources, findings, status drafts and the result.
 
+mod acme;
 mod draft;
 mod finding;
 mod host;
@@ -7,6 +8,7 @@ mod infrastructure;
 mod shared;
 mod translation;
 
+pub use acme::{AcmeChallenge, AcmeHost, CertificateRequest};
 pub use draft::{Condition, Draft, GatewayDraft, GatewayStatus, ListenerDraft, ParentDraft, Served};
 pub(crate) use finding::shorten;
 pub use finding::{Finding, Severity, reasons};

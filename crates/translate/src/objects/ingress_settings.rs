@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use config::Network;
+use config::{ACME_CHALLENGE_PATH, Network};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -13,9 +13,6 @@ use super::listener_settings::{
     Tracing,
 };
 use super::settings_schema::{HEADER, SUBDOMAIN, URL, header_names, namespaces, networks, paths, retry_conditions};
-
-/// The path of ACME HTTP-01 challenges (RFC 8555 section 8.3).
-const ACME: &str = "/.well-known/acme-challenge";
 
 /// Settings for all Ingresses of the fleet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -78,8 +75,8 @@ impl Default for IngressSettings {
             annotations_prefix: "nginx.ingress.kubernetes.io".to_owned(),
             defaults: RouteDefaults::default(),
             redirect_code: 308,
-            no_redirect_paths: vec![ACME.to_owned()],
-            no_auth_paths: vec![ACME.to_owned()],
+            no_redirect_paths: vec![ACME_CHALLENGE_PATH.to_owned()],
+            no_auth_paths: vec![ACME_CHALLENGE_PATH.to_owned()],
             limit_status: 503,
             blocked_sources: Vec::new(),
             global_auth: None,

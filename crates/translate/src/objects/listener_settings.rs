@@ -40,6 +40,8 @@ pub struct TlsSettings {
     /// self-signed certificate (`--default-ssl-certificate`).
     #[schemars(with = "String", length(max = 253), regex(pattern = SUBDOMAIN))]
     pub default_certificate: Option<String>,
+    /// Order ACME certificates, if the controller has a directory. Set it to false if the CA cannot reach the fleet.
+    pub acme: bool,
     /// Reject TLS handshakes for unknown server names (`ssl-reject-handshake`).
     pub reject_handshake: bool,
     /// The allowed TLS versions (`ssl-protocols`).
@@ -52,7 +54,7 @@ pub struct TlsSettings {
 impl Default for TlsSettings {
     fn default() -> TlsSettings {
         let versions = vec![TlsVersion::Tls12, TlsVersion::Tls13];
-        TlsSettings { default_certificate: None, reject_handshake: false, versions, http2: true }
+        TlsSettings { default_certificate: None, acme: true, reject_handshake: false, versions, http2: true }
     }
 }
 

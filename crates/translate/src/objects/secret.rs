@@ -52,7 +52,12 @@ pub struct Secret {
 
 impl Secret {
     /// The keys that are kept. Others are discarded to save memory; Helm release Secrets in particular are large.
-    pub const VALUES: [&str; 5] = ["auth", "ca.crl", "ca.crt", "tls.crt", "tls.key"];
+    pub const VALUES: [&str; 7] =
+        ["auth", "ca.crl", "ca.crt", "tls.crt", "tls.key", Secret::ACME_CHALLENGE, Secret::ACME_STATE];
+    /// The key of an [`crate::AcmeChallenge`].
+    pub const ACME_CHALLENGE: &str = "scalws-challenge.json";
+    /// The key of the state of an ACME order, which only the controller reads.
+    pub const ACME_STATE: &str = "scalws-state.json";
 }
 
 /// A ConfigMap. `Debug` omits the values, because header values are often credentials.

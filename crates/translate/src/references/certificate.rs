@@ -53,6 +53,14 @@ pub(crate) fn read(secret: Option<&Secret>) -> CertificateState {
     }
 }
 
+/// Returns the leaf of the certificate in a Secret.
+///
+/// # Errors
+/// Fails with the reason if translation would not serve it. The reason never contains key material.
+pub fn leaf_of(secret: &Secret) -> Result<Leaf, String> {
+    usable(secret).map(|certificate| certificate.leaf)
+}
+
 fn usable(secret: &Secret) -> Result<Certificate, String> {
     let value = |key: &str| {
         let bytes = secret.data.get(key).map(SecretBytes::as_slice).filter(|bytes| !bytes.is_empty());

@@ -1,5 +1,6 @@
 //! Services, Secrets and ConfigMaps become pools, certificates and policies that any input can use.
 
+pub(crate) mod acme;
 pub(crate) mod address;
 pub(crate) mod backend;
 pub(crate) mod certificate;

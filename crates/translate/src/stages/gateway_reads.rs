@@ -67,6 +67,8 @@ pub(super) fn listeners(parent: &Parent) -> Vec<Key> {
         keys.extend(grants(parent.id().key(), &secret));
         keys.push(Key::Certificate(secret));
     }
+    let acme = parent.listeners.iter().filter_map(|listener| listener.acme.as_ref()?.secret.clone());
+    keys.extend(acme.map(Key::Certificate));
     parent.ca_sources().for_each(|source| keys.extend(ca_source(&parent.gateway, source)));
     keys.extend(parent.fleet.clone().filter(|_| parent.requested_ports().next().is_some()).map(Key::Ports));
     keys

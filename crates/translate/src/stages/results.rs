@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use config::Transport;
+use config::{ResourceId, Transport};
 
 use super::Key;
 use super::gateway_results::GatewayStages;
@@ -35,6 +35,8 @@ pub(crate) struct Stages {
     pub(crate) backends: Table<NamespacedName, BackendState>,
     pub(crate) certificates: Table<NamespacedName, CertificateState>,
     pub(crate) files: Table<NamespacedName, Arc<Files>>,
+    /// The resource that each Secret with an ACME challenge has produced.
+    pub(crate) challenges: Table<NamespacedName, (FleetName, ResourceId)>,
     pub(crate) canaries: Canaries,
     pub(crate) claims: Claims,
     pub(crate) requests: RequestIndex,

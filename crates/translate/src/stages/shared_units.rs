@@ -131,6 +131,15 @@ impl View<'_> {
             }
             owners.insert(port, owner);
         }
+        for (port, of_port) in claims.into_iter().flat_map(SmallMap::iter) {
+            let Some(owner) = owners.get(port).filter(|_| of_port.listeners.values().any(|one| one.uses_acme)) else {
+                continue;
+            };
+            let Some((claim, id)) = of_port.listeners.keys().find(|(claim, _)| *claim == owner.claim) else { continue };
+            let older_on = |other| contest(other, None).older_claim(owners.get(&other), claim, id);
+            let older_claim = ingress_ports.into_iter().chain(owners.keys().copied()).find_map(older_on).map(Box::new);
+            owners.insert(*port, PortOwner { older_claim, ..owner.clone() });
+        }
         let listeners = claims.and_then(|claims| host::build(key, claims, &owners));
         DecidedHost { ingress, owners: claims.map(|_| owners), listeners }
     }

@@ -10,7 +10,7 @@ use crate::ingress::class::{self, ClassChoice};
 use crate::ingress::hosts::{AliasClaim, Mode};
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, Object, ObjectId};
-use crate::references::certificate;
+use crate::references::{acme, certificate};
 use crate::tenancy::caps::Tenant;
 
 /// A unit of work. Units run in variant order and read only the results of earlier units.
@@ -56,6 +56,8 @@ pub(crate) enum Unit {
     ClassStatus(ObjectId),
     /// Builds the listeners, default backend and draft of a fleet.
     FleetOutput(FleetName),
+    /// Builds the response to the ACME challenge in a Secret.
+    Challenge(NamespacedName),
 }
 
 impl Key {
@@ -83,7 +85,9 @@ impl Key {
             Key::GatewayClass(_) | Key::Namespace(_) | Key::Grants(_) | Key::Addresses(_) | Key::Parent(_) => true,
             Key::ClientCertificate(_) | Key::TlsPolicies(_) | Key::FleetTemplate(_) | Key::Ports(_) => true,
             // The later units of a route are found through its first.
-            Key::Fleet(_) => matches!(reader, Unit::Parent(_) | Unit::Route(_) | Unit::ClassStatus(_)),
+            Key::Fleet(_) => {
+                matches!(reader, Unit::Parent(_) | Unit::Route(_) | Unit::ClassStatus(_) | Unit::Challenge(_))
+            }
             Key::Host(_) => matches!(reader, Unit::Host(..) | Unit::Alias(_)),
             _ => false,
         }
@@ -169,6 +173,11 @@ impl Unit {
                 keys.push(Key::Slices(key.clone()));
             }
             Unit::Certificate(key) | Unit::Files(key) => keys.push(Key::Secret(key.clone())),
+            Unit::Challenge(key) => {
+                let challenge = cluster.secret(key).and_then(|secret| acme::challenge(cluster.settings(), secret));
+                keys.extend(challenge.map(|(fleet, _)| Key::Fleet(fleet)));
+                keys.push(Key::Secret(key.clone()));
+            }
             Unit::Tls(key) => {
                 keys.push(Key::Parsed(key.clone()));
                 if let Some(parsed) = stages.parsed(key) {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use config::Domain;
+use config::{Domain, Resource};
 
 use super::{Key, Stages, Unit};
 use crate::cluster::{ClusterState, FleetName, FleetSettings, Settings};
@@ -19,10 +19,10 @@ use crate::ingress::rules::{FleetView, Rules};
 use crate::ingress::tls::{self, TlsChoices};
 use crate::model::{Draft, HostKey};
 use crate::objects::{ConfigMap, Ingress, IngressClass, NamespacedName, ProxyFleet, Secret};
-use crate::references::ReferenceView;
 use crate::references::backend::{self, BackendState, ServiceInfo};
 use crate::references::certificate::CertificateState;
 use crate::references::files::Files;
+use crate::references::{ReferenceView, acme};
 use crate::tenancy::claims::HostClaims;
 
 /// The read access of one unit. It implements the view traits of all lower modules.
@@ -82,6 +82,10 @@ impl<'a> View<'a> {
         });
         let consented = self.cluster.shared_fleets_of_classes().contains(name);
         fleet::output(self, name, self.proxy_fleet(name), consented, port_use)
+    }
+
+    pub(crate) fn challenge(&self, key: &NamespacedName) -> Option<(FleetName, Resource)> {
+        acme::challenge(self.settings(), self.secret(key)?).filter(|(fleet, _)| self.fleet(fleet).is_some())
     }
 
     pub(super) fn fleet_state(&self, name: &FleetName) -> Option<&'a FleetState> {

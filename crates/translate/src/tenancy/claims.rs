@@ -23,8 +23,9 @@ pub(crate) struct NamespaceClaims {
     roots: usize,
     /// The sum of [`HostClaim::size`].
     pub(crate) size: usize,
-    /// The claims with TLS. Those with a rule sort first, and among them those with a certificate.
-    tls: SmallMap<(bool, bool, Claimant), Vec<CertificateName>>,
+    /// The claims with TLS. Those with a rule sort first, and among them those with a Secret, then those with an
+    /// ACME certificate.
+    tls: SmallMap<(bool, u8, Claimant), Vec<CertificateName>>,
 }
 
 impl NamespaceClaims {
@@ -59,7 +60,7 @@ impl NamespaceClaims {
         self.roots += usize::from(claim.has_root);
         self.size += claim.size;
         if let Some(certificates) = &claim.certificates {
-            self.tls.insert((!claim.has_rule, certificates.is_empty(), claimant.clone()), certificates.clone());
+            self.tls.insert(tls_rank(claim, certificates), certificates.clone());
         }
     }
 
@@ -70,9 +71,14 @@ impl NamespaceClaims {
         self.roots -= usize::from(claim.has_root);
         self.size -= claim.size;
         if let Some(certificates) = &claim.certificates {
-            self.tls.remove(&(!claim.has_rule, certificates.is_empty(), claimant.clone()));
+            self.tls.remove(&tls_rank(claim, certificates));
         }
     }
+}
+
+fn tls_rank(claim: &HostClaim, certificates: &[CertificateName]) -> (bool, u8, Claimant) {
+    let source = if certificates.is_empty() { 2 } else { u8::from(claim.uses_acme) };
+    (!claim.has_rule, source, claim.claimant.clone())
 }
 
 impl HostClaims {

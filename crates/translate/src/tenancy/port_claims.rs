@@ -119,6 +119,8 @@ pub(crate) struct ListenerClaim {
     pub(crate) validation: Option<Arc<FrontendValidation>>,
     pub(crate) client_auth: Option<(ClientAuth, SecretFile)>,
     pub(crate) certificates: Vec<CertificateName>,
+    /// Whether no Secret of the listener covers the host, so that it depends on ACME.
+    pub(crate) uses_acme: bool,
 }
 
 /// The claims of the Gateway API for one host on one port.

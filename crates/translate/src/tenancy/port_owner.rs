@@ -26,6 +26,8 @@ pub(crate) struct PortOwner {
     pub(crate) is_exclusive: bool,
     /// The one stream route that gets the connections: that with the most specific hostname, and then the oldest.
     pub(crate) stream_route: Option<ObjectId>,
+    /// If a listener depends on ACME: an older claim of another namespace for the host, on another port.
+    pub(crate) older_claim: Option<Box<Conflict>>,
 }
 
 /// Whether a listener serves a host.
@@ -70,7 +72,15 @@ impl PortOwner {
     /// Returns the owner of a wildcard that only Ingresses claim.
     pub(crate) fn of_ingress(claim: Claim) -> PortOwner {
         let listeners = SmallMap::default();
-        PortOwner { claim, covered_by: None, listeners, first_route: None, is_exclusive: false, stream_route: None }
+        PortOwner {
+            claim,
+            covered_by: None,
+            listeners,
+            first_route: None,
+            is_exclusive: false,
+            stream_route: None,
+            older_claim: None,
+        }
     }
 
     pub(crate) fn conflict(&self) -> Conflict {
@@ -191,6 +201,23 @@ impl Contest<'_> {
                 && owner.listeners.iter().any(|(other, decision)| is_gateway(other) && decision.holds_host())
         };
         self.cover(claim, |owner| owner.has_namespace_of(claim) || admits(owner), &Domain::any())
+    }
+
+    /// Returns the claim on this port that keeps a listener on another port from ordering a certificate. `owner` is
+    /// the result of this contest.
+    ///
+    /// Challenges are served before routing, so a port of its own would otherwise give a tenant a valid certificate for
+    /// the host of another.
+    pub(crate) fn older_claim(&self, owner: Option<&PortOwner>, claim: &Claim, id: &ListenerId) -> Option<Conflict> {
+        match owner.filter(|owner| owner.covered_by.is_none()) {
+            _ if self.has_one_gateway => None,
+            Some(owner) if owner.has_namespace_of(claim) => None,
+            Some(owner) if owner.claim < *claim => Some(owner.conflict()),
+            _ => self.listener_cover(claim, id).map(|(wildcard, owner)| Conflict {
+                winner: owner.claim.source.clone(),
+                wildcard: Some(wildcard.clone()),
+            }),
+        }
     }
 
     /// Returns a listener for this hostname that replaces a winning route, because it has the same owner.

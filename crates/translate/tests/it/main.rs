@@ -1,6 +1,7 @@
 //! These tests exercise translation through its public API.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
+mod acme;
 mod annotations;
 mod decode;
 mod equality;

@@ -81,6 +81,7 @@ impl Engine {
                 let products = [Key::Certificate(secret.clone()), Key::Files(secret.clone())];
                 let in_use = products.iter().filter(|product| self.readers.contains_key(product));
                 self.queue.extend(in_use.filter_map(Key::source));
+                self.queue.extend(self.cluster.is_acme_secret(secret).then(|| Unit::Challenge(secret.clone())));
             }
             Key::Fleet(fleet) => {
                 let readers = self.readers_of_fleet(fleet);

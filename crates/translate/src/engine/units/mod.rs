@@ -18,6 +18,7 @@ impl Engine {
         ids.iter().for_each(|id| self.gateway_object_changed(id));
         self.queue.extend(self.cluster.fleet_names().into_iter().map(Unit::Fleet));
         self.queue.extend(self.cluster.ingress_keys().cloned().map(Unit::Parse));
+        self.queue.extend(self.cluster.acme_secrets().cloned().map(Unit::Challenge));
     }
 
     pub(super) fn run_unit(&mut self, unit: &Unit) {
@@ -42,6 +43,7 @@ impl Engine {
             Unit::Alias(key) => self.alias(unit, key),
             Unit::Output(key) | Unit::Canary(key) => self.output(unit, key),
             Unit::FleetOutput(name) => self.fleet_output(unit, name),
+            Unit::Challenge(key) => self.challenge(unit, key),
         }
     }
 }

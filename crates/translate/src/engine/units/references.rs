@@ -38,6 +38,18 @@ impl Engine {
         }
     }
 
+    pub(super) fn challenge(&mut self, unit: &Unit, key: &NamespacedName) {
+        self.declare_while(unit, self.cluster.secret(key).is_some());
+        let new = View::new(&self.cluster, &self.stages, unit).challenge(key);
+        let place = new.as_ref().map(|(fleet, resource)| (fleet.clone(), resource.id.clone()));
+        if let Some((fleet, id)) = self.stages.challenges.set(key, place) {
+            self.ledger.resource(&fleet, &id, None);
+        }
+        if let Some((fleet, resource)) = new {
+            self.ledger.resource(&fleet, &resource.id.clone(), Some(resource));
+        }
+    }
+
     pub(super) fn certificate(&mut self, unit: &Unit, key: &NamespacedName) {
         if !self.readers.contains_key(&Key::Certificate(key.clone())) {
             if self.stages.certificates.remove(key).is_some() {

@@ -8,8 +8,20 @@ use gateway_types::{FrontendTls, FrontendValidation, GROUP, ObjectReference, Rou
 use crate::gateway::fleet::{FleetPorts, Port, PortRequest};
 use crate::gateway::problem::Problem;
 use crate::gateway::selector::Namespaces;
-use crate::objects::{FleetProtocol, GatewayObject};
+use crate::objects::{FleetProtocol, GatewayObject, NamespacedName};
 use crate::tenancy::port_claims::ListenerMode;
+
+/// The key in `tls.options` with which a listener opts in to an ACME certificate.
+pub(super) const ACME_OPTION: &str = "scalws.io/acme";
+
+/// The ACME certificate of a listener that has opted in.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ListenerAcme {
+    /// Where the certificate is stored.
+    pub(crate) secret: Option<NamespacedName>,
+    /// Why none may be ordered. One that was already issued is still served.
+    pub(super) obstacle: Option<&'static str>,
+}
 
 /// A parsed listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +43,7 @@ pub(crate) struct Listener {
     /// Why the listener is not accepted.
     pub(super) problem: Option<Problem>,
     pub(super) certificates: Vec<ObjectReference>,
+    pub(crate) acme: Option<ListenerAcme>,
     /// The client certificate validation, with explicit namespaces, and its field in the Gateway.
     pub(super) validation: Option<(Arc<FrontendValidation>, String)>,
 }
@@ -104,6 +117,10 @@ fn parse(
         kinds,
         invalid_kind,
         problem: problem.or_else(|| unsupported_setting(field, spec, mode?, validation.as_ref())),
+        acme: tls
+            .clone()
+            .any(|tls| tls.options.get(ACME_OPTION).is_some_and(|value| value == "true"))
+            .then(ListenerAcme::default),
         certificates: tls.flat_map(|tls| tls.certificate_refs.clone()).collect(),
         validation,
     }
@@ -201,7 +218,11 @@ fn unsupported_setting(
     match (mode, tls.mode.as_deref().unwrap_or("Terminate")) {
         (ListenerMode::Https | ListenerMode::TlsTerminate, "Terminate")
         | (ListenerMode::TlsPassthrough, "Passthrough") => {
-            refuse("tls.options", &format!("{:?} is not supported; remove it", tls.options.keys().next()?))
+            tls.options.iter().find_map(|(key, value)| match (key == ACME_OPTION && mode.terminates_tls(), &**value) {
+                (true, "true" | "false") => None,
+                (true, _) => refuse("tls.options", &format!("{key} is {value:?}; use \"true\" or \"false\"")),
+                (false, _) => refuse("tls.options", &format!("{key:?} is not supported; remove it")),
+            })
         }
         (ListenerMode::Https, _) => refuse("tls.mode", "an HTTPS listener must use Terminate"),
         (ListenerMode::TlsPassthrough, _) => refuse("tls.mode", "must be Terminate or Passthrough"),

@@ -1,5 +1,6 @@
 //! A Gateway or ListenerSet is parsed into the listeners that routes attach to, without reading any Secret.
 
+mod acme;
 pub(crate) mod listener;
 pub(crate) mod resolve;
 pub(crate) mod status;
@@ -100,6 +101,8 @@ pub(crate) fn parse(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject
     let fleet = parent.fleet.as_ref().and_then(|fleet| view.gateway_fleet(fleet));
     let frontend = parent.frontend.as_ref().map(|tls| (&*parent.gateway.namespace, tls));
     parent.listeners = listener::parse_all(object, listeners, fleet.map(|fleet| &fleet.ports), frontend);
+    let is_enabled = fleet.is_some_and(|fleet| fleet.acme);
+    parent.locate_acme_secrets(view.controller_settings(), is_enabled, &object.metadata.annotations);
     Some(parent)
 }
 

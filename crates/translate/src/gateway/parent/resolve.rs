@@ -3,14 +3,14 @@
 use config::{CertificateName, ClientAuth, ClientVerify, ListenerName};
 use gateway_types::{FrontendValidation, ObjectReference};
 
-use super::Parent;
 use super::listener::{self, Listener, protocol_conflict};
+use super::{Parent, acme};
 use crate::cluster::FleetName;
 use crate::gateway::ca_bundle::{self, CaSource};
 use crate::gateway::fleet::PortRequest;
 use crate::gateway::grant::{self, GrantView};
 use crate::gateway::problem::Problem;
-use crate::model::{Finding, HostKey, SecretFile, reasons};
+use crate::model::{CertificateRequest, Finding, HostKey, SecretFile, reasons};
 use crate::objects::{NamespacedName, ObjectId};
 use crate::references::certificate::{self, CertificateState};
 use crate::tenancy::port_claims::{ClaimedBy, ListenerClaim, ListenerMode, PortEntry};
@@ -41,6 +41,8 @@ pub(super) struct ResolvedListener {
     /// Whether it can serve requests if it gets its host.
     pub(super) is_valid: bool,
     pub(super) entry: Option<PortEntry>,
+    /// The certificate to order if the listener gets its host.
+    pub(super) request: Option<CertificateRequest>,
     pub(super) findings: Vec<Finding>,
 }
 
@@ -84,10 +86,19 @@ pub(crate) fn resolve(view: &dyn PortView, parent: &Parent) -> Resolved {
 fn listener_of(view: &dyn PortView, parent: &Parent, index: usize, listener: &Listener) -> ResolvedListener {
     let field = format!("spec.listeners[{index}]");
     let terminates_tls = listener.mode.is_some_and(ListenerMode::terminates_tls);
-    let (certificates, mut unresolved) =
+    let (mut certificates, mut unresolved) =
         if terminates_tls { read_certificates(view, parent.id(), listener, &field) } else { Default::default() };
-    let findings = mismatch(view, listener, &certificates, &field);
-    let findings = findings.into_iter().chain(unvalidated(parent, listener, &field)).collect();
+    let acme = acme::resolve(view, parent, index, &mut certificates);
+    let (uses_acme, request) = (acme.is_some(), acme.clone().and_then(Result::ok));
+    if terminates_tls && certificates.is_empty() && listener.certificates.is_empty() {
+        let message = match request {
+            Some(_) => "the ACME certificate has not been issued yet",
+            None => "a listener that terminates TLS needs a certificate; add a Secret",
+        };
+        unresolved.push(Problem::new("InvalidCertificateRef", format!("{field}.tls.certificateRefs"), message));
+    }
+    let findings = [mismatch(view, listener, &certificates, &field), unvalidated(parent, listener, &field)];
+    let findings = findings.into_iter().flatten().chain(acme.and_then(Result::err)).collect();
 
     let (mut client_auth, mut no_ca) = (None, None);
     if let Some((validation, field)) = &listener.validation {
@@ -128,9 +139,10 @@ fn listener_of(view: &dyn PortView, parent: &Parent, index: usize, listener: &Li
             validation,
             client_auth,
             certificates,
+            uses_acme,
         })),
     });
-    ResolvedListener { problem, unresolved, is_valid, entry, findings }
+    ResolvedListener { problem, unresolved, is_valid, entry, request, findings }
 }
 
 fn client_auth_of(validation: &FrontendValidation, bundle: SecretFile) -> (ClientAuth, SecretFile) {
@@ -160,9 +172,6 @@ fn read_certificates(
             Ok(name) => certificates.push(name),
             Err(problem) => problems.push(problem),
         }
-    }
-    if listener.certificates.is_empty() {
-        problems.push(Problem::new(reason, field, "a listener that terminates TLS needs a certificate; add a Secret"));
     }
     (certificates, problems)
 }

@@ -1,12 +1,13 @@
 //! The status of a Gateway or ListenerSet combines its listeners, the owners of their hosts and the attached routes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use config::{Kind, ListenerName, ResourceId};
 
 use super::listener::Listener;
 use super::resolve::{Resolved, ResolvedListener};
-use super::{ADDRESS_NOT_USABLE, Parent};
+use super::{ADDRESS_NOT_USABLE, Parent, acme};
 use crate::cluster::FleetName;
 use crate::gateway::fleet::Port;
 use crate::gateway::problem::{DraftParts, Problem, condition};
@@ -32,7 +33,7 @@ pub(crate) trait AttachedView: OwnerView {
 
 pub(crate) fn draft(view: &dyn AttachedView, parent: &Parent, resolved: &Resolved) -> Arc<Draft> {
     let mut findings = parent.findings.clone();
-    let (mut listeners, mut invalid) = (Vec::new(), Vec::new());
+    let (mut listeners, mut invalid, mut requests) = (Vec::new(), Vec::new(), BTreeSet::new());
     for (index, (listener, own)) in parent.listeners.iter().zip(&resolved.listeners).enumerate() {
         let problem = own.problem.clone().or_else(|| conflict(view, listener, own.entry.as_ref()?));
         // Without a refusal of its own or of the parent, an invalid listener lacks a certificate.
@@ -40,6 +41,13 @@ pub(crate) fn draft(view: &dyn AttachedView, parent: &Parent, resolved: &Resolve
         let cause = problem.as_ref().or(own.unresolved.first().filter(|_| lacks_certificate));
         findings.extend(listener_findings(listener, own, cause));
         invalid.extend(cause.cloned());
+        let wanted = own.request.as_ref().zip(own.entry.as_ref());
+        if let Some((request, entry)) = wanted.filter(|_| problem.is_none() && parent.refusal.is_none()) {
+            match may_order(view, entry) {
+                Ok(()) => drop(requests.insert(request.clone())),
+                Err(why) => findings.push(Finding::warning(reasons::HOST_CONFLICT, acme::field(index), why)),
+            }
+        }
         let mut conditions = listener_conditions(problem.as_ref(), own, cause.or(parent.refusal.as_ref()));
         conditions.extend(overlap(parent, listener));
         let serving = own.entry.as_ref().filter(|_| cause.is_none() && parent.refusal.is_none());
@@ -74,7 +82,24 @@ pub(crate) fn draft(view: &dyn AttachedView, parent: &Parent, resolved: &Resolve
         GatewayStatus::ListenerSet { listeners }
     };
     let fleets = parent.fleet.iter().cloned().collect();
-    DraftParts { generation: parent.generation, findings, conditions, is_refused, fleets, status }.finish()
+    let mut draft =
+        DraftParts { generation: parent.generation, findings, conditions, is_refused, fleets, status }.finish();
+    // An object whose listeners all wait for a certificate is refused, and must still order them.
+    Arc::make_mut(&mut draft).certificate_requests = requests.into_iter().collect();
+    draft
+}
+
+/// Checks that the namespace of a listener owns its host.
+fn may_order(view: &dyn OwnerView, entry: &PortEntry) -> Result<(), String> {
+    let conflict = match view.port_owner(&entry.host, entry.port) {
+        Some(owner) if owner.is_listener() && owner.claim.namespace() == entry.claim.namespace() => {
+            let Some(older) = &owner.older_claim else { return Ok(()) };
+            older.to_string()
+        }
+        Some(owner) => owner.conflict().to_string(),
+        None => "the host is not served".to_owned(),
+    };
+    Err(format!("no certificate is ordered for {}, because {conflict}; use another hostname", entry.host.describe()))
 }
 
 fn with_ports(view: &dyn AttachedView, infrastructure: &Infrastructure) -> Arc<Infrastructure> {

@@ -2,11 +2,13 @@
 
 use config::Domain;
 
+use config::ACME_CHALLENGE_PATH;
+
 use super::Builder;
 use super::host::ServedHost;
 use super::order;
 use crate::ingress::hosts::HostState;
-use crate::ingress::parse::{ACME, DomainClaim, Route};
+use crate::ingress::parse::{DomainClaim, Route};
 use crate::ingress::path_claims::PathKind;
 use crate::model::{Claimant, Finding, reasons, shorten};
 
@@ -179,7 +181,7 @@ impl Builder<'_> {
             let yields = is_global || user.is_some_and(|user| !reservations.claimed_before(namespace, user));
             conflicts.push(Conflict { why, yields_to: yields.then_some(order::BELOW_ALL) });
         }
-        if path.starts_with(ACME) || (path != "/" && ACME.starts_with(&path)) {
+        if path.starts_with(ACME_CHALLENGE_PATH) || (path != "/" && ACME_CHALLENGE_PATH.starts_with(&path)) {
             let why = format!("would intercept the ACME challenges of its owner, Ingress {owner}; use another path");
             // Every path of the owner keeps its requests, but the `/` of a non-owner does not.
             conflicts.push(Conflict { why, yields_to: Some(if reservations.owner_has_root { 1 } else { 2 }) });

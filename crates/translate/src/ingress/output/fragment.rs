@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use config::{
-    Action, Body, Claims, ClientVerify, Disabled, Envelope, FragmentBody, FragmentName, Kind, Match, PathMatch, Piece,
-    Resource, ResourceId, RouteAction, State, Template, UrlTemplate,
+    ACME_CHALLENGE_PATH, Action, Body, Claims, ClientVerify, Disabled, Envelope, FragmentBody, FragmentName, Kind,
+    Match, PathMatch, Piece, Resource, ResourceId, RouteAction, State, Template, UrlTemplate,
 };
 
 use super::Builder;
@@ -12,7 +12,7 @@ use super::conflicts::PlacedRoute;
 use super::host::ServedHost;
 use super::order::{self, RankContext, claimable};
 use crate::ingress::hosts::SIZE_MAX;
-use crate::ingress::parse::{ACME, Route};
+use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
 use crate::ingress::{object_ref, regex};
 use crate::model::{Claimant, Finding, reasons, shorten};
@@ -203,7 +203,8 @@ impl Builder<'_> {
 /// Returns the paths that must keep their requests when the paths of an oversized non-owner are merged.
 fn reserved_paths_if_oversized(site: ServedHost<'_>) -> Option<BTreeSet<&str>> {
     let reservations = site.host.modes().reservations.as_ref()?;
-    (site.non_owner && site.claim.size() > SIZE_MAX).then(|| reservations.served_paths().chain([ACME]).collect())
+    (site.non_owner && site.claim.size() > SIZE_MAX)
+        .then(|| reservations.served_paths().chain([ACME_CHALLENGE_PATH]).collect())
 }
 
 /// Returns the shortest prefix of a route's path that is not also the start of a reserved path.

@@ -1,5 +1,6 @@
 //! The last stage of an Ingress builds its fragments, their pools and its status draft.
 
+mod acme;
 mod action;
 mod backend;
 mod canary;
@@ -7,7 +8,6 @@ mod conflicts;
 mod forward;
 mod fragment;
 mod host;
-mod issuance;
 mod modes;
 mod order;
 mod verification;
@@ -194,7 +194,7 @@ impl<'a> Builder<'a> {
         self.resources.extend(self.shared.ids());
         let resources = fleet.iter().flat_map(|fleet| self.resources.iter().map(|id| (fleet.clone(), id.clone())));
         let draft = Draft {
-            uncertified: if refused { Box::default() } else { issuance::candidates(self.view, self.parsed) },
+            certificate_requests: if refused { Box::default() } else { acme::requests(self.view, self.parsed) },
             conditions: Vec::new(),
             gateway: None,
             served,

@@ -1,5 +1,6 @@
 //! Parsing extracts the hosts, routes and annotations of one Ingress, independently of all others.
 
+mod acme;
 mod annotated;
 mod domains;
 mod size;
@@ -7,8 +8,9 @@ mod size;
 use std::fmt;
 use std::sync::Arc;
 
-use config::Domain;
+use config::{ACME_CHALLENGE_PATH, Domain};
 
+use self::acme::AcmeHosts;
 use super::annotations::{self, Annotations};
 use super::class::{self, Class, ClassView};
 use super::hosts::AliasKind;
@@ -18,9 +20,6 @@ use crate::cluster::FleetName;
 use crate::collections::SmallMap;
 use crate::model::{Claimant, Finding, HostKey, reasons};
 use crate::objects::{IngressSettings, NamespacedName, PortRef};
-
-/// The path of ACME HTTP-01 challenges (RFC 8555 section 8.3).
-pub(crate) const ACME: &str = "/.well-known/acme-challenge";
 
 /// A parsed Ingress of this controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +34,7 @@ pub(crate) struct Parsed {
     /// The routes of a canary, which claims nothing.
     pub(crate) canary_routes: Box<[(Domain, Route)]>,
     pub(crate) tls: Vec<TlsEntry>,
+    pub(crate) acme: Option<Box<AcmeHosts>>,
     pub(crate) annotations: Arc<Annotations>,
     pub(crate) findings: Vec<Finding>,
 }
@@ -152,9 +152,10 @@ impl Parsed {
         backends.chain(self.annotations.upstream.error_services())
     }
 
-    /// Returns the Secrets in `spec.tls`, which are always in the namespace of the Ingress.
+    /// Returns the Secrets in `spec.tls`, which are always in the namespace of the Ingress, and their substitutes.
     pub(crate) fn secrets(&self) -> impl Iterator<Item = NamespacedName> {
-        self.tls.iter().filter_map(|entry| entry.secret.clone())
+        let acme = self.acme.iter().flat_map(|acme| acme.secrets.values().chain(&acme.default_certificate));
+        self.tls.iter().filter_map(|entry| entry.secret.as_ref()).chain(acme).cloned()
     }
 }
 
@@ -202,7 +203,7 @@ impl Route {
     /// Returns whether the route matches only ACME challenges.
     pub(crate) fn solves_acme(&self) -> bool {
         self.expression.is_none()
-            && self.path.strip_prefix(ACME).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+            && self.path.strip_prefix(ACME_CHALLENGE_PATH).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 }
 
@@ -261,6 +262,7 @@ pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed
         domains,
         canary_routes: canary_routes.into(),
         tls: tls.collect(),
+        acme: None,
         annotations,
         findings,
     };
@@ -269,6 +271,7 @@ pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed
         parsed.add_aliases(&rules.settings.annotations_prefix);
         parsed.add_tls_hosts();
         parsed.reject_oversized(rules.settings.tenancy.cross_namespace_paths);
+        parsed.acme = parsed.acme_hosts(view.settings(), rules, texts).map(Box::new);
     }
     Some(parsed)
 }

@@ -1,0 +1,46 @@
+//! The exact hosts in `spec.tls` may get ACME certificates.
+
+use std::collections::BTreeMap;
+
+use config::Domain;
+
+use super::Parsed;
+use crate::cluster::Settings;
+use crate::ingress::rules::Rules;
+use crate::model::AcmeHost;
+use crate::objects::{NamespacedName, StringMap};
+use crate::references::acme;
+
+/// The hosts of an Ingress that may get ACME certificates.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AcmeHosts {
+    /// Where the certificate of each host is stored.
+    pub(crate) secrets: BTreeMap<Domain, NamespacedName>,
+    /// The fleet's default certificate. A host that it covers needs no other.
+    pub(crate) default_certificate: Option<NamespacedName>,
+    /// If false, certificates that were already issued are still served, so that a move to cert-manager has no gap.
+    pub(crate) may_order: bool,
+}
+
+impl Parsed {
+    pub(crate) fn acme_host(&self, host: &Domain) -> Option<AcmeHost> {
+        Some(AcmeHost { fleet: self.fleet.clone()?, namespace: self.key.namespace.to_string(), host: host.clone() })
+    }
+
+    pub(super) fn acme_hosts(&self, settings: &Settings, rules: &Rules, annotations: &StringMap) -> Option<AcmeHosts> {
+        let fleet = self.fleet.as_ref().filter(|_| settings.acme_namespace.is_some())?;
+        let listed = self.tls.iter().flat_map(|entry| &entry.hosts).filter(|host| self.domains.contains(host));
+        let secrets: BTreeMap<_, _> = listed
+            .filter_map(|host| Some((host.clone(), acme::secret_of(settings, &self.acme_host(host)?)?)))
+            .collect();
+        let tls = &rules.settings.tls;
+        (!secrets.is_empty()).then(|| AcmeHosts {
+            secrets,
+            default_certificate: tls
+                .default_certificate
+                .as_ref()
+                .map(|name| NamespacedName::new(&fleet.namespace, name)),
+            may_order: tls.acme && !acme::uses_cert_manager(annotations),
+        })
+    }
+}
