@@ -8,6 +8,7 @@ use clap::{Parser, ValueEnum};
 use humantime::parse_duration;
 use translate::{FleetName, FleetSettings, Settings};
 
+use crate::acme::AcmeArgs;
 use crate::leader::election;
 use crate::source::api_server::{ApiServer, Named};
 use crate::source::cluster::ClusterArgs;
@@ -82,6 +83,9 @@ pub struct Args {
     /// Agent authentication and leader election.
     #[command(flatten)]
     pub replica: ReplicaArgs,
+    /// Automatic certificates.
+    #[command(flatten)]
+    pub acme: AcmeArgs,
     /// Trace export.
     #[command(flatten)]
     pub traces: TraceArgs,
@@ -202,6 +206,7 @@ impl Args {
         settings.cross_namespace_paths = self.cross_namespace_paths;
         settings.gateway_controller.clone_from(&self.gateway_controller);
         settings.opens_ports = self.supervised && self.source == SourceKind::Directory;
+        settings.acme_namespace = self.acme.namespace();
         if !self.supervised {
             let fleet = FleetName::new(&self.replica.fleet.namespace, &self.replica.fleet.name);
             let ports = FleetSettings { http_port: self.http, https_port: self.https };

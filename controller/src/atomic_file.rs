@@ -13,6 +13,11 @@ pub(crate) fn replace(path: &Path, bytes: &[u8], durable: bool) -> io::Result<()
     replace_with(path, durable, |file| file.write_all(bytes))
 }
 
+/// Like a durable [`replace`], but only the owner can read the file.
+pub(crate) fn replace_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    replace_with_mode(path, 0o600, true, |file| file.write_all(bytes))
+}
+
 /// Like [`replace`], but streams the contents from `write`.
 ///
 /// # Errors
@@ -22,12 +27,21 @@ pub(crate) fn replace_with(
     durable: bool,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> io::Result<()> {
+    replace_with_mode(path, 0o644, durable, write)
+}
+
+fn replace_with_mode(
+    path: &Path,
+    mode: u32,
+    durable: bool,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> io::Result<()> {
     let directory = path.parent().unwrap_or(Path::new("."));
     fs::create_dir_all(directory)?;
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".new");
     let new = directory.join(name);
-    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o644).open(&new)?;
+    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&new)?;
     let mut buffer = BufWriter::with_capacity(64 * 1024, file);
     write(&mut buffer)?;
     let file = buffer.into_inner().map_err(io::IntoInnerError::into_error)?;

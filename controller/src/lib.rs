@@ -10,10 +10,11 @@
 //! 6. [`report`] derives what is live; `report/rejections.rs` records why a push was rejected.
 //! 7. `status_writer` and [`admin`] expose the report through the API server and over HTTP.
 //!
-//! [`auth`] and [`ca`] enroll agents, `provision` creates the proxies of Gateways that have their own fleet, [`leader`]
-//! elects the replica that pushes, and [`telemetry`] provides metrics and traces. `app` starts all tasks as [`args`]
-//! specifies.
+//! [`auth`] and [`ca`] enroll agents, `provision` creates the proxies of Gateways that have their own fleet, [`acme`]
+//! orders certificates, [`leader`] elects the replica that pushes, and [`telemetry`] provides metrics and traces. `app`
+//! starts all tasks as [`args`] specifies.
 
+pub mod acme;
 pub mod admin;
 mod app;
 pub mod args;

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 
+use crate::acme::AcmeMetrics;
 use crate::auth::metrics::Enrollments;
 use crate::ca::metrics::ExpiryGauge;
 use crate::pipeline::Publisher;
@@ -25,6 +26,7 @@ pub(crate) struct TaskMetrics {
     pub(crate) server_expiry: ExpiryGauge,
     pub(crate) statuses: StatusMetrics,
     pub(crate) provision: ProvisionMetrics,
+    pub(crate) acme: AcmeMetrics,
     pub(crate) state_failures: Counter,
 }
 
@@ -40,6 +42,7 @@ pub(crate) fn register(registry: &mut Registry, publisher: &Publisher) -> TaskMe
         server_expiry: ExpiryGauge::for_server(registry),
         statuses: StatusMetrics::new(registry),
         provision: ProvisionMetrics::new(registry, Arc::clone(&publisher.report)),
+        acme: AcmeMetrics::new(registry, Arc::clone(&publisher.report)),
         state_failures: state_files::register(registry),
     };
     let (watches, watch_metrics) = (Arc::clone(&metrics.watches), WatchMetrics::new(registry));

@@ -43,6 +43,12 @@ fn start(args: &Args) -> anyhow::Result<()> {
     {
         bail!("--provision-gateways requires --source cluster and --agent-auth pod-token");
     }
+    if args.acme.acme_namespace.is_some() && args.source != SourceKind::Cluster {
+        bail!("--acme-namespace requires --source cluster; use --acme-store with a manifest directory");
+    }
+    if args.acme.acme_store.is_some() && args.replica.leader_elect {
+        bail!("--acme-store requires --source directory and --leader-elect=false; replicas need --acme-namespace");
+    }
     if args.supervised {
         process::hardening::signal_on_parent_exit(process::hardening::Signal::TERM)
             .context("failed to set the parent-death signal")?;

@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::metrics::{self, TaskMetrics};
+use crate::acme::Acme;
 use crate::args::{AgentAuth, Args, SourceKind};
 use crate::auth::Membership;
 use crate::ca::server_certificate;
@@ -24,7 +25,7 @@ use crate::pipeline::{Publisher, Worker, WorkerHandle};
 use crate::report::{ProxyPod, WorkloadPods};
 use crate::sessions::Sessions;
 use crate::source::Source;
-use crate::source::cluster::{Cluster, WatchStates};
+use crate::source::cluster::{Cluster, WatchSettings, WatchStates};
 use crate::telemetry::metrics::Registry;
 use crate::{admin, status_writer};
 
@@ -45,7 +46,7 @@ pub(crate) struct Service {
 
 impl Service {
     /// Starts the pipeline in `epoch` and binds the admin listeners.
-    pub(crate) async fn start(args: &Args, identity: &str, epoch: u64) -> anyhow::Result<Service> {
+    pub(crate) async fn start(args: &Args, identity: &str, epoch: u64, acme: Option<&Acme>) -> anyhow::Result<Service> {
         let settings = args.settings();
         let mut registry = Registry::default();
         let publisher = Publisher::new([settings.default_fleet.clone()], epoch, &mut registry);
@@ -63,8 +64,10 @@ impl Service {
         let source = open_source(args, &metrics.watches).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);
         let saved_counts = SavedCounts::new(&args.state, run);
-        let (worker, handle) = Worker::new(source, settings, saved_counts.clone(), args.allow_empty, publisher.clone())
-            .context("failed to start the pipeline")?;
+        let (mut worker, handle) =
+            Worker::new(source, settings, saved_counts.clone(), args.allow_empty, publisher.clone())
+                .context("failed to start the pipeline")?;
+        worker.queue(acme.map(|acme| acme.attach(&handle)).transpose()?.unwrap_or_default());
         let (worker_ended, worker_end) = oneshot::channel();
         std::thread::Builder::new().name("pipeline".to_owned()).spawn(move || {
             // The receiver is gone during shutdown.
@@ -197,7 +200,8 @@ fn listen(flag: &str, address: Option<SocketAddr>) -> anyhow::Result<Option<TcpL
 
 async fn open_source(args: &Args, states: &Arc<WatchStates>) -> anyhow::Result<Source> {
     if args.source == SourceKind::Cluster {
-        let cluster = Cluster::start(&args.api_server.connections().await?, &args.cluster.settings(), states);
+        let settings = WatchSettings { acme_namespace: args.acme.namespace(), ..args.cluster.settings() };
+        let cluster = Cluster::start(&args.api_server.connections().await?, &settings, states);
         return Ok(cluster.context("failed to start the watches")?.into());
     }
     let path = args.manifests.as_ref().context("pass --manifests DIR or --source cluster")?;

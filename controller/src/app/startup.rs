@@ -17,6 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::authenticator::{Authenticator, JoinTokenAuthenticator, Method};
 use super::service::Service;
+use crate::acme::Acme;
 use crate::args::{AgentAuth, Args, ReplicaArgs, SourceKind};
 use crate::auth::pod_authenticator::PodAuthenticator;
 use crate::auth::pod_index::PodIndex;
@@ -76,6 +77,7 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate()).context("failed to install a signal handler")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("failed to install a signal handler")?;
     let (ca, ca_sync) = load_ca(args, replica).await?;
+    let acme = Acme::open(&args.acme, &args.api_server).await?;
     let identity = identity();
     let election = replica.leader_elect.then(|| election_settings(replica, &identity)).transpose()?;
     let counter = Counter::new(&args.state);
@@ -83,7 +85,7 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     let epoch = if replica.leader_elect { 0 } else { counter.raise(0).context("failed to advance the epoch")? };
     // Bound before the admin socket appears, which `scalwsctl up` waits for.
     let (enroll, push) = (bind(replica.listen, replica.enroll_port)?, bind(replica.listen, replica.push_port)?);
-    let service = Service::start(args, &identity, epoch).await?;
+    let service = Service::start(args, &identity, epoch, acme.as_ref()).await?;
     tracing::info!(identity, enroll = %enroll.local_addr()?, push = %push.local_addr()?, "controller started");
 
     let stop = async move {
@@ -132,6 +134,11 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
         }
         false => None,
     };
+    let acme = acme.map(|acme| {
+        let run =
+            acme.run(service.publisher.status(), service.metrics.acme.clone(), Arc::clone(&term), role.subscribe());
+        AbortOnDropHandle::new(tokio::spawn(run))
+    });
     let (method, membership, pods) = match replica.agent_auth {
         AgentAuth::JoinToken => {
             let ca = Arc::clone(&ca);
@@ -166,7 +173,7 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
         AbortOnDropHandle::new(tokio::spawn(sync))
     });
     let result = service.run(ca, authenticator, (enroll, push), lead, membership, shutdown).await;
-    drop((pods, statuses, provisioner, ca_sync));
+    drop((pods, statuses, provisioner, acme, ca_sync));
     result
 }
 

@@ -65,8 +65,12 @@ fn watcher(mut connections: Connections, scope: &PodScope) -> Watcher<WatchedPod
         PodScope::Namespace(namespace) => (Some(namespace.as_str()), None),
         PodScope::Gateways(namespace) => (namespace.as_deref(), Some(GATEWAY_FLEET_LABEL.into())),
     };
-    let scope =
-        Scope { kind: &POD, namespace: namespace.map(Arc::from), selector, field_selector: Some(NOT_TERMINATED) };
+    let scope = Scope {
+        kind: &POD,
+        namespace: namespace.map(Arc::from),
+        selector,
+        field_selector: Some(NOT_TERMINATED.into()),
+    };
     let timing = Timing {
         watch_s: Timing::SHORT_WATCH_S,
         max_backoff_ms: MAX_BACKOFF_MS,

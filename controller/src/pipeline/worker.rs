@@ -51,6 +51,7 @@ enum Command {
     CatchUp(oneshot::Sender<Result<(), String>>),
     Confirm(oneshot::Sender<Scan>),
     Debug(DebugView, oneshot::Sender<Value>),
+    Apply(Change),
 }
 
 /// The pipeline thread has exited because the process is shutting down.
@@ -68,9 +69,18 @@ pub struct WorkerHandle {
 impl WorkerHandle {
     async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Result<T, Stopped> {
         let (reply, receiver) = oneshot::channel();
-        self.commands.send(command(reply)).map_err(|_| Stopped)?;
-        rustix::io::write(&self.wake, &1u64.to_ne_bytes()).map_err(|_| Stopped)?;
+        self.send(command(reply))?;
         receiver.await.map_err(|_| Stopped)
+    }
+
+    fn send(&self, command: Command) -> Result<(), Stopped> {
+        self.commands.send(command).map_err(|_| Stopped)?;
+        rustix::io::write(&self.wake, &1u64.to_ne_bytes()).map(drop).map_err(|_| Stopped)
+    }
+
+    /// Publishes a change to an object that is not from the source.
+    pub(crate) fn apply(&self, change: Change) -> Result<(), Stopped> {
+        self.send(Command::Apply(change))
     }
 
     /// Rereads the whole source and publishes the result.
@@ -127,6 +137,8 @@ pub struct Worker {
     waiting: Vec<Waiter>,
     /// Callers whose rescan has started, with its ticket.
     started: Vec<(u64, Waiter)>,
+    /// Changes that are not from the source, for the next publication.
+    queued: Vec<Change>,
     created: Instant,
     published: bool,
     /// Whether the declared fleets have been published once.
@@ -157,7 +169,10 @@ impl Worker {
         let wake = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
         let (sender, commands) = mpsc::channel();
         let source = source.into();
-        publisher.report.update(|report| report.is_local = settings.opens_ports);
+        publisher.report.update(|report| {
+            report.is_local = settings.opens_ports;
+            report.acme.namespace.clone_from(&settings.acme_namespace);
+        });
         let worker = Worker {
             guard: DeletionGuard::new(&source.parts(), saved_counts.load(), allow_empty),
             source,
@@ -168,12 +183,18 @@ impl Worker {
             wake: Arc::clone(&wake),
             waiting: Vec::new(),
             started: Vec::new(),
+            queued: Vec::new(),
             created: Instant::now(),
             published: false,
             declared: false,
             fleet_services: HashSet::new(),
         };
         Ok((worker, WorkerHandle { commands: sender, wake }))
+    }
+
+    /// Adds objects that are not from the source to the next publication.
+    pub(crate) fn queue(&mut self, changes: Vec<Change>) {
+        self.queued.extend(changes);
     }
 
     /// Runs until all handles are dropped.
@@ -194,6 +215,9 @@ impl Worker {
                     Err(TryRecvError::Empty) => break,
                     Err(TryRecvError::Disconnected) => return Ok(()),
                 }
+            }
+            if !self.queued.is_empty() {
+                self.publish(Vec::new(), Seen::at(woke));
             }
             // Let pending deletion events arrive first, or the guard would take them for a suspicious list.
             if !self.waiting.is_empty() && !self.source.is_settling() {
@@ -255,6 +279,7 @@ impl Worker {
         match command {
             Command::Rescan(reply) => self.waiting.push(Waiter::Scan(reply)),
             Command::CatchUp(reply) => self.waiting.push(Waiter::CatchUp(reply)),
+            Command::Apply(change) => self.queued.push(change),
             Command::Confirm(reply) => {
                 let passed = self.guard.confirm();
                 self.publish(passed, Seen::at(Instant::now()));
@@ -300,11 +325,12 @@ impl Worker {
     }
 
     /// Translates and publishes changes. The initial state is published even if it is empty.
-    fn publish(&mut self, passed: Vec<Change>, seen: Seen) {
+    fn publish(&mut self, mut passed: Vec<Change>, seen: Seen) {
         self.publisher.report.update(|report| report.set_paused(self.guard.paused()));
-        if !self.guard.is_open() || (passed.is_empty() && self.published) {
+        if !self.guard.is_open() || (passed.is_empty() && self.queued.is_empty() && self.published) {
             return;
         }
+        passed.append(&mut self.queued);
         // Push lag is meaningless for the initial sync and on a follower.
         let timed = self.published && self.publisher.report.read(Report::leads);
         if !self.published {

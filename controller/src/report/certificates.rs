@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use config::{Body, Kind, Resource, ResourceId, State};
 use k8s_openapi::jiff::Timestamp;
-use status::{CertificateStatus, Expiry, IssuanceCandidate};
+use status::{CertificateStatus, Expiry};
 use translate::{Delta, FleetName, ObjectId};
 
 use super::Report;
@@ -108,12 +108,6 @@ impl Report {
         })
     }
 
-    /// Returns the object's hosts whose TLS Secret does not exist.
-    pub(super) fn issuance_candidates_of(&self, object: &ObjectId) -> Vec<IssuanceCandidate> {
-        let hosts = self.drafts.get(object).into_iter().flat_map(|draft| &draft.uncertified);
-        hosts.map(|(host, secret)| IssuanceCandidate { host: host.to_string(), secret: secret.to_string() }).collect()
-    }
-
     /// Returns the objects that are served with an expired certificate.
     pub(super) fn users_of_expired(&self) -> impl Iterator<Item = &ObjectId> {
         let expired = self.certificates.by_expiry.range(..self.certificates.now_s).flat_map(|(_, keys)| keys);
@@ -153,9 +147,17 @@ mod tests {
     #[test]
     fn expiry_raises_a_warning_and_renewal_clears_it() {
         let object = ObjectId::new("Ingress", NamespacedName::new("a", "web"));
-        let (findings, conditions, fleets, uncertified) = Default::default();
+        let (findings, conditions, fleets, certificate_requests) = Default::default();
         let resources = vec![ending("tls", 0).0];
-        let draft = Draft { findings, conditions, served: Served::Full, fleets, resources, uncertified, gateway: None };
+        let draft = Draft {
+            findings,
+            conditions,
+            served: Served::Full,
+            fleets,
+            resources,
+            certificate_requests,
+            gateway: None,
+        };
         let mut report = Report::default();
         report.translated(&Delta { drafts: [(object.clone(), Some(Arc::new(draft)))].into(), ..Delta::default() });
         let seen = |report: &Report| (report.events(&object).len(), report.overview(0).0.troubled, report.revision());

@@ -39,7 +39,7 @@ impl Report {
             let failed: BTreeSet<&String> = listed.chain(fleet.quarantined.keys()).collect();
             others.extend(failed.into_iter().flat_map(|resource| self.users_of(name, resource)).cloned());
         }
-        others.extend(self.users_of_expired().cloned());
+        others.extend(self.users_of_expired().chain(self.acme.troubled()).cloned());
         let warned = || self.warned.union(&others);
         let overview = Overview {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -142,7 +142,7 @@ impl Report {
             served: Some(self.served(object)),
             liveness: self.liveness(object, desired, now_us),
             certificates: self.certificates_of(object).collect(),
-            issuance_candidates: self.issuance_candidates_of(object),
+            acme: self.acme_statuses(object),
             ..ObjectStatus::default()
         };
         let Some(draft) = self.drafts.get(object) else { return status };

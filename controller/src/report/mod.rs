@@ -4,6 +4,7 @@
 //! a push was rejected, `health` rates agents and `liveness` rates objects. `gateway_status` turns that into the
 //! conditions of the Gateway API.
 
+pub(crate) mod acme;
 mod agents;
 pub(crate) mod certificates;
 mod document;
@@ -142,6 +143,7 @@ pub struct Report {
     /// The time of the last [`Report::check_health`].
     checked_us: u64,
     ca_bundles: CaBundleStatus,
+    pub(crate) acme: acme::AcmeHosts,
     pub(crate) provisioning: provisioning::Provisioning,
     /// The status writer's view of the API server.
     pub(crate) status_targets: status_targets::StatusTargets,
@@ -244,6 +246,7 @@ impl Report {
             let Some(id) = change.object_id() else { continue };
             self.faults.remove(&id);
             self.status_targets.changes(&id);
+            self.acme.object_changed(&id, change);
             if !self.objects_by_kind.contains_key(id.kind()) {
                 self.objects_by_kind.insert(id.kind().to_owned(), 0);
             }
@@ -286,6 +289,7 @@ impl Report {
             };
             self.status_targets.mark_dirty(reference);
             self.relink(reference, old.as_deref(), draft.as_deref());
+            self.acme.redrafted(reference, old.as_deref(), draft.as_deref());
             if reference.kind() == "Gateway" {
                 self.provisioning.redrafted(reference.key(), draft.as_deref());
             }

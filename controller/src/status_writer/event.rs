@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use status::{Event, EventType};
 use translate::ObjectId;
 
+use crate::report::acme;
 use crate::source::cluster::{FIELD_MANAGER, Stored};
 
 /// The label by which a new leader finds existing Events. Its value is [`FIELD_MANAGER`].
@@ -21,8 +22,9 @@ pub(super) struct EventId(u64);
 impl EventId {
     /// Returns the ID of an Event about this version of an object.
     pub(super) fn of(stored: &Stored, event: &Event) -> EventId {
-        // Annotation edits do not bump the generation, but each new error needs its own Event.
-        let detail = if event.message.starts_with("annotation ") { &*event.message } else { "" };
+        // Annotation edits do not bump the generation, and neither do orders, but each error needs its own Event.
+        let is_repeated = event.message.starts_with("annotation ") || acme::REASONS.contains(&&*event.reason);
+        let detail = if is_repeated { &*event.message } else { "" };
         let is_warning = event.kind == EventType::Warning;
         let text = format!("{} {} {is_warning} {} {detail}", stored.uid, stored.generation, event.reason);
         let mut id = [0; 8];

@@ -1,4 +1,4 @@
-//! Describes served and missing certificates.
+//! Describes served certificates and ACME orders.
 
 use serde::{Deserialize, Serialize};
 
@@ -52,14 +52,64 @@ impl Expiry {
     }
 }
 
-/// A host that uses the default certificate because its Secret does not exist.
+/// A host that gets its certificate from ACME.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
-pub struct IssuanceCandidate {
-    /// The host; it may be a wildcard.
+pub struct AcmeStatus {
+    /// The host.
     pub host: String,
-    /// The Secret, `namespace/name`.
-    pub secret: String,
+    /// The state of its certificate or order.
+    pub state: AcmeState,
+    /// The details. They may quote the CA.
+    pub message: String,
+}
+
+/// The state of a host's ACME certificate or order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum AcmeState {
+    /// The order waits for a named Secret, for the namespace's cap or for paused updates.
+    #[default]
+    Waiting,
+    /// An order is in progress.
+    Ordering,
+    /// Validation has not been requested, because a proxy does not serve the challenge.
+    Stalled,
+    /// The certificate is stored, and its renewal is not due.
+    Issued,
+    /// The last attempt failed, and another is scheduled.
+    Failed,
+    /// The domain policy does not allow the host, or is malformed.
+    Denied,
+}
+
+impl AcmeState {
+    /// Every state.
+    pub const ALL: [AcmeState; 6] = [
+        AcmeState::Waiting,
+        AcmeState::Ordering,
+        AcmeState::Stalled,
+        AcmeState::Issued,
+        AcmeState::Failed,
+        AcmeState::Denied,
+    ];
+
+    /// Returns the value used in JSON and metric labels.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            AcmeState::Waiting => "waiting",
+            AcmeState::Ordering => "ordering",
+            AcmeState::Stalled => "stalled",
+            AcmeState::Issued => "issued",
+            AcmeState::Failed => "failed",
+            AcmeState::Denied => "denied",
+        }
+    }
+
+    /// Returns whether someone may have to act.
+    pub fn is_warning(self) -> bool {
+        matches!(self, AcmeState::Stalled | AcmeState::Failed | AcmeState::Denied)
+    }
 }
 
 #[cfg(test)]

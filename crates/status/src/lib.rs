@@ -19,7 +19,7 @@ mod wait;
 
 use serde::{Deserialize, Serialize};
 
-pub use certificate::{CertificateStatus, Expiry, IssuanceCandidate};
+pub use certificate::{AcmeState, AcmeStatus, CertificateStatus, Expiry};
 pub use fleet::{AgentState, AgentStatus, FleetStatus, RefusedStatus};
 pub use host::{Excerpt, Excerpts, display_name, hostnames_admit};
 pub use object::{

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AgentState, CertificateStatus, IssuanceCandidate};
+use crate::{AcmeStatus, AgentState, CertificateStatus};
 
 /// The status of a Kubernetes object or a manifest file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,9 +33,9 @@ pub struct ObjectStatus {
     /// The certificates that it is served with.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<CertificateStatus>,
-    /// Its hosts for which a certificate could be issued automatically.
+    /// Its hosts that get their certificates from ACME. Empty on a follower.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub issuance_candidates: Vec<IssuanceCandidate>,
+    pub acme: Vec<AcmeStatus>,
 }
 
 /// How much of an object is in the configuration.

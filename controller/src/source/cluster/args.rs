@@ -13,7 +13,7 @@ use super::source::WatchSettings;
 #[command(next_help_heading = "With --source cluster")]
 pub struct ClusterArgs {
     /// Watch only this namespace; repeatable [default: all]. Cluster-scoped kinds are always watched.
-    #[arg(long, value_name = "NAME", value_parser = namespace)]
+    #[arg(long, value_name = "NAME", value_parser = parse_namespace)]
     pub namespace: Vec<String>,
     /// Watch only Secrets that match this label selector, such as `type=tls` [default: all].
     #[arg(long, value_name = "SELECTOR")]
@@ -34,7 +34,7 @@ pub struct ClusterArgs {
 }
 
 /// Validates an RFC 1123 DNS label.
-fn namespace(text: &str) -> Result<String, String> {
+pub(crate) fn parse_namespace(text: &str) -> Result<String, String> {
     let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
     let edges = !text.starts_with('-') && !text.ends_with('-');
     if (1..=63).contains(&text.len()) && edges && text.bytes().all(inner) {

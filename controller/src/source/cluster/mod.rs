@@ -34,5 +34,6 @@ pub use source::{Cluster, UNREADABLE, WatchSettings};
 pub use state::{WatchKey, WatchStates, WatchStatus};
 pub use types::{Counts, Event, Moment, Output, Request, RequestId, State, Timing};
 
+pub(crate) use args::parse_namespace;
 pub(crate) use kinds::{OWNED_KINDS, POD};
 pub(crate) use {parse::Decode, requests::Scope, watcher::Watcher};

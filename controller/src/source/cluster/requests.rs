@@ -18,7 +18,7 @@ pub(crate) struct Scope {
     pub(crate) namespace: Option<Arc<str>>,
     /// The label selector.
     pub(crate) selector: Option<Arc<str>>,
-    pub(crate) field_selector: Option<&'static str>,
+    pub(crate) field_selector: Option<Arc<str>>,
 }
 
 impl Scope {
@@ -32,7 +32,7 @@ impl Scope {
         let query = form_urlencoded::Serializer::new(String::new())
             .extend_pairs(query)
             .extend_pairs(self.selector.as_deref().map(|selector| ("labelSelector", selector)))
-            .extend_pairs(self.field_selector.map(|selector| ("fieldSelector", selector)))
+            .extend_pairs(self.field_selector.as_deref().map(|selector| ("fieldSelector", selector)))
             .finish();
         format!("{target}/{}?{query}", self.kind.plural)
     }

@@ -41,6 +41,8 @@ pub struct WatchSettings {
     pub secrets: Option<Arc<str>>,
     /// The label selector of ConfigMaps; none for all.
     pub config_maps: Option<Arc<str>>,
+    /// The namespace whose Secrets are all watched, regardless of `namespaces` and `secrets`.
+    pub acme_namespace: Option<String>,
     /// Timeouts and backoff.
     pub timing: Timing,
 }
@@ -52,6 +54,7 @@ impl Default for WatchSettings {
             namespaces: Vec::new(),
             secrets: None,
             config_maps: None,
+            acme_namespace: None,
             timing: Timing::default(),
         }
     }
@@ -67,11 +70,16 @@ impl WatchSettings {
                 _ => None,
             };
             let scope = |namespace| Scope { kind, namespace, selector: selector.clone(), field_selector: None };
+            // Two watches of one object could deliver its versions out of order.
+            let apart = self.acme_namespace.as_ref().filter(|_| kind.name == "Secret");
             if kind.namespaced && !self.namespaces.is_empty() {
-                scopes.extend(self.namespaces.iter().map(|namespace| scope(Some(namespace.as_str().into()))));
+                let namespaces = self.namespaces.iter().filter(|namespace| Some(*namespace) != apart);
+                scopes.extend(namespaces.map(|namespace| scope(Some(namespace.as_str().into()))));
             } else {
-                scopes.push(scope(None));
+                let field_selector = apart.map(|namespace| format!("metadata.namespace!={namespace}").into());
+                scopes.push(Scope { field_selector, ..scope(None) });
             }
+            scopes.extend(apart.map(|namespace| Scope { selector: None, ..scope(Some(namespace.as_str().into())) }));
         }
         scopes
     }
