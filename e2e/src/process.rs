@@ -84,6 +84,8 @@ pub struct Options {
     pub https: u16,
     /// Extra arguments.
     pub more: Vec<String>,
+    /// Whether to pass `--verbose`.
+    pub verbose: bool,
     /// The `SCALWS_LOG` filter, or `None` to inherit it.
     pub log: Option<String>,
     /// A command prefix such as `ip netns exec NAME`, which must preserve the PID.
@@ -101,6 +103,7 @@ impl Default for Options {
             http: 0,
             https: 0,
             more: vec!["--echo".to_owned()],
+            verbose: true,
             log: None,
             within: Vec::new(),
             programs: None,
@@ -152,7 +155,13 @@ impl Up {
         };
         let mut words = options.within.iter().map(Into::into).chain([first.into_os_string()]);
         let mut command = Command::new(words.next().context("empty command line")?);
-        command.args(words).args(["up", "--verbose"]).arg(manifests).arg("--state").arg(state);
+        command
+            .args(words)
+            .arg("up")
+            .args(options.verbose.then_some("--verbose"))
+            .arg(manifests)
+            .arg("--state")
+            .arg(state);
         command.args(["--http", &options.http.to_string(), "--https", &options.https.to_string()]);
         command.args(["--replicas", &options.replicas.to_string()]).args(&options.more);
         command.envs(options.log.iter().map(|filter| ("SCALWS_LOG", filter)));

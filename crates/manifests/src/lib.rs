@@ -19,7 +19,7 @@ mod yaml;
 pub use documents::{Document, Outcome, PANIC_MESSAGE, documents, values};
 pub use index::{Content, FileFinding, Index, UNREADABLE};
 pub use path::{FilePath, display_path};
-pub use rules::Unreadable;
+pub use rules::{Unreadable, is_scanned};
 pub use scan::{count_files, read, read_values};
 pub use watch::{Directory, Listing, Update};
 

@@ -32,6 +32,11 @@ pub(crate) fn is_hidden(name: &OsStr) -> bool {
     name.as_bytes().starts_with(b".")
 }
 
+/// Returns whether reading `root` includes the files of `directory`. Both paths must be canonical.
+pub fn is_scanned(root: &Path, directory: &Path) -> bool {
+    directory.strip_prefix(root).is_ok_and(|inside| !inside.iter().any(is_hidden))
+}
+
 /// Returns whether the file name is that of a manifest.
 pub(crate) fn is_manifest(path: &Path) -> bool {
     let Some(name) = path.file_name() else { return false };

@@ -397,6 +397,14 @@ fn startup_failures_report_their_cause() -> Result<()> {
     assert!(stderr(&refused).contains(&port) && stderr(&refused).contains("taken"), "{}", stderr(&refused));
     assert_eq!(stderr(&refused).lines().count(), 1, "{}", stderr(&refused));
 
+    // The controller rejects the URL, and is not restarted.
+    let store = format!("--acme-store={}", shop.state().with_file_name("acme").display());
+    let flags = ["--http=0", "--https=0", "--acme-directory=http://127.0.0.1:1", "--acme-accept-terms", &store];
+    let insecure = scalwsctl(["up", &manifests, "--state", &state].into_iter().chain(flags))?;
+    let message = stderr(&insecure);
+    assert_eq!(insecure.status.code(), Some(1), "{message}");
+    assert!(message.contains("--acme-directory") && !message.contains("restarted"), "{message}");
+
     let first = shop.up(&Options::default())?;
     let second = up(&manifests, "0")?;
     assert_eq!(second.status.code(), Some(1));

@@ -7,6 +7,7 @@ const UNFOLDED = 5;
 /** The maximum number of proxies named in the banner. */
 const NAMED = 3;
 const TONES = { current: "good", lagging: "warn", not_live: "warn" };
+const ACME_TONES = { issued: "good", waiting: "warn", ordering: "warn" };
 const SERVED = { partly: "Not served as written", refused: "Rejected", "not ours": "Belongs to another controller" };
 
 /** `Kind/namespace/name` as part of a URL. */
@@ -155,6 +156,7 @@ export function why(response) {
   const condition = ({ type, status, parent, reason: word, message }) => [`${type}: ${status}`, parent && ` at ${parent}`, reason(word, message)];
   const sections = [
     list("Reasons", object.events.map((event) => reason(event.reason, event.message))),
+    list("Automatic certificates", (object.acme ?? []).map(({ host, state, message }) => [badge(ACME_TONES[state] ?? "bad", state), reason(host, message)])),
     list("Conditions", object.conditions.map(condition)),
     list("Listeners", Object.entries(object.listeners).map(([name, { attachedRoutes, conditions }]) => [
       reason(name, count(attachedRoutes, "route", "routes")),

@@ -36,6 +36,9 @@ pub struct ExplainArguments {
     /// With --dir: allow other namespaces to add paths to a host.
     #[arg(long, requires = "dir")]
     pub cross_namespace_paths: bool,
+    /// With --dir: assume that the controller orders certificates with ACME and has none yet.
+    #[arg(long, requires = "dir")]
+    pub acme: bool,
     /// Output format; `wide` lists every endpoint, route, warning and proxy.
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Format,

@@ -29,7 +29,8 @@ pub struct MigrateArguments {
     /// The ingress-nginx ConfigMap [default: discovered from its flags, name or labels].
     #[arg(long, value_name = "NS/NAME", value_parser = config_map)]
     pub configmap: Option<NamespacedName>,
-    /// Use fleet.ingress from this Helm values file instead of converting the ConfigMap.
+    /// Use fleet.ingress from this Helm values file instead of converting the ConfigMap. With acme.directory, also
+    /// report the hosts for which a certificate would be ordered.
     #[arg(long, value_name = "FILE")]
     pub values: Option<PathBuf>,
     /// Print only the Helm values, with unconverted settings as comments. The exit code covers only settings.

@@ -1,5 +1,6 @@
 //! Defines the command line, including examples and exit codes.
 
+mod acme;
 mod explain;
 mod migrate;
 mod query;
@@ -10,6 +11,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+pub use acme::{ACME_NAMESPACE, AcmeArguments};
 pub use explain::ExplainArguments;
 pub use migrate::MigrateArguments;
 pub use query::{
@@ -43,7 +45,7 @@ pub struct Arguments {
 pub enum Command {
     /// Serve the manifests in DIR with a local controller and proxies.
     #[command(
-        after_help = "DIR is watched recursively for YAML and JSON files, and changes apply immediately.\nCtrl-C or SIGTERM stops all processes.\n\nExamples:\n  scalwsctl up examples/shop --echo\n  scalwsctl up manifests/ --http 80 --https 443 --state /run/scalws-demo --replicas 3\n\nExit codes: 0 stopped by a signal, 1 failed to start (port in use, DIR missing, STATEDIR locked)."
+        after_help = "DIR is watched recursively for YAML and JSON files, and changes apply immediately.\nCtrl-C or SIGTERM stops all processes.\n\nExamples:\n  scalwsctl up examples/shop --echo\n  scalwsctl up manifests/ --http 80 --https 443 --state /run/scalws-demo --replicas 3\n  scalwsctl up manifests/ --http 80 --https 443 --acme-accept-terms \\\n    --acme-directory https://acme-staging-v02.api.letsencrypt.org/directory\n\nExit codes: 0 stopped by a signal, 1 failed to start (port in use, DIR missing, STATEDIR locked, invalid ACME settings)."
     )]
     Up(UpArguments),
     /// Show the status of fleets, agents and objects.
@@ -219,12 +221,15 @@ pub struct UpArguments {
     /// Serve the status page on this port of 127.0.0.1. The page is unauthenticated.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub status_page: Option<u16>,
-    /// Print the full log instead of only warnings and errors. A filter in SCALWS_LOG takes precedence.
+    /// Print the full log instead of only warnings, errors and ACME progress. A filter in SCALWS_LOG takes precedence.
     #[arg(short, long)]
     pub verbose: bool,
     /// Format of the log on stderr.
     #[arg(long, value_enum, default_value_t = LogFormat::Text)]
     pub log: LogFormat,
+    /// Automatic certificates.
+    #[command(flatten)]
+    pub acme: AcmeArguments,
 }
 
 /// The log format.
@@ -248,6 +253,9 @@ pub struct LintArguments {
     /// Allow other namespaces to add paths to a host. The owner still controls certificates, TLS mode and regex mode.
     #[arg(long)]
     pub cross_namespace_paths: bool,
+    /// Assume that the controller orders certificates with ACME and has none yet.
+    #[arg(long)]
+    pub acme: bool,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     pub output: Format,

@@ -12,7 +12,7 @@ use translate::{
     Change, ClusterState, Condition, Draft, GatewayStatus, Served, Settings, Severity, reasons, translate,
 };
 
-use crate::cli::LintArguments;
+use crate::cli::{ACME_NAMESPACE, LintArguments};
 use crate::exit_code::{FAILED, SUCCESS};
 use crate::output::health::{Health, StatusExt as _};
 use crate::output::{Paint, objects, print_error, sanitize, show};
@@ -44,6 +44,7 @@ pub(super) fn run(arguments: &LintArguments) -> u8 {
     let settings = Settings {
         allow_loopback_endpoints: arguments.echo,
         cross_namespace_paths: arguments.cross_namespace_paths,
+        acme_namespace: arguments.acme.then(|| ACME_NAMESPACE.to_owned()),
         ..Settings::local(PORTS.0, PORTS.1)
     };
     let report = examine(&mut read, settings);
@@ -216,11 +217,15 @@ mod tests {
         ingressClassName: nginx\n  rules:\n  - host: a.example.com\n    http:\n      paths:\n      - {path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}\n";
 
     fn examine_texts(texts: &[&str]) -> Report {
+        examine_with(texts, Settings::local(PORTS.0, PORTS.1))
+    }
+
+    fn examine_with(texts: &[&str], settings: Settings) -> Report {
         let content = |text: &str| Content::Documents(documents(text.as_bytes()));
         let files = texts.iter().enumerate().map(|(i, text)| (PathBuf::from(format!("{i}.yaml")), content(text)));
         let mut directory = Index::default();
         directory.replace_all(files.collect(), BTreeMap::new());
-        examine(&mut directory, Settings::local(PORTS.0, PORTS.1))
+        examine(&mut directory, settings)
     }
 
     #[test]
@@ -278,7 +283,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("a.yaml"), "kind: [").unwrap();
         let (manifests, output) = (directory.path().to_owned(), crate::cli::Format::Json);
-        assert_eq!(run(&LintArguments { manifests, echo: false, cross_namespace_paths: false, output }), FAILED);
+        let arguments = LintArguments { manifests, echo: false, cross_namespace_paths: false, acme: false, output };
+        assert_eq!(run(&arguments), FAILED);
     }
 
     #[test]
@@ -326,6 +332,25 @@ mod tests {
             let report = examine_texts(&[SERVICE, &gateway, &route]);
             let text = render(&report, 3, Paint::plain());
             assert_eq!((report.is_good(), text.matches(message).count()), (is_good, 1), "{text}");
+        }
+    }
+
+    #[test]
+    fn manifests_that_rely_on_acme_pass_whether_or_not_it_is_assumed() {
+        let ingress = INGRESS.replace("spec:\n", "spec:\n  tls: [{hosts: [a.example.com], secretName: tls}]\n");
+        let head = "apiVersion: gateway.networking.k8s.io/v1\nmetadata: {name: x, namespace: a}\nkind:";
+        let listener =
+            "{name: b, port: 443, protocol: HTTPS, hostname: b.test, tls: {options: {scalws.io/acme: 'true'}}}";
+        let gateway = format!("{head} Gateway\nspec: {{gatewayClassName: scalws, listeners: [{listener}]}}");
+        let route = format!("{head} HTTPRoute\nspec: {{parentRefs: [{{name: x}}]}}");
+        for acme in [false, true] {
+            let settings =
+                Settings { acme_namespace: acme.then(|| ACME_NAMESPACE.to_owned()), ..Settings::local(80, 443) };
+            let report = examine_with(&[SERVICE, &ingress, &gateway, &route], settings);
+            let text = render(&report, 4, Paint::plain());
+            assert!(report.is_good(), "{text}");
+            let seen = ["not been issued yet", "--acme-directory", "SecretMissing"].map(|part| text.contains(part));
+            assert_eq!(seen, [acme, !acme, !acme], "{text}");
         }
     }
 

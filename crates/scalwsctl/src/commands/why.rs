@@ -60,11 +60,14 @@ fn render(why: &Why, wide: bool, paint: Paint) -> String {
     if let Some(stale_reason) = &why.stale_reason {
         head += &format!("  This may describe an earlier version: {}\n", sanitize(stale_reason));
     }
-    // The table lists the lagging agents.
-    for (reason, message) in (ObjectStatus { liveness: None, ..why.object.clone() }).reasons() {
+    // The tables list the lagging agents and the state of ACME orders.
+    let mut object = ObjectStatus { liveness: None, ..why.object.clone() };
+    let in_table: Vec<_> = object.acme.iter().map(|it| format!("host {}: {}", it.host, it.message)).collect();
+    object.events.retain(|event| !in_table.contains(&event.message));
+    for (reason, message) in object.reasons() {
         head += &format!("  {}: {}\n", paint.warn(&sanitize(&reason)), sanitize(&message));
     }
-    for note in why.object.events.iter().filter(|event| event.kind == EventType::Normal) {
+    for note in object.events.iter().filter(|event| event.kind == EventType::Normal) {
         head += &format!("  {}: {}\n", paint.faint(&sanitize(&note.reason)), sanitize(&note.message));
     }
     if !why.object.addresses.is_empty() {
@@ -120,12 +123,13 @@ mod tests {
         let why = json!({
             "live": true, "stale_reason": x, "backends": [{ "service": x, "endpoints": [x] }],
             "agents": [{ "fleet": x, "agent": x, "node": x, "why": x }],
-            "object": { "ref": x, "addresses": [x], "events": [
+            "object": { "ref": x, "addresses": [x], "acme": [{ "host": x, "message": x }], "events": [
+                { "type": "Warning", "reason": "RepeatsTheTable", "message": format!("host {x}: {x}") },
                 { "type": "Warning", "reason": x, "message": x }, { "type": "Normal", "reason": x, "message": x },
             ] },
         });
         let text = render(&serde_json::from_value(why).unwrap(), true, Paint::plain());
-        assert_eq!(text.matches(&sanitize(x)).count(), 13, "{text:?}");
+        assert_eq!(text.matches(&sanitize(x)).count(), 15, "{text:?}");
         assert!(!text.contains('\x1b') && text.contains("is UNCERTAIN\n"), "{text:?}");
     }
 }

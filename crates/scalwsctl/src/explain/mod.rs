@@ -14,7 +14,7 @@ mod stream;
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use config::{Action, ListenerBody, ListenerName, ObjectRef, RouteAction, Transport};
+use config::{ACME_CHALLENGE_PATH, Action, ListenerBody, ListenerName, ObjectRef, RouteAction, Transport};
 use http::HeaderMap;
 use router::{Hop, RequestInfo, TrustedProxies, redirect};
 
@@ -81,6 +81,9 @@ impl Explainer<'_> {
         }
         let (listener, body) = self.listener(port)?;
         let client = self.client(listener, body);
+        if !self.request.tls && target.strip_prefix(ACME_CHALLENGE_PATH).is_some_and(|rest| rest.starts_with('/')) {
+            self.record(Stage::Listener, "ACME", &[], "the token of an open order gets 200 here; others continue");
+        }
         let router = self.resources.router(&host);
         let table = router.find_host(listener, &host);
         let is_stream = self.connect(body, table.as_ref().map(|table| table.name()))?;

@@ -17,6 +17,7 @@ use super::nginx::{Ingresses, Nginx};
 use super::placeholders::{Need, placeholder, references};
 use super::report::{Compatibility, IngressReport, Remark, Report};
 use super::{backend_tls, settings};
+use crate::cli::ACME_NAMESPACE;
 
 /// The fleet of [`Settings::local`].
 const FLEET: (&str, &str) = ("scalws", "default");
@@ -34,12 +35,12 @@ const NOT_SERVED: &[&str] = &[
 /// Warnings for problems that also exist under ingress-nginx.
 const BROKEN_BEFORE: &[&str] = &[reasons::SERVICE_NOT_FOUND, reasons::PORT_NOT_FOUND, reasons::SECRET_MISSING];
 
-/// Builds the report. `overrides` replaces the settings converted from the ConfigMap.
-pub(super) fn run(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>) -> Result<Report> {
+/// Builds the report. `overrides` replaces the settings converted from the ConfigMap, and `acme` switches ACME on.
+pub(super) fn run(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>, acme: bool) -> Result<Report> {
     let (raw, mut setting_remarks) = fleet_settings(inventory, nginx, overrides);
     let settings: IngressSettings = serde_json::from_value(raw.clone())?;
     let Ingresses { selected, invalid, left_out } = nginx.ingresses(inventory);
-    let (mut cluster_state, assumed) = cluster_state(inventory, &selected, &settings)?;
+    let (mut cluster_state, assumed) = cluster_state(inventory, &selected, &settings, acme)?;
     let fleet = Object::from_value(json!({
         "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": { "namespace": FLEET.0, "name": FLEET.1 },
         "spec": { "workload": { "kind": "Deployment", "name": "proxies" }, "ingress": raw },
@@ -65,6 +66,13 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>
                     .map(|finding| remark(finding, index.shares_a_host(ingress), &settings.annotations_prefix)),
             );
             remarks.extend(backend_tls::remarks(ingress, index.inherits_tls(ingress), draft, &translation));
+            remarks.extend(draft.certificate_requests.iter().map(|request| {
+                let text = format!(
+                    "no Secret covers {}, so a certificate is ordered if acme.domains allows it",
+                    request.host.host
+                );
+                Remark::new(Compatibility::Differs, "acme", text)
+            }));
         }
         remarks
             .extend(references(ingress).iter().filter(|(id, _)| assumed.contains(id)).map(|(id, _)| not_checked(id)));
@@ -119,9 +127,14 @@ fn cluster_state(
     inventory: &Inventory,
     ingresses: &[NginxIngress],
     settings: &IngressSettings,
+    acme: bool,
 ) -> Result<(ClusterState, BTreeSet<ObjectId>)> {
     // Loopback endpoints occur only in directories for `up --echo`; an API server rejects them.
-    let mut cluster_state = ClusterState::new(Settings { allow_loopback_endpoints: true, ..Settings::local(80, 443) });
+    let mut cluster_state = ClusterState::new(Settings {
+        allow_loopback_endpoints: true,
+        acme_namespace: acme.then(|| ACME_NAMESPACE.to_owned()),
+        ..Settings::local(80, 443)
+    });
     let mut put = |object: Object| cluster_state.apply(&Change::Put(object.into()));
     let mut needs: BTreeMap<ObjectId, BTreeSet<Need>> = BTreeMap::new();
     for ingress in ingresses {

@@ -38,12 +38,12 @@ pub(crate) fn run(arguments: &MigrateArguments) -> u8 {
 }
 
 fn examine(arguments: &MigrateArguments) -> Result<u8> {
-    let overrides = arguments.values.as_deref().map(read_values_file).transpose()?;
+    let (overrides, acme) = arguments.values.as_deref().map(read_values_file).transpose()?.unzip();
     let inventory = match &arguments.manifests {
         Some(directory) => Inventory::from_directory(directory)?,
         None => fetch::inventory(arguments)?,
     };
-    let mut report = dry_run::run(&inventory, &Nginx::find(&inventory, arguments)?, overrides)?;
+    let mut report = dry_run::run(&inventory, &Nginx::find(&inventory, arguments)?, overrides, acme == Some(true))?;
     if let Some(namespace) = &arguments.namespace {
         report.keep_namespace(namespace);
     }
@@ -56,11 +56,13 @@ fn examine(arguments: &MigrateArguments) -> Result<u8> {
     Ok(report.exit_code(arguments.strict))
 }
 
-/// Reads `fleet.ingress` from a Helm values file.
-fn read_values_file(file: &Path) -> Result<Value> {
-    let read = || -> Result<Value> {
+/// Reads `fleet.ingress` from a Helm values file, and whether the file switches ACME on.
+fn read_values_file(file: &Path) -> Result<(Value, bool)> {
+    let read = || -> Result<(Value, bool)> {
         let values = manifests::values(&std::fs::read(file)?).into_iter().next().context("the file is empty")??;
-        values.pointer("/fleet/ingress").cloned().context("fleet.ingress is missing; see --print-values for the format")
+        let ingress =
+            values.pointer("/fleet/ingress").context("fleet.ingress is missing; see --print-values for the format")?;
+        Ok((ingress.clone(), values["acme"]["directory"].as_str().is_some_and(|url| !url.is_empty())))
     };
     read().with_context(|| format!("failed to load --values {}", file.display()))
 }

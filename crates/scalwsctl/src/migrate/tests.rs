@@ -55,7 +55,7 @@ fn inventory(objects: &[Value]) -> Inventory {
 }
 
 fn assess(inventory: &Inventory, overrides: Option<Value>) -> Report {
-    dry_run::run(inventory, &Nginx::find(inventory, &MigrateArguments::default()).unwrap(), overrides).unwrap()
+    dry_run::run(inventory, &Nginx::find(inventory, &MigrateArguments::default()).unwrap(), overrides, false).unwrap()
 }
 
 fn report(objects: &[Value]) -> Report {
@@ -74,6 +74,18 @@ fn text(report: &Report, wide: bool) -> String {
 fn reported(report: &Report, about: &str) -> Option<Compatibility> {
     let remarks = report.objects[0].remarks.iter().chain(&report.settings);
     remarks.filter(|remark| remark.about == about).map(|remark| remark.result).min()
+}
+
+#[test]
+fn with_acme_a_host_without_a_secret_differs_unless_cert_manager_has_it() {
+    let plain = with(one(&[]), "tls", json!([{"hosts": ["h.test"]}]));
+    let mut managed = plain.clone();
+    managed["metadata"]["annotations"]["cert-manager.io/issuer"] = json!("ca");
+    for (ingress, acme, wanted) in [(&plain, true, Some(Differs)), (&plain, false, None), (&managed, true, None)] {
+        let inventory = inventory(std::slice::from_ref(ingress));
+        let nginx = Nginx::find(&inventory, &MigrateArguments::default()).unwrap();
+        assert_eq!(reported(&dry_run::run(&inventory, &nginx, None, acme).unwrap(), "acme"), wanted, "{ingress}");
+    }
 }
 
 #[test]

@@ -105,6 +105,15 @@ fn banner(plan: &Plan, rows: Option<&[Row]>, warnings: &[String]) -> String {
     if let Some(port) = plan.status_page {
         out.push_str(&format!("Status page: http://127.0.0.1:{port}/\n"));
     }
+    if let Some(acme) = &plan.acme {
+        out.push_str(&format!("ACME keys and certificates: {}\n", acme.store.display()));
+        if plan.http != 80 {
+            out.push_str(&format!(
+                "The CA connects to port 80: forward it to port {}, or pass --http 80.\n",
+                plan.http
+            ));
+        }
+    }
     if !warnings.is_empty() {
         out.push('\n');
         out.extend(warnings.iter().map(|warning| format!("Warning: {}\n", sanitize(warning))));
@@ -234,6 +243,7 @@ mod tests {
             allow_empty: false,
             cross_namespace_paths: false,
             status_page: None,
+            acme: None,
             verbose: false,
             log: Log::new(LogFormat::Text),
         }
@@ -299,6 +309,14 @@ mod tests {
   http://b.test:9000/          ->  default/web:80  (HTTPRoute default/x)
 ";
         assert_eq!(table(&plan(), &rows_of_route(&route, &[&gateway])), wanted);
+    }
+
+    #[test]
+    fn with_acme_the_store_and_the_need_for_port_80_are_named() {
+        let acme = Some(crate::up::acme::Acme { store: "/keys".into(), flags: Vec::new() });
+        let [direct, other] = [80, 8080].map(|http| banner(&Plan { http, acme: acme.clone(), ..plan() }, None, &[]));
+        assert!(direct.contains("certificates: /keys\n") && !direct.contains("forward"), "{direct}");
+        assert!(other.contains("port 80: forward it to port 8080"), "{other}");
     }
 
     #[test]

@@ -26,6 +26,8 @@ pub struct Exited {
     pub role: Role,
     /// The exit code or signal, as text.
     pub cause: String,
+    /// Whether it reported an error (code 1) or invalid arguments (code 2), as opposed to a crash or a clean exit.
+    pub failed: bool,
 }
 
 /// A running child process.
@@ -62,15 +64,15 @@ impl Child {
         tokio::spawn(async move {
             let pid = child.id().unwrap_or_default();
             let exit = tokio::select! {
-                status = child.wait() => status.map(describe_exit),
+                status = child.wait() => status.map(|status| (describe_exit(status), matches!(status.code(), Some(1 | 2)))),
                 // The controller sends no heartbeats.
                 () = monitor.hung(pid, drop), if role != Role::Controller => {
-                    child.kill().await.map(|()| "not responding".to_owned())
+                    child.kill().await.map(|()| ("not responding".to_owned(), false))
                 }
             };
-            let cause = exit.unwrap_or_else(|error| format!("wait failed: {error}"));
+            let (cause, failed) = exit.unwrap_or_else(|error| (format!("wait failed: {error}"), false));
             let _ = tokio::time::timeout(LOG_DRAIN_TIMEOUT, errors).await;
-            let _ = events.send(Exited { role, cause }).await;
+            let _ = events.send(Exited { role, cause, failed }).await;
         });
         Ok(Child { pid: pid.as_raw_nonzero().get(), since: Instant::now(), process })
     }

@@ -1,5 +1,6 @@
 //! `scalwsctl up` supervises a controller, agents and proxies on one machine.
 
+pub mod acme;
 pub mod backoff;
 pub mod banner;
 pub mod children;
@@ -25,6 +26,7 @@ use crate::cli::UpArguments;
 use crate::exit_code::{FAILED, SUCCESS};
 use crate::state::UpFile;
 
+use acme::Acme;
 use lock::StateLock;
 use log::Log;
 use plan::Plan;
@@ -56,6 +58,7 @@ fn serve(arguments: &UpArguments, log: Log) -> Result<()> {
     let state = std::fs::canonicalize(&arguments.state)
         .with_context(|| format!("failed to open the state directory {}", arguments.state.display()))?;
     check_not_nested(&manifests, &state)?;
+    let acme = Acme::prepare(&arguments.acme, &manifests, &state)?;
 
     let keeper = Keeper::new();
     let http = pin(&keeper, arguments.http)?;
@@ -82,6 +85,7 @@ fn serve(arguments: &UpArguments, log: Log) -> Result<()> {
         allow_empty: arguments.allow_empty,
         cross_namespace_paths: arguments.cross_namespace_paths,
         status_page: arguments.status_page,
+        acme,
         verbose: arguments.verbose,
         log,
     };
@@ -112,9 +116,7 @@ fn manifest_dir(path: &std::path::Path) -> Result<PathBuf> {
 
 /// The controller writes JSON files into the state directory; they must not be read as manifests.
 fn check_not_nested(manifests: &std::path::Path, state: &std::path::Path) -> Result<()> {
-    let Ok(inside) = state.strip_prefix(manifests) else { return Ok(()) };
-    let hidden = inside.components().any(|part| part.as_os_str().as_encoded_bytes().starts_with(b"."));
-    if !hidden {
+    if manifests::is_scanned(manifests, state) {
         anyhow::bail!(
             "the state directory {} is inside the manifest directory {}; pass a different --state",
             state.display(),

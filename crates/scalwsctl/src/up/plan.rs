@@ -8,6 +8,7 @@ use tokio::process::Command;
 use crate::cli::LogFormat;
 use crate::state::UpFile;
 
+use super::acme::Acme;
 use super::enrollment::Enrollment;
 use super::log::Log;
 use super::role::Role;
@@ -42,6 +43,8 @@ pub struct Plan {
     pub cross_namespace_paths: bool,
     /// The port of the status page, if there is one.
     pub status_page: Option<u16>,
+    /// The ACME settings, if ACME is on.
+    pub acme: Option<Acme>,
     /// Whether children log at their default level instead of `warn`.
     pub verbose: bool,
     /// Where log lines go.
@@ -104,7 +107,7 @@ impl Plan {
         // The child's stderr is a pipe (<https://no-color.org>).
         command.env("NO_COLOR", "1");
         if !self.verbose && std::env::var_os("SCALWS_LOG").is_none() {
-            command.env("SCALWS_LOG", "warn");
+            command.env("SCALWS_LOG", "warn,controller::acme=info");
         }
         match role {
             Role::Controller => {
@@ -124,6 +127,7 @@ impl Plan {
                 if self.cross_namespace_paths {
                     command.arg("--cross-namespace-paths");
                 }
+                command.args(self.acme.iter().flat_map(|acme| &acme.flags));
                 if self.allow_empty {
                     command.arg("--allow-empty");
                 }

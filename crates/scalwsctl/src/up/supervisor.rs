@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, anyhow};
 use process::sockets::Keeper;
 use rustix::process::Signal;
 use tokio::net::UnixListener;
@@ -76,8 +76,8 @@ impl<'a> Supervisor<'a> {
         let serving = tokio::spawn(async move { keeper.serve(listener).await });
         let _echo = if self.plan.echo { Some(Echo::start(self.plan.manifests.clone(), self.plan.log)?) } else { None };
 
-        let started = self.start_all().await;
-        if started.is_ok() {
+        let mut result = self.start_all().await;
+        if result.is_ok() {
             self.plan.up_file().write(&self.plan.state).context("failed to write up.json")?;
             let announcing = tokio::spawn(readiness::announce(self.plan.clone()));
             loop {
@@ -86,7 +86,15 @@ impl<'a> Supervisor<'a> {
                     _ = interrupt.recv() => break,
                     _ = terminate.recv() => break,
                     () = received(&mut hangup) => break,
-                    Some(Exited { role, cause }) = self.events.recv() => self.on_exit(role, cause),
+                    Some(Exited { role, cause, failed }) = self.events.recv() => {
+                        // A restart cannot fix the controller's flags.
+                        if failed && role == Role::Controller && !self.exits.contains_key(&role) && !announcing.is_finished() {
+                            self.children.remove(&role);
+                            result = Err(anyhow!("the controller failed to start ({cause}); see its error above"));
+                            break;
+                        }
+                        self.on_exit(role, cause);
+                    }
                     () = sleep_until(next) => self.restart_due(),
                 }
             }
@@ -94,7 +102,7 @@ impl<'a> Supervisor<'a> {
         }
         self.stop(&mut interrupt, &mut terminate).await;
         serving.abort();
-        started
+        result
     }
 
     async fn start_all(&mut self) -> Result<()> {

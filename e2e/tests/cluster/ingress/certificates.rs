@@ -42,12 +42,8 @@ fn each_host_gets_the_most_specific_certificate() -> Result<()> {
         reversed["stringData"]["tls.crt"].as_str().context("no chain")?.split_inclusive("END CERTIFICATE-----\n");
     reversed["stringData"]["tls.crt"] = blocks.fold(String::new(), |rest, block| block.to_owned() + &rest).into();
     objects.extend([reversed, secured("reversed", 0, "r.test")]);
-    // None of these has a Secret. The second is a non-owner Ingress, and the third's host already has a certificate.
-    objects.extend([
-        secured("new", 0, "new.test"),
-        secured("blog/late", 1, "new.test"),
-        secured("spare", 1, "a.w.test"),
-    ]);
+    // Neither has a Secret, but the second's host already has a certificate.
+    objects.extend([secured("new", 0, "new.test"), secured("spare", 1, "a.w.test")]);
     fixture.serve(&objects)?;
 
     for (host, wanted) in [
@@ -75,10 +71,7 @@ fn each_host_gets_the_most_specific_certificate() -> Result<()> {
         words.contains("EXPIRES STATE shop/expired 2020-01-01T00:00:00Z expired"),
         "what expired is not first:\n{status}"
     );
-    ensure!(
-        words.ends_with("ISSUANCE MISSING SECRET new.test shop/new"),
-        "new.test is not the one candidate:\n{status}"
-    );
+    ensure!(!words.contains("ACME"), "ACME is off, but the status mentions it:\n{status}");
     let metrics = fixture.runtime.block_on(Controller::at(Target::Up(fixture.path("state"))).get("/metrics"))?;
     for line in ["tls_certificates{state=\"expired\"} 1\n", "secret=\"shop/expired\"} 1577836800\n"] {
         ensure!(metrics.text().contains(line), "the metrics lack {line}");

@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 use e2e::http_client::get;
 use e2e::process::{Options, send};
-use e2e::shop::{Shop, ingress};
+use e2e::shop::{Shop, ingress, ingress_tls};
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -54,7 +54,15 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
     }
     let shop = Shop::copy()?;
     let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
-    let more = vec!["--echo".to_owned(), format!("--status-page={port}")];
+    let mut more = vec![
+        format!("--status-page={port}"),
+        format!("--acme-store={}", shop.state().with_file_name("acme").display()),
+    ];
+    // The malformed domain policy stops every order, and puts markup into the ACME state of each host.
+    more.extend(
+        ["--echo", "--acme-directory=https://127.0.0.1:1", "--acme-accept-terms", "--acme-domains=<img>=a.test"]
+            .map(str::to_owned),
+    );
     let up = shop.up(&Options { replicas: 20, more, ..Options::default() }.without_hang_restarts())?;
     let mut browser = Browser::open(&format!("http://127.0.0.1:{port}/"))?;
     browser.shows("#banner", "Every proxy is current")?;
@@ -71,7 +79,7 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
     browser.tab_to(link)?;
     let agent = up.find("scalws-agent", "proxy-4")?;
     send(agent.pid, Signal::STOP)?;
-    shop.write("shop/news.yaml", &ingress("shop", "news", "news.example.com", "web", 80))?;
+    shop.write("shop/news.yaml", &ingress_tls("shop", "news", "news.example.com", "web", 80, "absent"))?;
     let named = browser.shows("#banner", "proxy-4").and_then(|took| {
         eprintln!("the page names a stopped proxy after {took:.1?}");
         while_one_is_stopped(&mut browser, &shop, link)
@@ -120,6 +128,8 @@ fn while_one_is_stopped(browser: &mut Browser, shop: &Shop, link: &str) -> Resul
         browser.press("Enter")?;
         browser.shows("#banner", expected)?;
     }
+    browser.shows("[aria-label='Automatic certificates']", "<img>")?;
+    ensure!(browser.value("document.querySelectorAll('main img').length")? == 0, "an ACME message made an element");
     browser.shows("tbody tr", "proxy-4").map(drop)
 }
 

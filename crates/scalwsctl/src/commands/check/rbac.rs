@@ -10,6 +10,8 @@ use crate::client::cluster::{Cluster, Installation, list, text};
 const NEEDED: &str = include_str!("../../../../../docs/reference/controller-rights.yaml");
 /// What `--provision-gateways` needs in addition. Only the first role is bound cluster-wide.
 const PROVISIONING: &str = include_str!("../../../../../docs/reference/provisioning-rights.yaml");
+/// What `--acme-namespace` needs in that namespace.
+const ACME: &str = include_str!("../../../../../docs/reference/acme-rights.yaml");
 
 /// Returns the missing permissions, such as `list, watch secrets`.
 pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Result<Vec<String>, ClientError> {
@@ -20,8 +22,13 @@ pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Re
     if containers.iter().flat_map(|container| list(&container["args"])).any(|flag| flag == "--provision-gateways") {
         roles.extend(parse(PROVISIONING)?.into_iter().take(1));
     }
+    let scope = |role: &Value| (role["kind"] == "Role").then_some(installation.namespace.as_str());
+    let mut roles: Vec<_> = roles.into_iter().map(|role| (scope(&role), role)).collect();
+    if let Some(namespace) = installation.flag("--acme-namespace") {
+        roles.extend(parse(ACME)?.into_iter().map(|role| (Some(namespace), role)));
+    }
     let mut denied = Vec::new();
-    for (role, rule) in roles.iter().flat_map(|role| list(&role["rules"]).iter().map(move |rule| (role, rule))) {
+    for (scope, rule) in roles.iter().flat_map(|(scope, role)| list(&role["rules"]).iter().map(|rule| (*scope, rule))) {
         let is_off = |group: &str, flag| rule["apiGroups"][0] == group && installation.flag(flag) == Some("false");
         if is_off("gateway.networking.k8s.io", "--gateway-api")
             || is_off("scalws.io", "--gateway-api") && rule["resources"][0] == "proxyfleettemplates"
@@ -31,19 +38,21 @@ pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Re
         }
         for resource in list(&rule["resources"]).iter().map(text) {
             let verbs = list(&rule["verbs"]).iter().map(text);
-            let reviews = verbs.clone().map(|verb| cluster.allows(review(installation, role, rule, resource, verb)));
+            let reviews = verbs.clone().map(|verb| cluster.allows(review(installation, scope, rule, resource, verb)));
             let results = verbs.zip(try_join_all(reviews).await?);
             let refused: Vec<&str> = results.filter(|(_, is_allowed)| !is_allowed).map(|(verb, _)| verb).collect();
             if !refused.is_empty() {
-                denied.push(format!("{} {resource}", refused.join(", ")));
+                let elsewhere = scope.filter(|namespace| *namespace != installation.namespace);
+                let place = elsewhere.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
+                denied.push(format!("{} {resource}{place}", refused.join(", ")));
             }
         }
     }
     Ok(denied)
 }
 
-/// Builds a SubjectAccessReview `spec` with this installation's resource names.
-fn review(installation: &Installation, role: &Value, rule: &Value, resource: &str, verb: &str) -> Value {
+/// Builds a SubjectAccessReview `spec` with this installation's resource names. `scope` is a namespace, or `None` for all.
+fn review(installation: &Installation, scope: Option<&str>, rule: &Value, resource: &str, verb: &str) -> Value {
     let namespace = &installation.namespace;
     let account = installation.deployment["spec"]["template"]["spec"]["serviceAccountName"].as_str();
     let name = match resource {
@@ -57,7 +66,7 @@ fn review(installation: &Installation, role: &Value, rule: &Value, resource: &st
         "user": format!("system:serviceaccount:{namespace}:{}", account.unwrap_or("default")),
         "groups": ["system:authenticated", "system:serviceaccounts", format!("system:serviceaccounts:{namespace}")],
         "resourceAttributes": {
-            "namespace": (role["kind"] == "Role").then_some(namespace),
+            "namespace": scope,
             "group": rule["apiGroups"][0], "resource": resource, "subresource": subresource, "name": name, "verb": verb,
         },
     })

@@ -4,6 +4,8 @@ use serde_json::Value;
 
 /// The chart's containers. The settings and logs of other containers may contain secrets.
 pub(super) const CONTAINERS: [&str; 3] = ["controller", "agent", "scalwsd"];
+/// Flags that identify an account at an ACME CA.
+const ACCOUNT_FLAGS: [&str; 2] = ["--acme-contact=", "--acme-eab-key-id="];
 const REDACTED: &str = "(redacted)";
 
 /// Redacts an object, or a list of them.
@@ -21,9 +23,8 @@ pub(super) fn redact(value: &mut Value) {
                 match key.as_str() {
                     // `value` covers environment variables and probe headers; the last two are volume settings.
                     "annotations" | "value" | "exec" | "volumeAttributes" | "options" => *field = REDACTED.into(),
-                    // No ScalWS flag takes a secret, but a URL may contain one.
                     "args" | "command" => (field.as_array_mut().into_iter().flatten())
-                        .filter(|argument| argument.as_str().is_some_and(|text| text.contains("://")))
+                        .filter(|argument| argument.as_str().is_some_and(is_private))
                         .for_each(|argument| *argument = REDACTED.into()),
                     _ => redact(field),
                 }
@@ -31,6 +32,11 @@ pub(super) fn redact(value: &mut Value) {
         }
         _ => {}
     }
+}
+
+/// No ScalWS flag takes a secret, but a URL may contain one.
+fn is_private(argument: &str) -> bool {
+    argument.contains("://") || ACCOUNT_FLAGS.iter().any(|flag| argument.starts_with(flag))
 }
 
 /// Removes access log lines of either format, because query strings may contain tokens.
@@ -57,6 +63,7 @@ mod tests {
             "metadata": { "annotations": { "a": "CANARY" } },
             "spec": { "containers": [
                 { "name": "controller", "image": "ours:1", "args": ["--log=json", "--to=https://u:CANARY@host"],
+                  "command": ["--acme-contact=CANARY@example.com", "--acme-eab-key-id=CANARY"],
                   "env": [{ "name": "TOKEN", "value": "CANARY" }] },
                 { "name": "sidecar", "image": "theirs:1", "args": ["--password", "CANARY"] },
             ] },

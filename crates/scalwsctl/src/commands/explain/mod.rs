@@ -13,7 +13,7 @@ use status::{AgentLiveness, Excerpts, ObjectStatus, Why, hostnames_admit};
 use translate::{Object, Served, Settings};
 
 use super::{lint, run_with_target};
-use crate::cli::ExplainArguments;
+use crate::cli::{ACME_NAMESPACE, ExplainArguments};
 use crate::client::{Controller, Target};
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
 use crate::explain::{Explanation, Request, Resources, Stage, explain};
@@ -60,6 +60,7 @@ fn from_directory(path: &Path, arguments: &ExplainArguments) -> Result<u8> {
     let settings = Settings {
         allow_loopback_endpoints: arguments.echo,
         cross_namespace_paths: arguments.cross_namespace_paths,
+        acme_namespace: arguments.acme.then(|| ACME_NAMESPACE.to_owned()),
         ..Settings::local(80, 443)
     };
     let translation = translate::translate(&lint::cluster_state(&directory, settings));

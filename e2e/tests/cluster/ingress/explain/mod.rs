@@ -15,10 +15,11 @@ use crate::ingress::fixture::IngressFixture;
 use crate::ingress::fixture::objects::{fleet, ingress, object, rule};
 
 /// Arguments, the expected exit code and an output fragment.
-const TYPED: [(&str, i32, &str); 12] = [
+const TYPED: [(&str, i32, &str); 13] = [
     ("https://a.test/api --client-ip 192.0.2.7 -H X-Canary:always", 0, "\n  goes to shop/next:8000"),
     ("https://a.test/api", 1, "gets 403: 203.0.113.1 is not on an allow list"),
     ("a.test?to=http://b", 0, "gets 308 to https://a.test/?to=http://b"),
+    ("c.test/.well-known/acme-challenge/t", 1, "the token of an open order gets 200"),
     ("a.test/ -o json", 0, r#""location": "https://a.test/""#),
     (
         "https://a.test/ -X POST -H Content-Length:2000000",
