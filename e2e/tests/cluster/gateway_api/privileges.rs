@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use e2e::cluster::{API_SERVER, ControlPlane, Pod, Settings, gateway_api_crds};
+use e2e::operator::Operator;
 use serde_json::{Value, json};
 use testkit::until;
 
@@ -282,6 +283,15 @@ fn the_controller_writes_only_its_own_acme_secrets(plane: &ControlPlane) -> Resu
     Ok(())
 }
 
+fn check_reports_missing_permissions_in_the_acme_store(plane: &ControlPlane) -> Result<()> {
+    // No pod runs, so other checks fail.
+    let admin = Operator::new(Some(plane.kubeconfig()))?;
+    admin.run("check", 1, &["ok       rbac"])?;
+    plane.kubectl(&["delete", "rolebindings", "--all", "--namespace=certificates"])?;
+    let missing = "not allowed to get, create, update, delete secrets in namespace certificates";
+    until(TIMEOUT, missing, || Ok(admin.run("check", 1, &[])?.contains(missing)))
+}
+
 fn the_controller_deletes_only_its_own_deployments(plane: &ControlPlane, own: &str) -> Result<()> {
     let delete = |name| plane.kubectl(&["delete", "deployment", name, "-n", "shop", "--dry-run=server", AS_CONTROLLER]);
     delete(own)?;
@@ -395,5 +405,6 @@ fn neither_a_gateway_nor_the_controller_can_choose_what_runs() -> Result<()> {
     the_controller_deletes_only_its_own_deployments(&plane, name)?;
     plane.kubectl(&["delete", "secret", "scalws-ca", "--namespace=scalws-system"])?;
     the_controller_cannot_take_over(&plane, account)?;
-    the_controller_writes_only_its_own_acme_secrets(&plane)
+    the_controller_writes_only_its_own_acme_secrets(&plane)?;
+    check_reports_missing_permissions_in_the_acme_store(&plane)
 }
