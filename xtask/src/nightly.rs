@@ -58,6 +58,11 @@ fn tests(filter: &[String]) -> Result<()> {
     if tests.iter().any(|test| test.binary == "e2e/cluster") {
         cluster::build_for_tests()?;
     }
+    if tests.iter().any(|test| test.matches(&["cert_manager"]) && test.is_in_module("nightly"))
+        && let Err(why) = cluster::cert_manager::build()
+    {
+        eprintln!("cluster: the test that needs cert-manager will not run: {why:#}");
+    }
     // One at a time, because the long fault tests report latencies.
     Runner { jobs: 1, timeout: Duration::from_hours(4), env: &[("SCALWS_NIGHTLY", "1")] }.run(&tests)
 }

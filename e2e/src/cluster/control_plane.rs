@@ -218,6 +218,14 @@ impl ControlPlane {
         self.load_image(name, root.path(), true)
     }
 
+    /// Like [`ControlPlane::image_of`], for a static binary at any path.
+    pub fn image_of_file(&self, binary: &Path) -> Result<()> {
+        let name = binary.file_name().and_then(|name| name.to_str()).context("the binary has no name")?;
+        let root = tempfile::tempdir()?;
+        fs::copy(binary, root.path().join(name))?;
+        self.load_image(name, root.path(), false)
+    }
+
     /// Loads `localhost/hello:1` (`e2e/cluster/images/hello`) on every node.
     pub fn hello_image(&self) -> Result<()> {
         self.load_image("hello", &self.programs.join("images/hello"), false)

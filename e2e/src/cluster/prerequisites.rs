@@ -43,11 +43,16 @@ fn dir_with(program: &str) -> Option<PathBuf> {
     dirs.find(|dir| dir.join(program).is_file())
 }
 
+/// Returns a file or directory that `cargo xtask` has put into `target/cluster`, if it exists.
+pub fn built(name: &str) -> Option<PathBuf> {
+    let this = std::env::current_exe().unwrap_or_default();
+    this.ancestors().map(|dir| dir.join("cluster").join(name)).find(|path| path.exists())
+}
+
 /// Returns the directory of a Gateway API bundle, such as `v1.7.0/standard`. If it is missing, reports `what` as not
 /// run and returns `None`.
 pub fn gateway_api_crds(what: &str, bundle: &str) -> Option<PathBuf> {
-    let this = std::env::current_exe().unwrap_or_default();
-    let found = this.ancestors().map(|dir| dir.join("cluster/gateway-api").join(bundle)).find(|dir| dir.is_dir());
+    let found = built(&format!("gateway-api/{bundle}"));
     if found.is_none() {
         testkit::not_run(what, "missing: the Gateway API CRDs; run `cargo xtask cluster build --control-plane`");
     }

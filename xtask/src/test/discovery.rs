@@ -41,7 +41,7 @@ impl Test {
         }
     }
 
-    pub(super) fn is_in_module(&self, module: &str) -> bool {
+    pub(crate) fn is_in_module(&self, module: &str) -> bool {
         self.name.split("::").any(|segment| segment == module)
     }
 

@@ -1,5 +1,7 @@
 //! Each Gateway gets its own pods, which outlive changes to listeners and controllers and receive only its configuration.
+//! The ACME test continues on the same cluster, which saves starting another.
 
+mod acme;
 mod fixture;
 mod nightly;
 
@@ -107,7 +109,7 @@ fn pods_stop_when_their_gateway_leaves(fixture: &Fixture, secrets: &mut Secrets)
 }
 
 #[test]
-fn each_gateway_keeps_its_own_pods_which_receive_only_its_configuration() -> Result<()> {
+fn each_gateway_has_its_own_pods_and_configuration_and_acme_issues_certificates() -> Result<()> {
     let what = "a fleet per Gateway on a cluster with a node";
     let Some(fixture) = Fixture::start(what, Vec::new(), 2, &["shop", "blog"])? else { return Ok(()) };
     let mut secrets = Secrets::default();
@@ -128,5 +130,6 @@ fn each_gateway_keeps_its_own_pods_which_receive_only_its_configuration() -> Res
     fixture.until("the objects of deleted Gateways in shop are gone", || {
         let kinds = "deployments,pods,services,serviceaccounts,configmaps,poddisruptionbudgets";
         Ok(fixture.kubectl(&format!("get {kinds} -n shop -l scalws.io/gateway-fleet -o name"))?.is_empty())
-    })
+    })?;
+    acme::three_values_lead_to_certificates_that_outlive_the_release(&fixture)
 }
