@@ -70,6 +70,11 @@ impl Connection {
 
     /// Connects with TLS and verifies the server as `name` against the PEM roots in `trusted`.
     pub async fn open_tls(port: u16, name: &str, trusted: &str) -> Result<Connection> {
+        Connection::open_tls_at((Ipv4Addr::LOCALHOST, port).into(), name, trusted).await
+    }
+
+    /// Like [`Connection::open_tls`], to any address.
+    pub async fn open_tls_at(address: SocketAddr, name: &str, trusted: &str) -> Result<Connection> {
         let mut roots = RootCertStore::empty();
         for certificate in CertificateDer::pem_slice_iter(trusted.as_bytes()) {
             roots.add(certificate?)?;
@@ -79,7 +84,7 @@ impl Connection {
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_no_client_auth();
-        let stream = TcpStream::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).await?;
+        let stream = TcpStream::connect(address).await?;
         let name = ServerName::try_from(name.to_owned())?;
         let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
         Connection::over(TokioIo::new(stream)).await
@@ -106,7 +111,13 @@ impl Connection {
     }
 
     async fn send(&mut self, request: http::request::Builder, host: &str, body: String) -> Result<Reply> {
-        let request = request.header(http::header::HOST, host).body(Full::from(body))?;
+        self.request(request.header(http::header::HOST, host).body(Full::from(body))?).await
+    }
+
+    /// Sends any request and waits up to [`TIMEOUT`] for the response.
+    pub async fn request(&mut self, request: Request<Full<Bytes>>) -> Result<Reply> {
+        let host = request.headers().get(http::header::HOST).and_then(|host| host.to_str().ok());
+        let host = host.unwrap_or_default().to_owned();
         let path = request.uri().clone();
         let exchange = async {
             self.sender.ready().await?;

@@ -3,9 +3,11 @@
 //! - `tests/sim` runs in one process and uses [`sim`].
 //! - `tests/process` runs `scalwsctl up` ([`process`]) on the example ([`shop`]) under [`traffic`].
 //! - `tests/cluster` adds Kubernetes ([`cluster`]), controller [`replicas`] and host faults ([`machine`]).
+//! - [`acme`] runs a real ACME CA for the tests of automatic certificates.
 //! - [`outage`] injects faults into the installed charts, for both the tests and a benchmark.
 //! - `bin/bench` measures a controller with a [`swarm`] of in-process agents.
 
+pub mod acme;
 pub mod cluster;
 pub mod http_client;
 pub mod machine;

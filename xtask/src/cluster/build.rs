@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail};
 
 use super::key::BuildInputs;
 use super::machine::Go;
-use super::programs::{ENVIRONMENT, FOLDER, Mode};
+use super::programs::{ENVIRONMENT, FOLDER, Mode, Program};
 use crate::command;
 use crate::repository;
 
@@ -55,10 +55,23 @@ pub(super) fn run(go: &Go, mode: Mode) -> Result<PathBuf> {
             built += 1;
         }
     }
-    link_current(&repository::target().join("cluster"), &directory)?;
+    link(&repository::target().join("cluster"), CURRENT, &directory)?;
     let kept = programs.len() - built;
     eprintln!("cluster: {built} built, {kept} kept in {}, {:.1} s", bin.display(), began.elapsed().as_secs_f64());
     Ok(bin)
+}
+
+/// Builds a program under its own cache key, unless it is cached, and links it into `target/cluster`.
+pub(super) fn tool(go: &Go, program: Program) -> Result<()> {
+    let sources = repository::root().join(FOLDER);
+    let inputs = BuildInputs::of(&sources, &go.version, &[program])?;
+    let to = repository::cache().join(program.module).join(inputs.key()).join(program.path);
+    if !to.is_file() {
+        let mut command = Command::new(&go.program);
+        command.current_dir(sources.join(program.module)).envs(ENVIRONMENT).args(&inputs.arguments);
+        build(command, program.package, &to, program.path)?;
+    }
+    link(&repository::target().join("cluster"), program.path, &to)
 }
 
 /// Builds `package` with a `go` command, under a temporary name so that the cache never holds a partial file.
@@ -92,14 +105,14 @@ fn wait(mut child: Child, name: &str) -> Result<ExitStatus> {
     }
 }
 
-/// Atomically points `current` at `build`.
-fn link_current(builds: &Path, build: &Path) -> Result<()> {
+/// Atomically points the link `name` at `build`.
+pub(super) fn link(builds: &Path, name: &str, build: &Path) -> Result<()> {
     std::fs::create_dir_all(builds)?;
-    let current = builds.join(CURRENT);
+    let current = builds.join(name);
     if std::fs::read_link(&current).is_ok_and(|there| there == build) {
         return Ok(());
     }
-    let next = builds.join(format!(".{CURRENT}-{}", std::process::id()));
+    let next = builds.join(format!(".{name}-{}", std::process::id()));
     let _ = std::fs::remove_file(&next);
     symlink(build, &next)
         .and_then(|()| std::fs::rename(&next, &current))
@@ -110,14 +123,14 @@ fn link_current(builds: &Path, build: &Path) -> Result<()> {
 mod tests {
     use std::path::Path;
 
-    use super::link_current;
+    use super::link;
 
     #[test]
     fn current_names_the_last_build() {
         let builds = std::env::temp_dir().join(format!("scalws-xtask-current-{}", std::process::id()));
         std::fs::create_dir_all(&builds).unwrap();
         for key in ["one", "two", "two"] {
-            link_current(&builds, Path::new(key)).unwrap();
+            link(&builds, "current", Path::new(key)).unwrap();
             assert_eq!(std::fs::read_link(builds.join("current")).unwrap(), Path::new(key));
         }
         assert_eq!(std::fs::read_dir(&builds).unwrap().count(), 1, "nothing else is left there");

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use super::programs::{ALL, ENVIRONMENT, arguments, kubernetes};
+use super::programs::{ALL, ENVIRONMENT, FLAGS, Program, arguments, kubernetes};
 
 /// The length of the key in hexadecimal digits.
 const DIGITS: usize = 16;
@@ -16,28 +16,38 @@ pub(super) struct BuildInputs {
     go: String,
     /// The arguments of each build.
     pub(super) arguments: Vec<String>,
+    programs: Vec<Program>,
     /// Name and content of each file.
     files: Vec<(PathBuf, Vec<u8>)>,
 }
 
 impl BuildInputs {
-    /// Reads the inputs from the directory that holds go.mod.
+    /// Reads the inputs of [`ALL`] from the directory that holds go.mod.
     pub(super) fn read(folder: &Path, go: &str) -> Result<BuildInputs> {
-        let names = ["go.mod", "go.sum", "tools.go"];
+        let inputs = BuildInputs::of(folder, go, &ALL)?;
         // The cluster module has the empty name, so its go.mod comes first.
-        let modules: BTreeSet<_> = ALL.iter().map(|program| Path::new(program.module)).collect();
+        let go_mod = inputs.files.first().map(|(_, bytes)| String::from_utf8_lossy(bytes)).unwrap_or_default();
+        let version = kubernetes(&go_mod).context("go.mod does not require k8s.io/kubernetes")?;
+        Ok(BuildInputs { arguments: arguments(version), ..inputs })
+    }
+
+    /// Reads the inputs of programs that report no Kubernetes version.
+    pub(super) fn of(folder: &Path, go: &str, programs: &[Program]) -> Result<BuildInputs> {
+        let names = ["go.mod", "go.sum", "tools.go"];
+        let modules: BTreeSet<_> = programs.iter().map(|program| Path::new(program.module)).collect();
         let mut paths: Vec<PathBuf> = modules.iter().flat_map(|module| names.map(|name| module.join(name))).collect();
-        let ours = ALL.iter().filter_map(|program| program.package.strip_prefix("./"));
-        paths.extend(ours.map(|package| Path::new(package).join("main.go")));
+        // A module that has only our own programs needs no tools.go.
+        paths.retain(|path| !path.ends_with("tools.go") || folder.join(path).exists());
+        let ours = |program: &Program| Some(Path::new(program.module).join(program.package.strip_prefix("./")?));
+        paths.extend(programs.iter().filter_map(ours).map(|package| package.join("main.go")));
         let read = |path: PathBuf| {
             let whole = folder.join(&path);
             let bytes = std::fs::read(&whole).with_context(|| format!("reading {}", whole.display()))?;
             Ok((path, bytes))
         };
         let files = paths.into_iter().map(read).collect::<Result<Vec<_>>>()?;
-        let go_mod = files.first().map(|(_, bytes)| String::from_utf8_lossy(bytes)).unwrap_or_default();
-        let version = kubernetes(&go_mod).context("go.mod does not require k8s.io/kubernetes")?;
-        Ok(BuildInputs { go: go.to_owned(), arguments: arguments(version), files })
+        let arguments = FLAGS.into_iter().chain(["-s -w"]).map(str::to_owned).collect();
+        Ok(BuildInputs { go: go.to_owned(), arguments, programs: programs.to_vec(), files })
     }
 
     /// Returns the cache key.
@@ -50,7 +60,7 @@ impl BuildInputs {
         part(self.go.as_bytes());
         self.arguments.iter().for_each(|argument| part(argument.as_bytes()));
         ENVIRONMENT.iter().for_each(|(name, value)| part(format!("{name}={value}").as_bytes()));
-        ALL.iter().for_each(|program| part(format!("{} {}", program.path, program.package).as_bytes()));
+        self.programs.iter().for_each(|program| part(format!("{} {}", program.path, program.package).as_bytes()));
         for (path, bytes) in &self.files {
             part(path.to_string_lossy().as_bytes());
             part(bytes);

@@ -1,6 +1,7 @@
 //! `cargo xtask cluster`: runs a real Kubernetes cluster on this machine, built from pinned Go modules.
 
 pub(crate) mod build;
+pub(crate) mod cert_manager;
 pub(crate) mod gateway_api;
 mod key;
 mod machine;
@@ -12,7 +13,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 
-use self::programs::Mode;
+use self::programs::{Mode, PEBBLE};
 use crate::{binaries, python, repository};
 
 /// The end of every subcommand's help.
@@ -78,7 +79,7 @@ Exit codes: that of the command; 1 if it cannot be started, 2 wrong arguments.")
 
 #[derive(Args, Default)]
 struct BuildOptions {
-    /// Only etcd, kube-apiserver and kubectl
+    /// Only etcd, kube-apiserver, kubectl and Pebble
     #[arg(long)]
     control_plane: bool,
 }
@@ -160,6 +161,7 @@ fn build_for(mode: Mode) -> Result<()> {
     let go = machine::go()?;
     machine::require_packages(mode, machine::is_root())?;
     build::run(&go, mode)?;
+    build::tool(&go, PEBBLE)?;
     gateway_api::fetch_crds()
 }
 
@@ -171,6 +173,9 @@ pub(crate) fn build_for_tests() -> Result<()> {
     }
     if let Err(why) = gateway_api::fetch_crds() {
         eprintln!("cluster: tests that need the Gateway API CRDs will not run: {why:#}");
+    }
+    if let Err(why) = machine::go().and_then(|go| build::tool(&go, PEBBLE)) {
+        eprintln!("cluster: tests that need Pebble will not run: {why:#}");
     }
     let ready = |mode| -> Result<_> {
         machine::require_root()?;

@@ -44,7 +44,17 @@ pub(super) const ALL: [Program; 12] = [
     Program { module: "helm", ..program("helm", "helm.sh/helm/v3/cmd/helm") },
 ];
 
-/// How many of them are the control plane.
+/// The ACME test CA. It is not in [`ALL`], so that a new version does not rebuild Kubernetes.
+pub(super) const PEBBLE: Program =
+    Program { module: "pebble", ..program("pebble", "github.com/letsencrypt/pebble/v2/cmd/pebble") };
+
+/// The controllers and the HTTP-01 solver of cert-manager.
+pub(super) const CERT_MANAGER: [Program; 2] = [
+    Program { module: "cert-manager", ..program("cert-manager", "./controller") },
+    Program { module: "cert-manager", ..program("acmesolver", "./acmesolver") },
+];
+
+/// How many of [`ALL`] are the control plane.
 const CONTROL_PLANE: usize = 3;
 
 impl Mode {
@@ -60,10 +70,12 @@ impl Mode {
 /// The build environment. Static binaries run in empty images, and a high `GOGC` speeds up the compiler.
 pub(super) const ENVIRONMENT: [(&str, &str); 3] = [("CGO_ENABLED", "0"), ("GOGC", "400"), ("GOWORK", "off")];
 
+/// The arguments of `go` up to the linker flags. Debug information and inlining are disabled to shorten the build.
+pub(super) const FLAGS: [&str; 5] =
+    ["build", "-trimpath", "-buildvcs=false", "-gcflags=all=-dwarf=false -l", "-ldflags"];
+
 /// Returns the arguments of `go`, except output and package. `kubernetes` is the version that the servers report, such
 /// as v1.37.2.
-///
-/// Debug information and inlining are disabled to shorten the build.
 pub(super) fn arguments(kubernetes: &str) -> Vec<String> {
     let mut numbers = kubernetes.trim_start_matches('v').split('.');
     let (major, minor) = (numbers.next().unwrap_or_default(), numbers.next().unwrap_or_default());
@@ -79,8 +91,7 @@ pub(super) fn arguments(kubernetes: &str) -> Vec<String> {
     for package in ["k8s.io/component-base/version", "k8s.io/client-go/pkg/version"] {
         values.iter().for_each(|(name, value)| linker += &format!(" -X {package}.{name}={value}"));
     }
-    let fixed = ["build", "-trimpath", "-buildvcs=false", "-gcflags=all=-dwarf=false -l", "-ldflags"];
-    fixed.into_iter().map(str::to_owned).chain([linker]).collect()
+    FLAGS.into_iter().map(str::to_owned).chain([linker]).collect()
 }
 
 /// The version of Kubernetes that a go.mod requires.
@@ -94,7 +105,7 @@ pub(super) fn kubernetes(go_mod: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use super::{ALL, Mode, arguments, kubernetes};
+    use super::{ALL, Mode, PEBBLE, arguments, kubernetes};
 
     #[test]
     fn servers_report_the_version_in_go_mod() {
@@ -115,7 +126,7 @@ mod tests {
     #[test]
     fn every_program_is_named_in_tools_go_or_is_ours() {
         let folder = crate::repository::root().join(super::FOLDER);
-        for program in ALL {
+        for program in ALL.into_iter().chain([PEBBLE]) {
             let tools = std::fs::read_to_string(folder.join(program.module).join("tools.go")).unwrap();
             let ours = program.package.strip_prefix("./").is_some_and(|path| folder.join(path).is_dir());
             assert!(ours || tools.contains(&format!("\"{}\"", program.package)), "{program:?}");
