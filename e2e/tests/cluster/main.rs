@@ -1,5 +1,6 @@
 //! These tests need root, a real API server or external tools, or wait for long timeouts.
 
+mod acme;
 mod api_script;
 mod charts;
 mod clients;
