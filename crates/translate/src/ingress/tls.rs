@@ -62,6 +62,11 @@ pub(crate) fn choose(view: &dyn FleetView, parsed: &Parsed) -> TlsChoices {
         if let Some(secret) = acme_secret(view, parsed, host) {
             found.extend(acme::covering(view, secret, host));
             uncovered.insert(host.clone(), search.names_missing_secret(host));
+        } else if let Some(acme) = parsed.acme.as_ref().filter(|acme| acme.may_order && host.is_wildcard())
+            && acme.default_certificate.iter().all(|secret| acme::covering(view, secret, host).is_none())
+        {
+            let message = format!("ACME cannot validate the wildcard {host}; name a Secret that covers it");
+            search.report(Finding::warning(reasons::CERTIFICATE_DEFAULT, "spec.tls", message));
         }
     }
     TlsChoices { uncovered, certificates, findings: search.findings, resolved: resolve::resolve(view, parsed) }

@@ -131,17 +131,33 @@ impl View<'_> {
             }
             owners.insert(port, owner);
         }
-        for (port, of_port) in claims.into_iter().flat_map(SmallMap::iter) {
-            let Some(owner) = owners.get(port).filter(|_| of_port.listeners.values().any(|one| one.uses_acme)) else {
-                continue;
+        if self.cluster.settings().acme_namespace.is_some() {
+            let of_wildcards = wildcards.iter().filter_map(|wildcard| self.port_owners(wildcard));
+            let claimed = of_wildcards.chain([&owners]).flat_map(SmallMap::keys).copied();
+            let ports: BTreeSet<_> = claimed.chain(ingress_ports).collect();
+            let older_claim = |owners: &SmallMap<_, _>, claim: &Claim, listener| {
+                let older_on =
+                    |port: &ListenerName| contest(*port, None).older_claim(owners.get(port), claim, listener);
+                ports.iter().find_map(older_on).map(Box::new)
             };
-            let Some((claim, id)) = of_port.listeners.keys().find(|(claim, _)| *claim == owner.claim) else { continue };
-            let older_on = |other| contest(other, None).older_claim(owners.get(&other), claim, id);
-            let older_claim = ingress_ports.into_iter().chain(owners.keys().copied()).find_map(older_on).map(Box::new);
-            owners.insert(*port, PortOwner { older_claim, ..owner.clone() });
+            if let Some((state, claim)) = ingress.as_mut().zip(of_ingress.as_ref()) {
+                state.set_older_claim(older_claim(&owners, claim, None));
+            }
+            for (port, of_port) in claims.into_iter().flat_map(SmallMap::iter) {
+                let Some(owner) = owners.get(port) else { continue };
+                let Some((claim, id)) = of_port.listeners.keys().find(|(claim, _)| *claim == owner.claim) else {
+                    continue;
+                };
+                owners.insert(*port, PortOwner { older_claim: older_claim(&owners, claim, Some(id)), ..owner.clone() });
+            }
         }
         let listeners = claims.and_then(|claims| host::build(key, claims, &owners));
         DecidedHost { ingress, owners: claims.map(|_| owners), listeners }
+    }
+
+    fn port_owners(&self, host: &HostKey) -> Option<&SmallMap<ListenerName, PortOwner>> {
+        self.reads(|| Key::PortOwners(host.clone()));
+        self.stages.gateway.owners.get(host)
     }
 
     /// Returns the oldest claim for exactly this host of the namespace that won among Ingresses.

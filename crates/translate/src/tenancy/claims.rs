@@ -23,9 +23,17 @@ pub(crate) struct NamespaceClaims {
     roots: usize,
     /// The sum of [`HostClaim::size`].
     pub(crate) size: usize,
-    /// The claims with TLS. Those with a rule sort first, and among them those with a Secret, then those with an
-    /// ACME certificate.
-    tls: SmallMap<(bool, u8, Claimant), Vec<CertificateName>>,
+    /// The claims with TLS, by whether they lack a rule and then by the source of their certificates.
+    tls: SmallMap<(bool, Source, Claimant), Vec<CertificateName>>,
+}
+
+/// Where a claim gets its certificates. The best source sorts first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    Secret,
+    Acme,
+    PendingAcme,
+    None,
 }
 
 impl NamespaceClaims {
@@ -47,9 +55,13 @@ impl NamespaceClaims {
         self.rules > 0
     }
 
-    /// Returns the claim that decides TLS. A claim without a rule must not change TLS for the rules of others.
+    /// Returns the claim that decides TLS. A claim without a rule must not change TLS for the rules of others, except
+    /// that its Secret makes ACME unnecessary.
     pub(crate) fn tls(&self) -> Option<(&Claimant, &Vec<CertificateName>)> {
-        let ((without_rule, _, claimant), certificates) = self.tls.first()?;
+        let first @ ((without_rule, source, _), _) = self.tls.first()?;
+        let uses_acme = matches!(source, Source::Acme | Source::PendingAcme);
+        let with_secret = uses_acme.then(|| self.tls.iter().find(|((_, source, _), _)| *source == Source::Secret));
+        let ((.., claimant), certificates) = with_secret.flatten().unwrap_or(first);
         (!without_rule || !self.has_rule()).then_some((claimant, certificates))
     }
 
@@ -76,8 +88,13 @@ impl NamespaceClaims {
     }
 }
 
-fn tls_rank(claim: &HostClaim, certificates: &[CertificateName]) -> (bool, u8, Claimant) {
-    let source = if certificates.is_empty() { 2 } else { u8::from(claim.uses_acme) };
+fn tls_rank(claim: &HostClaim, certificates: &[CertificateName]) -> (bool, Source, Claimant) {
+    let source = match (certificates.is_empty(), claim.uses_acme) {
+        (false, false) => Source::Secret,
+        (false, true) => Source::Acme,
+        (true, true) => Source::PendingAcme,
+        (true, false) => Source::None,
+    };
     (!claim.has_rule, source, claim.claimant.clone())
 }
 

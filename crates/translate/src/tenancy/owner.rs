@@ -14,6 +14,8 @@ pub(crate) struct Ownership {
     pub(crate) ports: HostPorts,
     /// The claim of the Gateway API to which a port was lost.
     pub(crate) lost_to: Option<Box<Conflict>>,
+    /// With ACME: an older claim of another namespace for the host on any port.
+    pub(crate) older_claim: Option<Box<Conflict>>,
     /// The winning claim, whose namespace owns the host.
     pub(crate) owner: Claimant,
     /// Set if the winning claim is for a wildcard that covers this host.
@@ -80,5 +82,14 @@ pub(crate) fn decide(
             Some(HostTlsChoice { inherited: parent_key.map(|key| key.domain), ..tls })
         }),
     };
-    Some(Ownership { ports: HostPorts::of(listeners), lost_to: None, owner, covered_by, first, has_rule, tls })
+    Some(Ownership {
+        ports: HostPorts::of(listeners),
+        lost_to: None,
+        older_claim: None,
+        owner,
+        covered_by,
+        first,
+        has_rule,
+        tls,
+    })
 }

@@ -26,7 +26,7 @@ pub(crate) struct PortOwner {
     pub(crate) is_exclusive: bool,
     /// The one stream route that gets the connections: that with the most specific hostname, and then the oldest.
     pub(crate) stream_route: Option<ObjectId>,
-    /// If a listener depends on ACME: an older claim of another namespace for the host, on another port.
+    /// With ACME, if a listener owns the port: an older claim of another namespace for the host on any port.
     pub(crate) older_claim: Option<Box<Conflict>>,
 }
 
@@ -203,21 +203,23 @@ impl Contest<'_> {
         self.cover(claim, |owner| owner.has_namespace_of(claim) || admits(owner), &Domain::any())
     }
 
-    /// Returns the claim on this port that keeps a listener on another port from ordering a certificate. `owner` is
-    /// the result of this contest.
+    /// Returns the claim on this port that keeps an Ingress or a `listener` from ordering a certificate. `owner` is the
+    /// result of this contest.
     ///
-    /// Challenges are served before routing, so a port of its own would otherwise give a tenant a valid certificate for
-    /// the host of another.
-    pub(crate) fn older_claim(&self, owner: Option<&PortOwner>, claim: &Claim, id: &ListenerId) -> Option<Conflict> {
-        match owner.filter(|owner| owner.covered_by.is_none()) {
-            _ if self.has_one_gateway => None,
-            Some(owner) if owner.has_namespace_of(claim) => None,
-            Some(owner) if owner.claim < *claim => Some(owner.conflict()),
-            _ => self.listener_cover(claim, id).map(|(wildcard, owner)| Conflict {
-                winner: owner.claim.source.clone(),
-                wildcard: Some(wildcard.clone()),
-            }),
-        }
+    /// A certificate is valid on every port, so owning the host on one of them is not enough.
+    pub(crate) fn older_claim(
+        &self,
+        owner: Option<&PortOwner>,
+        claim: &Claim,
+        listener: Option<&ListenerId>,
+    ) -> Option<Conflict> {
+        let cover = match owner.filter(|owner| owner.covered_by.is_none()) {
+            _ if self.has_one_gateway => return None,
+            Some(owner) if owner.has_namespace_of(claim) => return None,
+            Some(owner) if owner.claim < *claim => return Some(owner.conflict()),
+            _ => listener.map_or_else(|| self.ingress_cover(claim), |id| self.listener_cover(claim, id)),
+        };
+        cover.map(|(wildcard, owner)| Conflict { winner: owner.claim.source.clone(), wildcard: Some(wildcard.clone()) })
     }
 
     /// Returns a listener for this hostname that replaces a winning route, because it has the same owner.

@@ -129,10 +129,13 @@ fn a_secret_that_is_unnamed_absent_invalid_or_for_another_host_is_replaced() {
 fn any_secret_that_would_be_served_for_the_host_wins() {
     let mut listener = https(443, HOST);
     listener["tls"]["certificateRefs"] = json!([{"name": "tls"}]);
+    let mut without_rule = ingress("a", 1, HOST, Some("tls"));
+    without_rule["spec"]["rules"][0]["host"] = json!("other.x.io");
     let default = fleet(&json!({"tls": {"defaultCertificate": "tls"}}));
     for (objects, namespace, wanted) in [
         (vec![ingress("a", 1, HOST, Some("tls"))], "a", &["a"][..]),
         (vec![ingress("a", 1, HOST, None), ingress("a", 2, HOST, Some("tls"))], "a", &["a"]),
+        (vec![without_rule, ingress("a", 2, HOST, None)], "a", &["a"]),
         (vec![gateway("a", 1, &listener)], "a", &["a"]),
         (vec![default, ingress("a", 1, HOST, None)], "scalws", &[]),
     ] {
@@ -159,6 +162,8 @@ fn wildcards_passthrough_refused_objects_and_plain_listeners_order_nothing() {
     ] {
         assert_eq!(requests(&[service.clone(), refused.clone()]), NONE, "{refused}");
     }
+    let findings = run(&[ingress("a", 1, "*.x.io", None)]).drafts.into_values().flat_map(|it| it.findings.clone());
+    assert_eq!(findings.filter(|it| it.message.contains("ACME cannot validate the wildcard *.x.io")).count(), 1);
 }
 
 #[test]
@@ -176,10 +181,21 @@ fn cert_manager_and_a_fleets_opt_out_stop_orders_but_not_an_issued_certificate()
 
 #[test]
 fn only_the_namespace_with_the_oldest_claim_on_any_port_orders() {
+    let with_secret = |hostname| {
+        let mut listener = https(9443, hostname);
+        listener["tls"] = json!({"certificateRefs": [{"name": "tls"}]});
+        gateway("a", 1, &listener)
+    };
     let mut without_tls = ingress("a", 1, HOST, None);
     without_tls["spec"]["tls"] = json!([]);
-    let owners =
-        [without_tls, ingress("a", 1, "*.x.io", None), gateway("a", 1, &http(HOST)), gateway("a", 1, &http("*.io"))];
+    let owners = [
+        without_tls,
+        ingress("a", 1, "*.x.io", None),
+        gateway("a", 1, &http(HOST)),
+        gateway("a", 1, &http("*.io")),
+        with_secret(HOST),
+        with_secret("*.x.io"),
+    ];
     let rivals = [ingress("b", 2, HOST, None), gateway("b", 2, &https(443, HOST)), gateway("b", 2, &https(8443, HOST))];
     for (rival, shares) in rivals.iter().flat_map(|rival| [(rival, false), (rival, true)]) {
         let fleet = fleet(&json!({"tenancy": {"crossNamespacePaths": shares}}));
@@ -188,7 +204,9 @@ fn only_the_namespace_with_the_oldest_claim_on_any_port_orders() {
             assert_eq!(requests(&[fleet.clone(), rival.clone(), owner.clone()]), NONE, "{owner}\n{rival}");
         }
     }
-    assert_eq!(requests(&[gateway("a", 1, &https(9443, HOST)), rivals[2].clone()]), ["a"]);
+    for rival in rivals {
+        assert_eq!(requests(&[gateway("a", 1, &https(9443, HOST)), rival]), ["a"]);
+    }
 }
 
 #[test]
@@ -228,7 +246,8 @@ fn acme_change(rng: &mut Rng, hosts: &[AcmeHost]) -> Change {
         let mut gateway = gateway_api::gateway(rng, namespace, "g0", created);
         for listener in gateway["spec"]["listeners"].as_array_mut().unwrap() {
             if listener["protocol"] == "HTTPS" {
-                listener["hostname"] = json!(rng.pick(&["h1.x.io", "h2.x.io"]));
+                listener["hostname"] = json!(rng.pick(&["h1.x.io", "h2.x.io", "*.x.io"]));
+                listener["port"] = json!(rng.pick(&[443, 9443]));
                 listener["tls"]["options"] = json!({"scalws.io/acme": "true"});
             }
         }

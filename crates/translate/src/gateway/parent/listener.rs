@@ -221,6 +221,9 @@ fn unsupported_setting(
             tls.options.iter().find_map(|(key, value)| match (key == ACME_OPTION && mode.terminates_tls(), &**value) {
                 (true, "true" | "false") => None,
                 (true, _) => refuse("tls.options", &format!("{key} is {value:?}; use \"true\" or \"false\"")),
+                (false, _) if mode.terminates_tls() && key.starts_with("scalws") => {
+                    refuse("tls.options", &format!("{key:?} is not supported; did you mean {ACME_OPTION}?"))
+                }
                 (false, _) => refuse("tls.options", &format!("{key:?} is not supported; remove it")),
             })
         }

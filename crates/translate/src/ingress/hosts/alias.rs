@@ -56,6 +56,7 @@ pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<AliasState> {
     let ownership = Ownership {
         ports: existing.ports,
         lost_to: existing.lost_to.clone(),
+        older_claim: existing.older_claim.clone(),
         owner: claim.claimant.clone(),
         covered_by: None,
         first: Some(claim.claimant.source.clone()),

@@ -58,6 +58,10 @@ impl HostState {
         self.ownership.lost_to.get_or_insert_with(|| Box::new(to));
     }
 
+    pub(crate) fn set_older_claim(&mut self, conflict: Option<Box<Conflict>>) {
+        self.ownership.older_claim = conflict;
+    }
+
     /// Returns the certificates to serve. With TLS passthrough there are none, so no key is sent to the proxies.
     pub(crate) fn certificates(&self) -> &[CertificateName] {
         self.tls

@@ -1,28 +1,36 @@
 //! An Ingress asks for an ACME certificate for each host that its namespace owns and that no Secret covers.
 
-use super::OutputView;
+use super::Builder;
 use crate::ingress::hosts::HostState;
-use crate::ingress::parse::Parsed;
-use crate::model::{CertificateRequest, HostKey};
+use crate::model::{CertificateRequest, Finding, HostKey, reasons};
 use crate::objects::NamespacedName;
 use crate::references::certificate;
 
-pub(super) fn requests(view: &dyn OutputView, parsed: &Parsed) -> Box<[CertificateRequest]> {
-    let acme = parsed.acme.as_ref().filter(|acme| acme.may_order);
-    let (Some(acme), Some(tls)) = (acme, view.tls(&parsed.key)) else { return Box::default() };
-    let requests = tls.uncovered.iter().filter_map(|(domain, awaits_secret)| {
-        let host = parsed.acme_host(domain)?;
-        let state = view.host(&HostKey { fleet: host.fleet.clone(), domain: domain.clone() })?;
-        needs_certificate(state, &host.namespace, acme.secrets.get(domain)?)
-            .then_some(CertificateRequest { host, awaits_secret: *awaits_secret })
-    });
-    requests.collect()
+impl Builder<'_> {
+    pub(super) fn certificate_requests(&mut self) -> Box<[CertificateRequest]> {
+        let (view, parsed, mut requests) = (self.view, self.parsed, Vec::new());
+        let acme = parsed.acme.as_ref().filter(|acme| acme.may_order);
+        let (Some(acme), Some(tls)) = (acme, view.tls(&parsed.key)) else { return Box::default() };
+        for (domain, &awaits_secret) in &tls.uncovered {
+            let (Some(host), Some(secret)) = (parsed.acme_host(domain), acme.secrets.get(domain)) else { continue };
+            let key = HostKey { fleet: host.fleet.clone(), domain: domain.clone() };
+            let is_needed = |state: &&HostState| state.namespace() == host.namespace && would_serve(state, secret);
+            match view.host(&key).filter(is_needed).map(|state| &state.older_claim) {
+                Some(None) => requests.push(CertificateRequest { host, awaits_secret }),
+                Some(Some(conflict)) => {
+                    let message =
+                        format!("no certificate is ordered for host {domain}, because {conflict}; use another host");
+                    self.report(Finding::warning(reasons::HOST_CONFLICT, "spec.tls", message));
+                }
+                None => {}
+            }
+        }
+        requests.into()
+    }
 }
 
-/// Returns whether the certificate in `secret` would be served, and `namespace` owns the host on both ports.
-fn needs_certificate(host: &HostState, namespace: &str, secret: &NamespacedName) -> bool {
-    let is_owner = host.namespace() == namespace
-        && host.lost_to.as_ref().is_none_or(|conflict| *conflict.winner.key().namespace == *namespace);
+/// Returns whether the certificate in `secret` is served, or would be if it existed.
+fn would_serve(host: &HostState, secret: &NamespacedName) -> bool {
     let terminates_tls = host.tls.is_some() && host.ports.https.is_some() && host.modes().passthrough.is_none();
-    is_owner && terminates_tls && host.certificates().iter().all(|name| certificate::secret_of(name) == *secret)
+    terminates_tls && host.certificates().iter().all(|name| certificate::secret_of(name) == *secret)
 }

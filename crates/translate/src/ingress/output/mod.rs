@@ -178,6 +178,7 @@ impl<'a> Builder<'a> {
             conflicts.for_each(|finding| finding.reason = reasons::REJECTED);
         }
         let refused = blocked || self.rejections().next().is_some() || fleet.is_none();
+        let certificate_requests = if refused { Box::default() } else { self.certificate_requests() };
         let faulty = self.parsed.findings.iter().any(|finding| finding.severity == Severity::Warning);
         let served = match (refused, self.partial || faulty) {
             (true, _) => Served::Refused,
@@ -194,7 +195,7 @@ impl<'a> Builder<'a> {
         self.resources.extend(self.shared.ids());
         let resources = fleet.iter().flat_map(|fleet| self.resources.iter().map(|id| (fleet.clone(), id.clone())));
         let draft = Draft {
-            certificate_requests: if refused { Box::default() } else { acme::requests(self.view, self.parsed) },
+            certificate_requests,
             conditions: Vec::new(),
             gateway: None,
             served,

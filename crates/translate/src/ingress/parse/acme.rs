@@ -34,7 +34,7 @@ impl Parsed {
             .filter_map(|host| Some((host.clone(), acme::secret_of(settings, &self.acme_host(host)?)?)))
             .collect();
         let tls = &rules.settings.tls;
-        (!secrets.is_empty()).then(|| AcmeHosts {
+        (!self.tls.is_empty()).then(|| AcmeHosts {
             secrets,
             default_certificate: tls
                 .default_certificate
