@@ -60,6 +60,7 @@ impl Context {
 
     pub(super) async fn save(&self, Loaded { record, entry }: &mut Loaded) -> anyhow::Result<()> {
         self.check_term()?;
+        record.state.saved_at = now();
         record.state.directory.clone_from(&self.settings.directory);
         *entry = self.store.set(&record.host.secret_name(), entry, Some(record.encode()?)).await?;
         Ok(())

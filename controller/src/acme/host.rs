@@ -50,9 +50,13 @@ impl HostTask {
     }
 
     /// `secret` is the host's Secret as translation sees it. The store is read only when a step is due.
-    pub(super) async fn run(self, mut secret: watch::Receiver<Option<Arc<Object>>>) {
+    pub(super) async fn run(mut self, mut secret: watch::Receiver<Option<Arc<Object>>>) {
         let mut failures = 0;
         loop {
+            if let Demand::Requested { not_before } = &mut self.demand {
+                // The clock may have been set back.
+                *not_before = (*not_before).min(now() + self.context.settings.secret_wait);
+            }
             let watched = secret.borrow_and_update().clone();
             let data = data_of(watched.as_deref());
             let record = Record::decode(&self.host, data.unwrap_or(&Data::new()));
@@ -172,7 +176,7 @@ impl HostTask {
             let result = match context.accounts.get(&context.store, fleet).await {
                 Ok(account) => {
                     let result = Attempt { context, account: &account, loaded }.run().await;
-                    if matches!(&result, Err(Fault::Ca(error)) if error.is("accountDoesNotExist")) {
+                    if matches!(&result, Err(Fault::Ca(error)) if error.is_account_gone) {
                         context.accounts.delete(&context.store, fleet, Some(account.id())).await?;
                     }
                     result

@@ -3,13 +3,21 @@
 use std::collections::HashMap;
 
 /// The period over which orders are counted.
-pub(super) const WINDOW: i64 = 3_600;
+const WINDOW: i64 = 3_600;
+
+/// How far the clocks of replicas may differ. A time beyond this was recorded by a wrong clock.
+pub(super) const SKEW_MAX: i64 = 300;
 
 /// The times of the recent orders of each namespace.
 #[derive(Debug)]
 pub(super) struct Quota {
     limit: usize,
     orders: HashMap<String, Vec<i64>>,
+}
+
+/// Returns whether an order still counts.
+pub(super) fn is_recent(time: i64, now: i64) -> bool {
+    time > now - WINDOW && time <= now + SKEW_MAX
 }
 
 impl Quota {
@@ -29,7 +37,7 @@ impl Quota {
     /// Counts an order, or returns when the next is allowed.
     pub(super) fn take(&mut self, namespace: &str, now: i64) -> Result<(), i64> {
         self.orders.retain(|_, times| {
-            times.retain(|time| *time > now - WINDOW);
+            times.retain(|time| is_recent(*time, now));
             !times.is_empty()
         });
         let times = self.orders.entry(namespace.to_owned()).or_default();
@@ -66,9 +74,9 @@ mod tests {
     }
 
     #[test]
-    fn a_lowered_cap_waits_until_enough_orders_have_expired() {
+    fn a_lowered_cap_waits_until_enough_orders_have_expired_but_not_for_those_of_a_wrong_clock() {
         let mut quota = Quota::new(1);
-        quota.restore("a", &[30, 10, 20]);
+        quota.restore("a", &[30, 10, 20, 1_000_000]);
         assert_eq!(quota.take("a", 40), Err(3_630));
     }
 }

@@ -36,6 +36,8 @@ pub(super) struct Certificate {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct State {
+    /// When this was written.
+    pub(super) saved_at: i64,
     /// The directory that the order and the failures belong to.
     pub(super) directory: String,
     pub(super) order: Option<OpenOrder>,

@@ -4,7 +4,7 @@ use k8s_openapi::jiff::Timestamp;
 use status::AcmeState;
 
 use super::error::{CaError, ErrorKind};
-use super::quota::WINDOW;
+use super::quota::{SKEW_MAX, is_recent};
 use super::record::{Certificate, Record, State};
 
 const HOUR: i64 = 3_600;
@@ -75,7 +75,21 @@ impl Settings {
         if new.directory != self.directory {
             new = State { directory: self.directory.clone(), ..without_attempts(new) };
         }
-        new.unused_since = (*demand == Demand::Unused).then(|| state.unused_since.unwrap_or(now));
+        // A clock that was ahead must not postpone anything until that date.
+        if new.saved_at > now + SKEW_MAX {
+            let issued_at = new.issued_at.min(now);
+            new = State {
+                saved_at: now,
+                retry_at: now,
+                check_at: now,
+                issued_at,
+                unused_since: None,
+                error: None,
+                ..new
+            };
+            new.order.iter_mut().for_each(|order| order.created_at = now);
+        }
+        new.unused_since = (*demand == Demand::Unused).then(|| new.unused_since.unwrap_or(now));
         // The order stays, so that an object that comes back does not cause another.
         if let Some(order) = new.order.as_mut().filter(|_| !matches!(demand, Demand::Requested { .. })) {
             order.challenge = None;
@@ -166,7 +180,7 @@ fn without_attempts(state: State) -> State {
 impl State {
     /// Counts an order against the namespace's cap.
     pub(super) fn count_order(&mut self, now: i64) {
-        self.ordered_at.retain(|time| *time > now - WINDOW);
+        self.ordered_at.retain(|time| is_recent(*time, now));
         self.ordered_at.push(now);
     }
 }
@@ -303,6 +317,16 @@ mod tests {
         assert_eq!(settings.next(&record, true, &Demand::Unused, 100 + 7 * DAY), Step::Delete);
         save(&settings, &mut record, &REQUESTED, 300);
         assert_eq!(record.state.unused_since, None);
+    }
+
+    #[test]
+    fn times_from_a_clock_that_was_ahead_do_not_postpone_renewal() {
+        let (settings, mut record) = (settings(), issued("h.test", 90 * DAY));
+        settings.fail(&mut record, CaError::new(ErrorKind::Rejected, "no"), 100 * DAY);
+        (record.state.saved_at, record.state.issued_at, record.state.check_at) = (100 * DAY, 100 * DAY, 101 * DAY);
+        save(&settings, &mut record, &REQUESTED, DAY);
+        assert_eq!(settings.next(&record, true, &REQUESTED, DAY), Step::CheckRenewal);
+        assert_eq!(settings.next(&record, true, &REQUESTED, 60 * DAY), Step::Order);
     }
 
     #[test]

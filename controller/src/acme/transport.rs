@@ -58,6 +58,7 @@ impl Transport {
 
     async fn send(self, request: Request<BodyWrapper<Bytes>>) -> Result<BytesResponse, Error> {
         let _permit = self.permits.acquire().await;
+        let url = request.uri().clone();
         let exchange = async {
             let (parts, body) = self.client.request(request).await?.into_parts();
             Ok((parts, Limited::new(body, BODY_BYTES_MAX).collect().await?.to_bytes()))
@@ -78,7 +79,7 @@ impl Transport {
         if status == StatusCode::BAD_REQUEST && problem.as_ref().is_some_and(is_bad_nonce) {
             return Ok(BytesResponse { parts, body: Box::new(body) });
         }
-        Err(Error::Other(Box::new(ErrorResponse { status, problem, retry_after })))
+        Err(Error::Other(Box::new(ErrorResponse { url, status, problem, retry_after })))
     }
 }
 
