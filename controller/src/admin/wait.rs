@@ -18,6 +18,8 @@ use crate::report::{Agent, MAX_LISTED, Rejection, Report, StatusView};
 const MAX_TIMEOUT_MS: u64 = 3_600_000;
 /// Checks take at most 1/N of the time, because each of thousands of ACKs triggers one.
 const IDLE_FACTOR: u32 = 20;
+/// How often to check for ACME certificates.
+const CERTIFICATE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Why this replica cannot complete a wait.
 #[derive(Clone, Debug)]
@@ -40,6 +42,12 @@ pub(super) async fn wait(
 ) -> Result<WaitResponse, WaitError> {
     let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.min(MAX_TIMEOUT_MS));
     let mut changed = status.report.subscribe();
+    if request.certificates {
+        let lagging = missing_certificates(status, worker, request, deadline).await;
+        if !lagging.is_empty() {
+            return Ok(WaitResponse { lagging, ..WaitResponse::default() });
+        }
+    }
     let scan = tokio::select! {
         biased;
         () = async { while status.report.read(Report::leads) && changed.changed().await.is_ok() {} } => return Err(WaitError::NotLeading),
@@ -83,6 +91,28 @@ pub(super) async fn wait(
             return Err(WaitError::Stopping);
         }
     }
+}
+
+/// Waits until the selected hosts that use ACME have certificates, and returns those that still lack one. The caller
+/// reports whatever else ends the wait.
+async fn missing_certificates(
+    status: &StatusView,
+    worker: &WorkerHandle,
+    request: &WaitRequest,
+    deadline: Instant,
+) -> Vec<Lagging> {
+    let mut is_current = matches!(tokio::time::timeout_at(deadline, worker.rescan()).await, Ok(Ok(Scan::Published(_))));
+    while is_current {
+        let missing: Vec<_> = status.report.read(|report| {
+            is_current = report.leads();
+            report.acme.without_certificate(|object| is_selected(request, object)).take(MAX_LISTED).collect()
+        });
+        if is_current && (missing.is_empty() || Instant::now() >= deadline) {
+            return missing;
+        }
+        tokio::time::sleep_until(deadline.min(Instant::now() + CERTIFICATE_INTERVAL)).await;
+    }
+    Vec::new()
 }
 
 /// Runs a scan of all objects on the blocking pool, so that it cannot delay sessions.

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use config::{Kind, ListenerName, ResourceId};
-use status::{AcmeState, AcmeStatus, Event, EventType};
+use status::{AcmeState, AcmeStatus, Event, EventType, Lagging};
 use translate::{CertificateRequest, Change, Draft, FleetName, Object, ObjectId};
 
 use super::Report;
-use super::liveness::NotApplied::{Lagging, NoProxy, NotLive, Rejected};
+use super::liveness::NotApplied;
 use crate::fleets::Fleets;
 
 /// The reasons of Events. Their messages differ for each attempt, and each is written.
@@ -109,6 +109,18 @@ impl AcmeHosts {
         self.hosts.values().filter(|host| host.progress.as_ref().is_some_and(&which)).count() as u64
     }
 
+    /// Returns the hosts that a selected object asks for and that have no certificate yet.
+    pub(crate) fn without_certificate(&self, is_selected: impl Fn(&ObjectId) -> bool) -> impl Iterator<Item = Lagging> {
+        self.hosts.values().filter_map(move |host| {
+            let (_, request) = host.requests.iter().find(|(object, _)| is_selected(object))?;
+            if matches!(host.secret.as_deref(), Some(Object::Secret(secret)) if secret.data.contains_key("tls.crt")) {
+                return None;
+            }
+            let why = host.progress.as_ref().map_or("the order has not begun", |progress| &progress.message);
+            Some(Lagging { agent: format!("host {}", request.host.host), why: why.to_owned() })
+        })
+    }
+
     /// Returns the objects with a host whose state is a warning.
     pub(super) fn troubled(&self) -> impl Iterator<Item = &ObjectId> {
         let is_troubled = |host: &&Host| host.progress.as_ref().is_some_and(|progress| progress.state.is_warning());
@@ -158,8 +170,10 @@ impl Report {
         if self.awaits_pod_list(fleet, desired) {
             return Some(format!("the pods of fleet {fleet} have not been listed yet"));
         }
-        let (NoProxy(why) | Lagging(why) | Rejected(why) | NotLive(why)) =
-            self.not_applied(fleet, &resources, None, desired, now_us)?;
+        let (NotApplied::NoProxy(why)
+        | NotApplied::Lagging(why)
+        | NotApplied::Rejected(why)
+        | NotApplied::NotLive(why)) = self.not_applied(fleet, &resources, None, desired, now_us)?;
         Some(why)
     }
 

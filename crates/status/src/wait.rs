@@ -25,6 +25,9 @@ pub struct WaitRequest {
     /// Also wait for proxies that are neither connected nor ready, such as pods that are starting.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict: bool,
+    /// Also wait until every selected host that uses ACME has a certificate.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub certificates: bool,
     /// The timeout in milliseconds.
     pub timeout_ms: u64,
 }

@@ -46,5 +46,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         (true, true) => cases::run(&cases::Options::expected()),
         (true, false) => command::succeed(cargo(["test", "--workspace", "--doc", "--quiet"])),
     };
-    Runner { jobs, timeout: Duration::from_mins(15), env: &[] }.run(&tests).and(rest)
+    // The backtrace of an error would push its message out of the end of the log.
+    Runner { jobs, timeout: Duration::from_mins(15), env: &[("RUST_LIB_BACKTRACE", "0")] }.run(&tests).and(rest)
 }

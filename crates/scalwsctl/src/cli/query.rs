@@ -84,6 +84,9 @@ pub struct WaitArguments {
     /// no object matches.
     #[arg(long)]
     pub strict: bool,
+    /// Also wait until every host that uses ACME has its first certificate.
+    #[arg(long)]
+    pub certificates: bool,
     /// Also wait until there are at least N agents.
     #[arg(long, value_name = "N")]
     pub replicas: Option<usize>,

@@ -7,7 +7,10 @@ use std::sync::Arc;
 use config::ObjectRef;
 use manifests::{FileFinding, Index, display_path};
 use serde::Serialize;
-use status::{ConditionStatus, Event, EventType, FileFindingStatus, FileStatus, ListenerStatus, ObjectStatus};
+use status::{
+    AcmeState, AcmeStatus, ConditionStatus, Event, EventType, FileFindingStatus, FileStatus, ListenerStatus,
+    ObjectStatus,
+};
 use translate::{
     Change, ClusterState, Condition, Draft, GatewayStatus, Served, Settings, Severity, reasons, translate,
 };
@@ -15,7 +18,7 @@ use translate::{
 use crate::cli::{ACME_NAMESPACE, LintArguments};
 use crate::exit_code::{FAILED, SUCCESS};
 use crate::output::health::{Health, StatusExt as _};
-use crate::output::{Paint, objects, print_error, sanitize, show};
+use crate::output::{Paint, certificates, objects, print_error, sanitize, show};
 
 /// Listener ports, which do not affect the result.
 const PORTS: (u16, u16) = (80, 443);
@@ -129,7 +132,12 @@ pub(super) fn status_of(reference: &ObjectRef, draft: &Draft) -> ObjectStatus {
         let message = "the object would not be served".to_owned();
         events.push(Event { kind: EventType::Warning, reason: "Rejected".to_owned(), message });
     }
-    ObjectStatus { events, ..status }
+    let acme = draft.certificate_requests.iter().map(|request| AcmeStatus {
+        host: request.host.host.to_string(),
+        state: AcmeState::Waiting,
+        message: "would be ordered, if the domain policy allows it".to_owned(),
+    });
+    ObjectStatus { events, acme: acme.collect(), ..status }
 }
 
 /// Adds the conditions of a Gateway API object. `Programmed` is present only if it is false.
@@ -184,6 +192,7 @@ fn render(report: &Report, files: usize, paint: Paint) -> String {
         out.push('\n');
     }
     out.push_str(&objects::render(&report.objects, true, paint));
+    out.push_str(&certificates::render(&report.objects, true, paint));
     if !report.unused.is_empty() {
         out.push_str(&format!("\n{}\n", paint.strong("IGNORED KINDS")));
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use status::{WaitRequest, WaitResponse};
+use status::{AcmeState, WaitRequest, WaitResponse};
 use tokio::time::Instant;
 
 use super::paused_message;
@@ -43,6 +43,7 @@ async fn final_response(target: &Target, arguments: &WaitArguments) -> Result<Wa
         kinds: arguments.kinds.clone(),
         namespace: arguments.namespaces.namespace.clone(),
         strict: arguments.strict,
+        certificates: arguments.certificates,
         ..WaitRequest::default()
     };
     loop {
@@ -75,7 +76,12 @@ fn render_result(response: &WaitResponse, wide: bool, paint: Paint) -> String {
                 0 => String::new(),
                 more => format!("`scalwsctl status -o wide` lists {more} more"),
             };
-            format!("{head}; waiting longer will not help\n{table}{rest}")
+            let mut hosts = response.troubles.iter().flat_map(|object| &object.acme);
+            let advice = match hosts.any(|host| host.state != AcmeState::Issued) {
+                true => "pass --certificates to wait for ACME orders",
+                false => "waiting longer will not help",
+            };
+            format!("{head}; {advice}\n{table}{rest}")
         }
     };
     if left_out.is_empty() {

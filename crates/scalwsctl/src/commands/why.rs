@@ -52,7 +52,9 @@ fn headline(why: &Why, paint: Paint) -> String {
         _ => paint.bad("NOT LIVE"),
     };
     let generation = if why.generation > 0 { format!(" (generation {})", why.generation) } else { String::new() };
-    format!("{}{generation} is {summary}\n", sanitize(&why.object.reference))
+    let is_failing = why.live && why.object.acme.iter().any(|host| host.state.is_warning());
+    let acme = if is_failing { paint.warn(", but ACME cannot get a certificate") } else { String::new() };
+    format!("{}{generation} is {summary}{acme}\n", sanitize(&why.object.reference))
 }
 
 fn render(why: &Why, wide: bool, paint: Paint) -> String {

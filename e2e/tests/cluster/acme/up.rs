@@ -59,12 +59,13 @@ fn up_obtains_certificates_once_and_keeps_their_keys_private() -> Result<()> {
     };
     let run = || {
         let up = Up::start(&shop.manifests(), &shop.state(), &options)?;
+        let waited = scalwsctl(["wait", "--certificates", "--strict", "--timeout=2m", "--state", &state])?;
+        ensure!(waited.status.success(), "{waited:?}\n{}", up.logs());
         for (object, host) in ["ingress/www", "gateway/app"].into_iter().zip(HOSTS) {
-            shows(&up, &format!("why {object} -n shop"), &format!("{host} issued"))?;
-            up.wait()?;
             let request = async { Connection::open_tls(443, host, pebble.root()).await?.get(host, "/").await };
             let reply = runtime.block_on(request).with_context(|| up.logs())?;
             ensure!(reply.echo("service") == "shop/web", "{host}: {reply:?}");
+            shows(&up, &format!("why {object} -n shop"), &format!("{host} issued"))?;
         }
         anyhow::Ok(up)
     };
@@ -83,6 +84,11 @@ fn up_obtains_certificates_once_and_keeps_their_keys_private() -> Result<()> {
     shop.write("blocked.yaml", &ingress("shop", "blocked", BLOCKED, "web", 80).replace("spec:\n", &tls))?;
     shows(&up, "status", &format!("ACME HOST STATE DETAIL {BLOCKED} failed"))?;
     shows(&up, "why ingress/blocked -n shop", "forbidden by policy")?;
+    let waited = scalwsctl(["wait", "--certificates", "--timeout=2s", "--state", &state])?;
+    ensure!(
+        waited.status.code() == Some(1) && e2e::process::stderr(&waited).contains("forbidden by policy"),
+        "{waited:?}"
+    );
     until(TIMEOUT, "up prints the CA's error", || Ok(up.logs().contains("forbidden by policy")))?;
     logs += &up.logs();
     up.stop()?;
