@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::Router;
+use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
@@ -34,7 +35,7 @@ use tokio_stream::{Stream, StreamExt as _};
 const CONNECTIONS: usize = 64;
 /// Timeout for reading request headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for fetching the metrics of `scalwsd`, so that a hang does not hide the agent's own.
+/// Timeout for the response head of the metrics of `scalwsd`, so that a hang does not hide the agent's own.
 const PROXY_METRICS: Duration = Duration::from_secs(1);
 /// The driver's loop runs every second, and counts as stalled after this many.
 const STALLED_SECONDS: u64 = 5;
@@ -162,16 +163,20 @@ async fn readyz(State(status): State<Arc<Status>>) -> impl IntoResponse {
 }
 
 async fn metrics(status: Arc<Status>, admin: Option<Arc<Path>>) -> impl IntoResponse {
-    let Some(mut text) = status.metrics() else {
+    let Some(text) = status.metrics() else {
         return Err((StatusCode::INTERNAL_SERVER_ERROR, "failed to encode metrics\n"));
     };
-    if let Some(admin) = admin
+    let body = if let Some(admin) = admin
         && let Some(own) = text.strip_suffix("# EOF\n")
         && let Some(proxy) = proxy_metrics(&admin).await
     {
-        text = format!("{own}{proxy}");
-    }
-    Ok(([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], text))
+        // Not buffered: this can be tens of megabytes, for each of many unauthenticated connections.
+        let own = tokio_stream::once(Ok(Bytes::from(own.to_owned())));
+        Body::from_stream(own.chain(proxy.into_data_stream()))
+    } else {
+        Body::from(text)
+    };
+    Ok(([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], body))
 }
 
 /// Serves the endpoints on a Unix socket with mode 0600. Fails if the socket cannot be created.
@@ -219,9 +224,9 @@ where
 }
 
 /// Uses a separate connection so that a scrape never delays a reload.
-async fn proxy_metrics(admin: &Path) -> Option<String> {
+async fn proxy_metrics(admin: &Path) -> Option<Body> {
     let request = async { AdminClient::connect(admin).await?.metrics().await };
-    tokio::time::timeout(PROXY_METRICS, request).await.ok()?.ok()
+    tokio::time::timeout(PROXY_METRICS, request).await.ok()?.ok().map(Body::new)
 }
 
 #[cfg(test)]
@@ -238,6 +243,27 @@ mod tests {
         assert_eq!(code().await, StatusCode::SERVICE_UNAVAILABLE);
         status.record_progress();
         assert_eq!(code().await, StatusCode::OK);
+    }
+
+    #[tokio::test]
+    async fn the_metrics_of_scalwsd_are_relayed_as_they_arrive() {
+        let directory = tempfile::tempdir().unwrap();
+        let admin = directory.path().join("admin.sock");
+        let listener = UnixListener::bind(&admin).unwrap();
+        let scalwsd = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            assert_ne!(stream.read(&mut [0; 1024]).await.unwrap(), 0);
+            stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\na 1\n").await.unwrap();
+            stream
+        };
+        let (response, mut scalwsd) = tokio::join!(metrics(Arc::default(), Some(admin.as_path().into())), scalwsd);
+        let mut chunks = response.into_response().into_body().into_data_stream();
+        let mut next = async || chunks.next().await.map(|chunk| String::from_utf8(chunk.unwrap().into()).unwrap());
+        let own = next().await.unwrap();
+        assert!(own.contains("scalws_agent_connected 0") && !own.contains("# EOF"), "{own}");
+        assert_eq!(next().await.unwrap(), "a 1\n");
+        scalwsd.write_all(b"# EOF\n").await.unwrap();
+        assert_eq!([next().await, next().await], [Some("# EOF\n".to_owned()), None]);
     }
 
     #[tokio::test]

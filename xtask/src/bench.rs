@@ -27,6 +27,8 @@ enum Benchmark {
     Counts,
     /// CPU time of a request in the proxy, with each policy and with none
     Policy,
+    /// Cost of the route metrics per request, and of a scrape of many active routes
+    Metrics,
 }
 
 #[derive(Args)]
@@ -50,11 +52,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             "outage"
         }
         Benchmark::Counts => "counts",
-        Benchmark::Policy => {
-            let mut bench = cargo(["bench", "-p", "scalwsd", "--bench", "policy", "--"]);
-            bench.args(&options.args);
-            return command::succeed(bench);
-        }
+        Benchmark::Policy => return run_in_proxy("policy", &options.args),
+        Benchmark::Metrics => return run_in_proxy("route_metrics", &options.args),
     };
     if !matches!(options.benchmark, Benchmark::Translate | Benchmark::Counts) {
         // The bench starts the shipped binaries.
@@ -65,5 +64,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         bench.args(["--features", "count-allocations"]);
     }
     bench.args(["--", name]).args(&options.args);
+    command::succeed(bench)
+}
+
+/// Runs a bench target of `scalwsd`.
+fn run_in_proxy(name: &str, args: &[String]) -> Result<()> {
+    let mut bench = cargo(["bench", "-p", "scalwsd", "--bench", name, "--"]);
+    bench.args(args);
     command::succeed(bench)
 }

@@ -5,9 +5,11 @@
 //! - [`logging`] sets up the log.
 //! - [`sockets`] keeps listening sockets open across worker restarts.
 //! - [`supervisor`] restarts a worker that exits or hangs.
+//! - [`usage`] reads CPU time and memory usage.
 
 pub mod hardening;
 pub mod heartbeat;
 pub mod logging;
 pub mod sockets;
 pub mod supervisor;
+pub mod usage;

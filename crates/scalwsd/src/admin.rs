@@ -1,5 +1,6 @@
 //! Serves the admin API on a Unix socket. The agent uses it to trigger reloads and to update member sets.
 
+use std::convert::Infallible;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -11,6 +12,7 @@ use axum::extract::{FromRequestParts, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post, put};
 use bytes::Bytes;
+use futures_util::StreamExt as _;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
@@ -138,7 +140,12 @@ async fn ready(admin: State<Admin>) -> impl IntoResponse {
 async fn metrics(admin: State<Admin>) -> impl IntoResponse {
     let stale = std::time::Duration::from_millis(admin.members.freshness.stale_ms(clock::now_ms()));
     admin.proxy.metrics().endpoints_stale_seconds.set(stale.as_secs_f64());
-    ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], admin.proxy.metrics().text())
+    let chunks = futures_util::stream::iter(admin.proxy.metrics().chunks()).then(|chunk| async {
+        // These threads also serve requests.
+        tokio::task::yield_now().await;
+        Ok::<_, Infallible>(chunk)
+    });
+    ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], Body::from_stream(chunks))
 }
 
 async fn put_freshness(admin: State<Admin>, body: Body) -> Result<StatusCode, Response> {

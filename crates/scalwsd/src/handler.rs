@@ -196,6 +196,7 @@ fn find_route<'a>(
     if record.telemetry().access_log.is_on() {
         record.fragment = Some(found.fragment.name().clone());
     }
+    record.series = Some(Arc::clone(found.fragment.payload().series.local()));
     let route =
         route::of(&found).ok_or_else(|| reject(record, "the route is not live", StatusCode::SERVICE_UNAVAILABLE))?;
     Ok(Routed { host, route, found, path, client_auth })
@@ -326,7 +327,8 @@ async fn run_action(
         Action::RedirectTo(status, url) => redirected(record, *status, info.url(url)),
         Action::Forward(forward) => {
             let (covered, captures) = (found.covered, found.captures.as_ref());
-            let context = forward::ForwardContext { forward, path, covered, captures, admission };
+            let series = &found.fragment.payload().series;
+            let context = forward::ForwardContext { forward, path, covered, captures, admission, series };
             context.run(record, head, body, upgrade, origin).await
         }
     }

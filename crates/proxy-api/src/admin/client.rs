@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HOST};
-use http::{Method, Request, StatusCode};
+use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use serde::Serialize;
@@ -200,14 +201,16 @@ impl AdminClient {
         Ok(self.call(Method::GET, "/readyz", None::<&()>).await?.0.is_success())
     }
 
-    /// Returns the metrics in OpenMetrics text format.
+    /// Returns the metrics in OpenMetrics text format. The body is streamed, because it grows with the active routes.
     ///
     /// # Errors
     /// Fails if `scalwsd` is unreachable or rejects the request.
-    pub async fn metrics(&mut self) -> Result<String, AdminError> {
-        match self.call(Method::GET, "/metrics", None::<&()>).await? {
-            (status, body) if status.is_success() => Ok(String::from_utf8_lossy(&body).into_owned()),
-            (status, body) => Err(refused("GET /metrics", status, &body)),
+    pub async fn metrics(&mut self) -> Result<Incoming, AdminError> {
+        let (head, body) = self.send(Method::GET, "/metrics", None::<&()>).await?.into_parts();
+        if head.status.is_success() {
+            Ok(body)
+        } else {
+            Err(refused("GET /metrics", head.status, &self.read(body).await?))
         }
     }
 
@@ -236,6 +239,16 @@ impl AdminClient {
         path: &str,
         body: Option<&B>,
     ) -> Result<(StatusCode, Bytes), AdminError> {
+        let (head, body) = self.send(method, path, body).await?.into_parts();
+        Ok((head.status, self.read(body).await?))
+    }
+
+    async fn send<B: Serialize>(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: Option<&B>,
+    ) -> Result<Response<Incoming>, AdminError> {
         let call = format!("{method} {path}");
         let bytes = match body {
             Some(body) => serde_json::to_vec(body)
@@ -250,13 +263,16 @@ impl AdminClient {
             .header(CONTENT_TYPE, "application/json")
             .body(Full::new(bytes))
             .map_err(|e| AdminError::InvalidResponse { call: call.clone(), why: e.to_string() })?;
-        let path = self.path.clone();
-        let gone = |why: String| AdminError::Gone { path: path.clone(), why };
-        self.sender.ready().await.map_err(|e| gone(e.to_string()))?;
-        let response = self.sender.send_request(request).await.map_err(|e| gone(e.to_string()))?;
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|e| gone(e.to_string()))?.to_bytes();
-        Ok((head.status, body))
+        self.sender.ready().await.map_err(|e| self.gone(&e))?;
+        self.sender.send_request(request).await.map_err(|e| self.gone(&e))
+    }
+
+    async fn read(&self, body: Incoming) -> Result<Bytes, AdminError> {
+        Ok(Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|e| self.gone(&e))?.to_bytes())
+    }
+
+    fn gone(&self, why: &impl ToString) -> AdminError {
+        AdminError::Gone { path: self.path.clone(), why: why.to_string() }
     }
 }
 

@@ -3,9 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::PossibleValuesParser;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use crate::telemetry::access_log::Destination;
+use crate::telemetry::access_log::{Destination, FIELDS};
+use crate::telemetry::route_metrics::RouteMetrics;
 
 /// The ScalWS proxy.
 ///
@@ -54,6 +56,13 @@ pub(super) struct Common {
     /// Access log destination: off, stdout or a file. Defaults to stdout, or to off with --supervised.
     #[arg(long, value_name = "off|stdout|PATH", env = "SCALWS_ACCESS_LOG")]
     pub access_log: Option<Destination>,
+    /// Comma-separated fields of the JSON access log. Defaults to all; time is always written.
+    #[arg(long, value_name = "FIELDS", env = "SCALWS_ACCESS_LOG_FIELDS", value_delimiter = ',')]
+    #[arg(value_parser = PossibleValuesParser::new(FIELDS))]
+    pub access_log_fields: Vec<String>,
+    /// Maximum number of pairs of an object and a backend with their own metrics. Further pairs share an overflow series.
+    #[arg(long, value_name = "N", env = "SCALWS_ROUTE_METRICS_LIMIT", default_value_t = RouteMetrics::DEFAULT_LIMIT)]
+    pub route_metrics_limit: u32,
     /// Directory for the unlinked files that hold large request bodies. Defaults to $TMPDIR or /tmp.
     #[arg(long, value_name = "DIR")]
     pub buffer_dir: Option<PathBuf>,
@@ -151,6 +160,7 @@ mod tests {
         for line in [
             "scalwsd run --supervised --volume v --admin a --keeper k --drain-timeout 5s",
             "scalwsd run --volume v --admin a --access-log off",
+            "scalwsd run --volume v --access-log-fields time,status --route-metrics-limit 0",
             "scalwsd --config scalws.yaml --admin a",
             "scalwsd check --volume v --journal j --commit 3 --skip fragment/a --skip pool/b",
             "scalwsd check scalws.yaml",
@@ -159,6 +169,7 @@ mod tests {
         }
         for line in [
             "scalwsd run --admin a",
+            "scalwsd run --volume v --access-log-fields status,password",
             "scalwsd check",
             "scalwsd check f --volume v",
             "scalwsd check --volume v --commit 3",

@@ -22,7 +22,7 @@ use crate::reload::state::Builder;
 use crate::reload::{Loader, Source};
 use crate::resource::Keys;
 use crate::telemetry::Telemetry;
-use crate::telemetry::access_log::Destination;
+use crate::telemetry::access_log::{Destination, Fields};
 use crate::tls::Tls;
 use crate::upstream::Locality;
 use crate::upstream::dns::{AddressRules, Resolver};
@@ -161,7 +161,8 @@ fn buffers(common: &Common) -> Arc<Buffers> {
 
 fn open_telemetry(common: &Common, default: Destination) -> anyhow::Result<Telemetry> {
     let destination = common.access_log.clone().unwrap_or(default);
-    Telemetry::new(&destination).with_context(|| format!("failed to open the access log {destination:?}"))
+    Telemetry::with_options(&destination, Fields::named(&common.access_log_fields), common.route_metrics_limit)
+        .with_context(|| format!("failed to open the access log {destination:?}"))
 }
 
 fn open_admin(path: Option<&Path>) -> anyhow::Result<Option<(PathBuf, UnixListener)>> {

@@ -76,6 +76,11 @@ impl Forward {
         self.path.is_some() || shares.any(|changes| changes.path.is_some())
     }
 
+    /// Returns the live pools of the shares and of the canary.
+    pub(crate) fn pools(&self) -> impl Iterator<Item = &Pool> {
+        self.shares.pools().chain(self.options().canary.as_ref().map(|canary| &*canary.pool))
+    }
+
     /// Builds the action from the live `pools`.
     ///
     /// # Errors
@@ -213,7 +218,9 @@ impl Forward {
         }
         let empty = || pool.map_or_else(|own| own == StatusCode::SERVICE_UNAVAILABLE, |p| p.targets.load().is_empty());
         match (options.error_pages.as_ref().and_then(|pages| pages.fallback_pool()), pool, share) {
-            (Some(pool), ..) if empty() => Destination { is_fallback: true, ..Destination::at(Ok(pool)) },
+            (Some(fallback), ..) if empty() => {
+                Destination { pool: Ok(fallback), is_fallback: true, ..Destination::at(pool) }
+            }
             (_, Ok(pool), Some(index)) => Destination { share, ..options.balancer.select(pool, index, info) },
             _ => Destination::at(pool),
         }

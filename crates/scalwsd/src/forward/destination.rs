@@ -15,6 +15,8 @@ use crate::upstream::{Pool, Pools, SendError, Strategy, ring};
 pub(super) struct Destination<'a> {
     /// `Err` is the fixed status of a share without a live pool.
     pub(super) pool: Result<&'a Pool, StatusCode>,
+    /// The selected Service, even if the error backend replaces its pool.
+    pub(super) service: Option<&'a str>,
     /// The index of the share that the pool belongs to.
     pub(super) share: Option<usize>,
     pub(super) strategy: Strategy<'a>,
@@ -51,7 +53,8 @@ pub(super) struct Canary {
 
 impl<'a> Destination<'a> {
     pub(super) fn at(pool: Result<&'a Pool, StatusCode>) -> Destination<'a> {
-        Destination { pool, share: None, strategy: Strategy::LeastLoaded, session: None, is_fallback: false }
+        let service = pool.ok().map(|pool| &*pool.service);
+        Destination { pool, service, share: None, strategy: Strategy::LeastLoaded, session: None, is_fallback: false }
     }
 
     /// Returns the status for the client. If the fallback also fails, this is the original 503.
@@ -94,6 +97,10 @@ impl Shares {
     pub(crate) fn shared_pool(&self, share: Option<usize>) -> Result<&Arc<Pool>, StatusCode> {
         let (_, target) = share.and_then(|share| self.0.get(share)).ok_or(StatusCode::INTERNAL_SERVER_ERROR)?;
         target.as_ref().map_err(|status| *status)
+    }
+
+    pub(super) fn pools(&self) -> impl Iterator<Item = &Pool> {
+        self.0.iter().filter_map(|(_, target)| target.as_deref().ok())
     }
 
     pub(crate) fn pool(&self, share: Option<usize>) -> Result<&Pool, StatusCode> {

@@ -26,6 +26,7 @@ use crate::policy::Admission;
 use crate::protocol::body::{Account, BodyError, RequestBody, ResponseBody, UnreadBody};
 use crate::protocol::headers::{self, Origin};
 use crate::telemetry::RequestRecord;
+use crate::telemetry::route_metrics::FragmentSeries;
 use crate::upstream::{Attempts, SendError, UpstreamResponse};
 pub use action::Forward;
 use action::ShareChanges;
@@ -48,6 +49,8 @@ pub struct ForwardContext<'a> {
     pub captures: Option<&'a router::Captures>,
     /// The result of the route's policies.
     pub admission: &'a Admission<'a>,
+    /// The series of the route's fragment.
+    pub series: &'a FragmentSeries,
 }
 
 /// Values derived from the request that are needed after it has been sent.
@@ -74,6 +77,9 @@ impl<'a> ForwardContext<'a> {
         body.strip_trailers(self.admission.reserved());
         record.progress = progress;
         let mut plan = self.plan(head, origin).await;
+        if let Some(series) = plan.destination.service.and_then(|service| self.series.of_backend(service)) {
+            record.series = Some(series.clone());
+        }
         let result = {
             let mut request = Request::new(body);
             match self.prepare(head, &mut request, origin, &mut plan, &mut record) {
@@ -81,6 +87,7 @@ impl<'a> ForwardContext<'a> {
                 Err(error) => Err(error),
             }
         };
+        record.end_upstream();
         let pages = self.forward.options().error_pages.as_ref().zip(plan.page.take());
         let error = match result {
             Ok(upstream) => {

@@ -12,10 +12,17 @@ use crate::forward::{Forward, Shares};
 use crate::policy::{Policies, Policy, SubrequestRouter};
 use crate::protocol::final_status;
 use crate::protocol::headers::Changes;
+use crate::telemetry::route_metrics::FragmentSeries;
 use crate::upstream::{Pool, Pools};
 
-/// A fragment's routes by match index. With `None`, every match returns 503.
-pub type Routes = Option<Box<[Arc<Route>]>>;
+/// The runtime form of a fragment.
+#[derive(Debug)]
+pub struct Routes {
+    /// The routes by match index. With `None`, every match returns 503.
+    pub by_claim: Option<Box<[Arc<Route>]>>,
+    /// The series that count the fragment's requests.
+    pub series: FragmentSeries,
+}
 
 /// The runtime form of a [`RouteAction`].
 #[derive(Debug)]
@@ -32,6 +39,14 @@ pub struct Route {
     pub response_headers: Changes,
     /// Non-default access log and tracing settings.
     pub recording: Option<Box<config::Recording>>,
+}
+
+impl Route {
+    /// Returns the Services that the route can forward HTTP requests to.
+    pub(crate) fn services(&self) -> impl Iterator<Item = &Arc<str>> {
+        let forward = if let Action::Forward(forward) = &self.action { Some(&**forward) } else { None };
+        forward.into_iter().flat_map(Forward::pools).map(|pool| &pool.service)
+    }
 }
 
 /// The redirect from http to https.
@@ -77,13 +92,13 @@ pub struct StreamAction {
 
 /// Returns the route of a match, or `None` if it is not live.
 pub fn of<'t>(found: &router::Found<'t, Routes>) -> Option<&'t Route> {
-    let routes = found.fragment.payload().as_ref().filter(|_| found.built)?;
+    let routes = found.fragment.payload().by_claim.as_ref().filter(|_| found.built)?;
     routes.get(found.claim).map(|route| &**route)
 }
 
 /// Returns what the route of a match requires of a request, or `None` if it serves none.
 pub fn access(fragment: &Fragment<Routes>, claim: usize) -> Option<Access> {
-    let route = fragment.payload().as_ref()?.get(claim)?;
+    let route = fragment.payload().by_claim.as_ref()?.get(claim)?;
     (!matches!(route.action, Action::Respond(_) | Action::Unavailable | Action::Stream(_))).then(|| Access {
         to_https: route.to_https.is_some(),
         tls_only: route.tls_only,

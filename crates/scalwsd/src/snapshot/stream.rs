@@ -86,7 +86,7 @@ impl Snapshot {
             _ => return Err(Refusal::NO_ROUTE),
         }
         let found = host.stream().ok_or(Refusal::NO_ROUTE)?;
-        let routes = found.fragment.payload().as_ref().filter(|_| found.built);
+        let routes = found.fragment.payload().by_claim.as_ref().filter(|_| found.built);
         let route = routes.and_then(|routes| routes.get(found.claim)).ok_or(Refusal::NOT_LIVE)?;
         StreamRoute::new(route, Some(found.fragment.name()))
     }

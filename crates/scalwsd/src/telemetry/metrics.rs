@@ -1,17 +1,18 @@
-//! Defines the proxy's metrics. There are no host, route or pool labels, so tenants cannot raise the cardinality.
+//! Defines the proxy's metrics. Only those in `route_metrics` have labels that name objects.
 
-use std::fmt::Write;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use process::usage;
 use prometheus_client::encoding::EncodeLabelSet;
-use prometheus_client::encoding::text::encode;
+use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
+use super::route_metrics::RouteMetrics;
 use super::stream_metrics::StreamMetrics;
 use crate::policy::Reason;
 use crate::upstream::OutlierMetrics;
@@ -83,6 +84,10 @@ pub struct Metrics {
     pub bytes_sent: Counter,
     /// Request body bytes.
     pub bytes_received: Counter,
+    /// The metrics per object and backend.
+    pub routes: RouteMetrics,
+    cpu_seconds: Counter<f64, AtomicU64>,
+    resident_bytes: Gauge,
     pub(crate) outliers: Arc<OutlierMetrics>,
     pub(crate) streams: StreamMetrics,
 }
@@ -98,6 +103,10 @@ impl Default for Metrics {
 impl Metrics {
     /// Registers all metrics.
     pub fn new() -> Metrics {
+        Metrics::with_route_limit(RouteMetrics::DEFAULT_LIMIT)
+    }
+
+    pub(super) fn with_route_limit(limit: u32) -> Metrics {
         let mut registry = Registry::with_prefix("scalwsd");
         let requests = Family::<Class, Counter>::default();
         registry.register("requests", "Completed requests, by status class: `1xx` to `5xx`", requests.clone());
@@ -135,6 +144,12 @@ impl Metrics {
         let help =
             "Time since the endpoints were last known to be current; 0 while they are, or without `--service-fallback`";
         registry.register_with_unit("endpoints_stale", help, Unit::Seconds, endpoints_stale_seconds.clone());
+        let cpu_seconds = Counter::<f64, AtomicU64>::default();
+        registry.register(
+            "process_cpu_seconds",
+            "CPU time of the worker process, user and system",
+            cpu_seconds.clone(),
+        );
         let r = &mut registry;
         Metrics {
             by_class,
@@ -178,6 +193,9 @@ impl Metrics {
             tunnels_active: gauge(r, "tunnels_active", "Open upgraded (WebSocket) connections"),
             bytes_sent: counter(r, "response_bytes", "Response body bytes sent"),
             bytes_received: counter(r, "request_bytes", "Request body bytes received"),
+            routes: RouteMetrics::new(limit),
+            cpu_seconds,
+            resident_bytes: gauge(r, "process_resident_memory_bytes", "Resident memory of the worker process"),
             outliers: OutlierMetrics::register(r),
             streams: StreamMetrics::register(r),
             registry,
@@ -201,12 +219,17 @@ impl Metrics {
 
     /// Returns the metrics in OpenMetrics text format.
     pub fn text(&self) -> String {
-        let mut out = String::new();
-        if encode(&mut out, &self.registry).is_err() {
-            // Writing to a String does not fail.
-            let _infallible = out.write_str("# EOF\n");
-        }
-        out
+        self.chunks().collect()
+    }
+
+    /// Returns [`Metrics::text`] in chunks, which are encoded when they are requested.
+    pub fn chunks(&self) -> impl Iterator<Item = String> + Send + use<> {
+        // Non-negative floats are ordered like their bits, so concurrent scrapes cannot lower the counter.
+        self.cpu_seconds.inner().fetch_max(usage::cpu_time().as_secs_f64().to_bits(), Ordering::Relaxed);
+        self.resident_bytes.set(usage::resident_bytes().unwrap_or(0));
+        let mut first = String::new();
+        let _infallible = encode_registry(&mut first, &self.registry);
+        std::iter::once(first).chain(self.routes.chunks()).chain(["# EOF\n".to_owned()])
     }
 }
 

@@ -4,6 +4,7 @@ pub mod access_log;
 pub mod collector;
 mod metrics;
 mod request_record;
+pub mod route_metrics;
 mod span;
 mod stream_metrics;
 mod stream_record;
@@ -11,9 +12,10 @@ mod stream_record;
 use std::io;
 use std::sync::Arc;
 
-use access_log::{AccessLog, Destination};
+use access_log::{AccessLog, Destination, Fields};
 pub use metrics::Metrics;
 pub use request_record::RequestRecord;
+use route_metrics::RouteMetrics;
 pub(crate) use stream_metrics::StreamProtocol;
 pub(crate) use stream_record::StreamRecord;
 
@@ -27,12 +29,16 @@ pub struct Telemetry {
 }
 
 impl Telemetry {
-    /// Registers the metrics and opens the access log.
+    /// Registers the metrics and opens the access log, with all fields and the default limit of route metrics.
     ///
     /// # Errors
     /// Fails if the log file cannot be opened.
     pub fn new(access_log: &Destination) -> io::Result<Telemetry> {
-        let metrics = Arc::new(Metrics::new());
-        Ok(Telemetry { access_log: AccessLog::open(access_log, Arc::clone(&metrics))?, metrics })
+        Telemetry::with_options(access_log, Fields::ALL, RouteMetrics::DEFAULT_LIMIT)
+    }
+
+    pub(crate) fn with_options(access_log: &Destination, fields: Fields, route_limit: u32) -> io::Result<Telemetry> {
+        let metrics = Arc::new(Metrics::with_route_limit(route_limit));
+        Ok(Telemetry { access_log: AccessLog::open(access_log, fields, Arc::clone(&metrics))?, metrics })
     }
 }

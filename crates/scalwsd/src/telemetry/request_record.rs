@@ -13,6 +13,7 @@ use http::{HeaderValue, Method, StatusCode, Uri, Version};
 use super::Telemetry;
 use super::access_log::{Client, Line, Time, milliseconds, truncate};
 use super::collector::Collector;
+use super::route_metrics::{Sample, Series};
 use super::span::Span;
 use crate::peer::Peer;
 use crate::policy::Slot;
@@ -47,6 +48,10 @@ pub struct RequestRecord {
     pub id: Option<HeaderValue>,
     /// The fragment of the matched route.
     pub fragment: Option<Name>,
+    /// The series of the matched route's object, and of its backend once that is selected.
+    pub series: Option<Arc<Series>>,
+    upstream_started: Option<Instant>,
+    upstream: Option<Duration>,
     /// The member of the last attempt.
     pub member: Option<SocketAddr>,
     /// The number of attempts.
@@ -102,6 +107,9 @@ impl RequestRecord {
             authority: None,
             id: None,
             fragment: None,
+            series: None,
+            upstream_started: None,
+            upstream: None,
             member: None,
             tries: 0,
             slots: Vec::new(),
@@ -148,6 +156,11 @@ impl RequestRecord {
         &self.method
     }
 
+    /// Records that the upstream has sent its response head, or that the last attempt has failed.
+    pub fn end_upstream(&mut self) {
+        self.upstream = self.upstream_started.map(|started| started.elapsed());
+    }
+
     /// Records the response status.
     pub fn set_status(&mut self, status: StatusCode) {
         self.status = Some(status);
@@ -165,7 +178,7 @@ impl RequestRecord {
     }
 
     /// Emits the access log line and the span.
-    fn write(&self, duration: Duration, received: u64) {
+    fn write(&self, sample: &Sample) {
         let (id, agent) = (text(self.id.as_ref()), text(self.agent.as_ref()));
         let referer = text(self.nginx_fields.as_ref().and_then(|more| more.referer.as_ref()));
         let peer = Client::from(self.peer.client);
@@ -188,12 +201,14 @@ impl RequestRecord {
             method: truncate(self.method.as_str()),
             host: self.authority.as_ref().map_or("", |a| truncate(&a.written)),
             target: truncate(&target),
-            status: self.status.map_or(CLIENT_CLOSED_REQUEST, |s| s.as_u16()),
+            status: sample.status,
             bytes: self.bytes,
-            request_bytes: received,
-            duration_ms: milliseconds(duration),
+            request_bytes: sample.received,
+            duration_ms: milliseconds(sample.duration),
+            upstream_ms: sample.upstream.map(milliseconds),
             id: &id,
             fragment: self.fragment.as_ref().map(ToString::to_string),
+            service: self.series.as_deref().and_then(Series::backend),
             member: self.member.map(|m| m.to_string()),
             tries: self.tries,
             why: self.why.as_deref(),
@@ -204,7 +219,7 @@ impl RequestRecord {
         };
         self.telemetry.access_log.log(&line, self.format);
         if let Some(span) = &self.span {
-            span.end(&line, duration, &self.telemetry.metrics);
+            span.end(&line, sample.duration, &self.telemetry.metrics);
         }
     }
 }
@@ -221,8 +236,19 @@ impl Drop for RequestRecord {
         if let Some(status) = self.status {
             metrics.count_response(status);
         }
+        let sample = Sample {
+            status: self.status.map_or(CLIENT_CLOSED_REQUEST, |status| status.as_u16()),
+            duration,
+            // The client may disconnect during an attempt.
+            upstream: self.upstream.or_else(|| self.upstream_started.map(|started| started.elapsed())),
+            received,
+            sent: self.bytes,
+        };
+        if let Some(series) = &self.series {
+            metrics.routes.record(series, &sample);
+        }
         if self.format != AccessLogFormat::Off || self.span.is_some() {
-            self.write(duration, received);
+            self.write(&sample);
         }
     }
 }
@@ -234,6 +260,7 @@ fn text(value: Option<&HeaderValue>) -> Cow<'_, str> {
 impl AttemptObserver for RequestRecord {
     fn on_attempt(&mut self, member: SocketAddr) {
         self.member = Some(member);
+        self.upstream_started.get_or_insert_with(Instant::now);
         self.tries += 1;
     }
 

@@ -52,6 +52,8 @@ pub type Pools = BTreeMap<Name, Arc<Pool>>;
 /// A live pool.
 #[derive(Debug)]
 pub struct Pool {
+    /// The Service as `namespace/name`, with both parts encoded.
+    pub service: Arc<str>,
     /// The upstream protocol.
     pub protocol: UpstreamProtocol,
     /// The current members.

@@ -13,6 +13,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use crate::backend::{Backend, read_head, refusing, scripted};
 use crate::client::{connect, get, send, until, within};
 use crate::fixture::{Fixture, pool, pool_name, set_name};
+use crate::route_metrics::scrape;
 use crate::telemetry::Log;
 
 const HOST: &str = "a.example";
@@ -245,9 +246,9 @@ async fn a_confirmation_through_the_admin_api_ends_the_fallback_until_it_expires
     admin.put_freshness(600_000).await.unwrap();
     assert_eq!(responder(&fixture).await, "503");
     let current = "scalwsd_endpoints_stale_seconds 0.0\n";
-    assert!(admin.metrics().await.unwrap().contains(current));
+    assert!(scrape(&mut admin).await.contains(current));
     admin.put_freshness(1).await.unwrap();
-    let is_stale = async || !admin.metrics().await.unwrap().contains(current);
+    let is_stale = async || !scrape(&mut admin).await.contains(current);
     testkit::until_async(Duration::from_secs(20), "the confirmation expires", is_stale).await;
     assert_eq!(responder(&fixture).await, "service");
 }

@@ -29,6 +29,7 @@ mod pools;
 mod reload;
 mod retries;
 mod rewriting;
+mod route_metrics;
 mod routing;
 mod streams;
 mod telemetry;

@@ -71,7 +71,7 @@ impl Builder {
             }
             (TypedName::Pool(name), Some(Body::Pool(body))) => {
                 state.remove_pool(&id.name);
-                self.pool(&name.namespace, &body, state).map(|pool| {
+                self.pool(&id.name, &name.namespace, &body, state).map(|pool| {
                     state.pools.insert(id.name, Arc::new(pool));
                 })
             }
@@ -182,7 +182,7 @@ impl Builder {
         ClientAuth::build(auth, Arc::clone(ca_bundle)).map(Arc::new).map_err(Fault::invalid)
     }
 
-    fn pool(&self, namespace: &str, body: &PoolBody, state: &State) -> Result<Pool, Fault> {
+    fn pool(&self, name: &Name, namespace: &str, body: &PoolBody, state: &State) -> Result<Pool, Fault> {
         let live = |name: &config::CertificateName| {
             let missing = || Fault::missing(format!("client certificate {} is not live", name.to_name()));
             state.certificates.get(name).map(Arc::clone).ok_or_else(missing)
@@ -204,7 +204,16 @@ impl Builder {
             _ => None,
         };
         let account = Account { buffers: Arc::clone(&self.buffers), namespace: namespace.into() };
-        Ok(Pool { protocol: body.protocol, targets, fallback, tls, account, outliers: Arc::clone(&self.outliers) })
+        let service = name.as_str().split('/').take(2).collect::<Vec<_>>().join("/").into();
+        Ok(Pool {
+            service,
+            protocol: body.protocol,
+            targets,
+            fallback,
+            tls,
+            account,
+            outliers: Arc::clone(&self.outliers),
+        })
     }
 }
 
@@ -218,7 +227,7 @@ fn fragment(
     name: Name,
     claims: config::Claims,
     body: Option<&config::FragmentBody>,
-    state: &State,
+    state: &mut State,
     batch: &mut Batch,
 ) -> Result<(), Fault> {
     let built = body.map(|body| {
@@ -231,7 +240,8 @@ fn fragment(
         Some(Err(why)) => (None, Some(Fault::invalid(why))),
         None => (None, None),
     };
-    let fragment = Fragment::new(name, claims, routes);
+    let series = state.series.of_fragment(&name, routes.iter().flatten().flat_map(|route| route.services()));
+    let fragment = Fragment::new(name, claims, route::Routes { by_claim: routes, series });
     let unbuilt = fragment.unbuilt().first().map(|u| Fault::invalid(format!("matches[{}]: {}", u.claim, u.why)));
     batch.router.push(router::Change::Fragment(fragment));
     fault.or(unbuilt).map_or(Ok(()), Err)

@@ -13,6 +13,7 @@ use crate::policy::Policies;
 use crate::resource::{Fault, Faults};
 use crate::snapshot::route::Routes;
 use crate::snapshot::{Host, Listener, Snapshot};
+use crate::telemetry::route_metrics::SeriesIndex;
 use crate::tls::ca_bundle::CaBundle;
 use crate::upstream::Pools;
 pub use build::Builder;
@@ -45,6 +46,7 @@ pub struct State {
     pub(crate) pools: Pools,
     pub(crate) policies: Policies,
     pub(crate) certificates: BTreeMap<CertificateName, Arc<CertifiedKey>>,
+    series: SeriesIndex,
     snapshot: Snapshot,
 }
 

@@ -1,5 +1,6 @@
 //! Writes the access log on a dedicated thread, so that requests never wait for the disk.
 
+mod json_format;
 mod nginx_format;
 
 use std::fs::OpenOptions;
@@ -16,6 +17,8 @@ use serde::{Serialize, Serializer};
 
 use super::Metrics;
 use crate::clock::rfc3339;
+use json_format::JsonLine;
+pub use json_format::{FIELDS, Fields};
 use nginx_format::NginxLine;
 
 const QUEUE_CAPACITY: usize = 8192;
@@ -46,14 +49,13 @@ impl FromStr for Destination {
 }
 
 /// The entry for a request, a stream or a UDP flow. Every format escapes text, which prevents log injection.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default)]
 pub struct Line<'a> {
     /// The start time.
     pub time: Time,
     /// The client.
     pub client: Option<Client>,
     /// The trusted proxy that reported the client address.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<Client>,
     /// The listener's port.
     pub port: u16,
@@ -75,32 +77,27 @@ pub struct Line<'a> {
     pub request_bytes: u64,
     /// Milliseconds from the request head to the end of the response.
     pub duration_ms: f64,
+    /// Milliseconds from the first upstream attempt to the response head or a failure.
+    pub upstream_ms: Option<f64>,
     /// The `X-Request-ID` sent upstream.
-    #[serde(skip_serializing_if = "str::is_empty")]
     pub id: &'a str,
     /// The fragment of the matched route.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub fragment: Option<String>,
+    /// The selected Service, as `namespace/name`.
+    pub service: Option<&'a str>,
     /// The member of the last attempt.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
     /// The number of attempts; omitted without retries.
-    #[serde(skip_serializing_if = "is_once")]
     pub tries: u32,
     /// The reason for a local response or an error.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub why: Option<&'a str>,
     /// `false` if the response was aborted.
-    #[serde(skip_serializing_if = "is_true")]
     pub complete: bool,
     /// The `User-Agent`, truncated to 1,024 characters.
-    #[serde(skip_serializing_if = "str::is_empty")]
     pub agent: &'a str,
     /// The `Referer`; only in the ingress-nginx format.
-    #[serde(skip)]
     pub referer: &'a str,
     /// The size of the request head in HTTP/1.1 encoding; only in the ingress-nginx format.
-    #[serde(skip)]
     pub head_bytes: u64,
 }
 
@@ -149,16 +146,6 @@ pub fn milliseconds(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 1e6).round() / 1e3
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
-fn is_once(n: &u32) -> bool {
-    *n <= 1
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
-fn is_true(b: &bool) -> bool {
-    *b
-}
-
 /// Truncates text to the field length limit.
 pub fn truncate(text: &str) -> &str {
     match text.char_indices().nth(TEXT_MAX) {
@@ -171,6 +158,7 @@ pub fn truncate(text: &str) -> &str {
 #[derive(Clone, Debug)]
 pub struct AccessLog {
     queue: Option<SyncSender<Vec<u8>>>,
+    fields: Fields,
     metrics: Arc<Metrics>,
 }
 
@@ -179,15 +167,15 @@ impl AccessLog {
     ///
     /// # Errors
     /// Fails if the file cannot be opened.
-    pub fn open(destination: &Destination, metrics: Arc<Metrics>) -> io::Result<AccessLog> {
+    pub fn open(destination: &Destination, fields: Fields, metrics: Arc<Metrics>) -> io::Result<AccessLog> {
         let out: Box<dyn Write + Send> = match destination {
-            Destination::Off => return Ok(AccessLog { queue: None, metrics }),
+            Destination::Off => return Ok(AccessLog { queue: None, fields, metrics }),
             Destination::Stdout => Box::new(io::stdout()),
             Destination::File(path) => Box::new(OpenOptions::new().create(true).append(true).open(path)?),
         };
         let (queue, lines) = sync_channel(QUEUE_CAPACITY);
         std::thread::Builder::new().name("access-log".to_owned()).spawn(move || write_lines(&lines, out))?;
-        Ok(AccessLog { queue: Some(queue), metrics })
+        Ok(AccessLog { queue: Some(queue), fields, metrics })
     }
 
     /// Returns whether the log is enabled.
@@ -199,7 +187,7 @@ impl AccessLog {
     pub fn log(&self, line: &Line<'_>, format: AccessLogFormat) {
         let Some(queue) = &self.queue else { return };
         let written = match format {
-            AccessLogFormat::Json => serde_json::to_vec(line).ok(),
+            AccessLogFormat::Json => serde_json::to_vec(&JsonLine(line, &self.fields)).ok(),
             AccessLogFormat::IngressNginx => Some(NginxLine(line).to_string().into_bytes()),
             AccessLogFormat::Off => None,
         };
@@ -237,7 +225,7 @@ mod tests {
     fn no_text_of_a_client_can_break_a_line_or_forge_a_field() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
-        let log = AccessLog::open(&Destination::File(path.clone()), Arc::default()).unwrap();
+        let log = AccessLog::open(&Destination::File(path.clone()), Fields::ALL, Arc::default()).unwrap();
         let evil = "x\"}\n{\"status\":200,\u{2028}\u{7f}\r\0";
         log.log(
             &Line { target: evil, host: evil, agent: evil, method: evil, why: Some(evil), ..Line::default() },

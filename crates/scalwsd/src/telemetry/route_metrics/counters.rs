@@ -1,0 +1,145 @@
+//! Holds the values of one series in atomics, so that requests and scrapes never wait for each other.
+
+use std::sync::LazyLock;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use http::StatusCode;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// The upper bounds in microseconds and as `le` labels. They are the defaults of ingress-nginx, so SLOs carry over.
+const BUCKETS: [(u64, &str); 12] = [
+    (5_000, "0.005"),
+    (10_000, "0.01"),
+    (25_000, "0.025"),
+    (50_000, "0.05"),
+    (100_000, "0.1"),
+    (250_000, "0.25"),
+    (500_000, "0.5"),
+    (1_000_000, "1.0"),
+    (2_500_000, "2.5"),
+    (5_000_000, "5.0"),
+    (10_000_000, "10.0"),
+    (u64::MAX, "+Inf"),
+];
+
+/// The values of the `code` label. A backend may return any of 900 codes, so unregistered ones count by class.
+struct Codes {
+    labels: Vec<String>,
+    /// The index into `labels` for each status.
+    by_status: Vec<usize>,
+}
+
+static CODES: LazyLock<Codes> = LazyLock::new(|| {
+    let mut labels: Vec<String> = (1..=5).map(|class| format!("{class}xx")).collect();
+    let index = |status: u16| {
+        if status == 499 || StatusCode::from_u16(status).is_ok_and(|status| status.canonical_reason().is_some()) {
+            labels.push(status.to_string());
+            labels.len() - 1
+        } else {
+            usize::from(status / 100).clamp(1, 5) - 1
+        }
+    };
+    let by_status = (0..1_000).map(index).collect();
+    Codes { labels, by_status }
+});
+
+/// The measurements of a finished request.
+#[derive(Clone, Copy, Debug)]
+pub struct Sample {
+    /// The response status, or 499 if the client disconnected first.
+    pub status: u16,
+    /// The time from the request head to the end of the response.
+    pub duration: Duration,
+    /// The time spent waiting for the upstream's response head, if there was an attempt.
+    pub upstream: Option<Duration>,
+    /// Request body bytes.
+    pub received: u64,
+    /// Response body bytes.
+    pub sent: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Counters {
+    /// The encoded labels, without braces.
+    pub(super) labels: String,
+    codes: Box<[AtomicU64]>,
+    pub(super) duration: Histogram,
+    pub(super) upstream: Histogram,
+    pub(super) received: AtomicU64,
+    pub(super) sent: AtomicU64,
+    /// `None` for the overflow series, which does not count toward the limit.
+    permit: Option<OwnedSemaphorePermit>,
+}
+
+impl Counters {
+    pub(super) fn new([kind, namespace, name, backend]: [&str; 4], permit: Option<OwnedSemaphorePermit>) -> Counters {
+        Counters {
+            // Prometheus would rename `namespace` and `service`, which its operator sets on targets.
+            labels: format!(
+                r#"route_kind="{kind}",route_namespace="{namespace}",route_name="{name}",backend="{backend}""#
+            ),
+            codes: CODES.labels.iter().map(|_| AtomicU64::new(0)).collect(),
+            duration: Histogram::default(),
+            upstream: Histogram::default(),
+            received: AtomicU64::new(0),
+            sent: AtomicU64::new(0),
+            permit,
+        }
+    }
+
+    /// No Kubernetes name contains an underscore, so these labels cannot be those of an object.
+    pub(super) fn overflow() -> Counters {
+        Counters::new(["_overflow"; 4], None)
+    }
+
+    /// The overflow series is exported while it is still zero, so that every metric exists from the start.
+    pub(super) fn is_overflow(&self) -> bool {
+        self.permit.is_none()
+    }
+
+    pub(super) fn add(&self, sample: &Sample) {
+        if let Some(counter) = CODES.by_status.get(usize::from(sample.status)).and_then(|at| self.codes.get(*at)) {
+            counter.fetch_add(1, Relaxed);
+        }
+        self.duration.observe(sample.duration);
+        if let Some(upstream) = sample.upstream {
+            self.upstream.observe(upstream);
+        }
+        if sample.received > 0 {
+            self.received.fetch_add(sample.received, Relaxed);
+        }
+        self.sent.fetch_add(sample.sent, Relaxed);
+    }
+
+    /// Returns the number of requests for each value of the `code` label.
+    pub(super) fn by_code(&self) -> impl Iterator<Item = (&str, u64)> {
+        CODES.labels.iter().zip(&self.codes).map(|(code, count)| (code.as_str(), count.load(Relaxed)))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Histogram {
+    buckets: [AtomicU64; BUCKETS.len()],
+    pub(super) sum_us: AtomicU64,
+}
+
+impl Histogram {
+    fn observe(&self, duration: Duration) {
+        let us = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
+        if let Some((_, bucket)) = BUCKETS.iter().zip(&self.buckets).find(|((bound, _), _)| us <= *bound) {
+            bucket.fetch_add(1, Relaxed);
+        }
+        self.sum_us.fetch_add(us, Relaxed);
+    }
+
+    /// Returns each `le` label with its cumulative count. The last is the total.
+    pub(super) fn cumulative(&self) -> [(&'static str, u64); BUCKETS.len()] {
+        let mut total = 0;
+        std::array::from_fn(|at| {
+            total += self.buckets[at].load(Relaxed);
+            (BUCKETS[at].1, total)
+        })
+    }
+}

@@ -1,0 +1,84 @@
+//! Encodes the route metrics as OpenMetrics text. `prometheus_client` can only encode a whole registry at once.
+
+use std::fmt::{self, Write};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
+
+use super::counters::{Counters, Histogram};
+use super::index::Series;
+
+/// Bounds the memory of a scrape, and how long it occupies a thread that also serves requests.
+const SERIES_PER_CHUNK: usize = 16;
+
+struct Family {
+    name: &'static str,
+    kind: &'static str,
+    help: &'static str,
+    write: fn(&mut String, &str, &Counters) -> fmt::Result,
+}
+
+static FAMILIES: [Family; 5] = [
+    Family {
+        name: "scalwsd_route_requests",
+        kind: "counter",
+        help: "Completed requests of an Ingress or route, by status code. 499 means that the client disconnected",
+        write: write_codes,
+    },
+    Family {
+        name: "scalwsd_route_request_duration_seconds",
+        kind: "histogram",
+        help: "Time from receiving the request headers to the end of the response",
+        write: |out, name, series| write_histogram(out, name, series, &series.duration),
+    },
+    Family {
+        name: "scalwsd_route_upstream_duration_seconds",
+        kind: "histogram",
+        help: "Time from the first upstream attempt until the response headers or a failure, including retries",
+        write: |out, name, series| write_histogram(out, name, series, &series.upstream),
+    },
+    Family {
+        name: "scalwsd_route_request_bytes",
+        kind: "counter",
+        help: "Request body bytes received",
+        write: |out, name, series| writeln!(out, "{name}_total{{{}}} {}", series.labels, series.received.load(Relaxed)),
+    },
+    Family {
+        name: "scalwsd_route_response_bytes",
+        kind: "counter",
+        help: "Response body bytes sent",
+        write: |out, name, series| writeln!(out, "{name}_total{{{}}} {}", series.labels, series.sent.load(Relaxed)),
+    },
+];
+
+/// Encodes every family, lazily. A series that is dropped in the meantime is skipped.
+pub(super) fn chunks(overflow: Arc<Counters>, active: Arc<[Weak<Series>]>) -> impl Iterator<Item = String> + Send {
+    FAMILIES.iter().flat_map(move |Family { name, kind, help, write }| {
+        let mut head = format!("# HELP {name} {help}.\n# TYPE {name} {kind}\n");
+        let _infallible = write(&mut head, name, &overflow);
+        let active = Arc::clone(&active);
+        let rest = (0..active.len()).step_by(SERIES_PER_CHUNK).map(move |start| {
+            let mut out = String::new();
+            for series in active[start..].iter().take(SERIES_PER_CHUNK).filter_map(Weak::upgrade) {
+                let _infallible = series.counters.get().map(|counters| write(&mut out, name, counters));
+            }
+            out
+        });
+        std::iter::once(head).chain(rest)
+    })
+}
+
+fn write_codes(out: &mut String, name: &str, series: &Counters) -> fmt::Result {
+    let mut used = series.by_code().filter(|(code, count)| *count > 0 || (series.is_overflow() && *code == "200"));
+    used.try_for_each(|(code, count)| writeln!(out, "{name}_total{{{},code=\"{code}\"}} {count}", series.labels))
+}
+
+fn write_histogram(out: &mut String, name: &str, series: &Counters, histogram: &Histogram) -> fmt::Result {
+    let (labels, sum_us) = (&series.labels, histogram.sum_us.load(Relaxed));
+    let buckets @ [.., (_, total)] = histogram.cumulative();
+    if total == 0 && !series.is_overflow() {
+        return Ok(());
+    }
+    writeln!(out, "{name}_sum{{{labels}}} {}.{:06}", sum_us / 1_000_000, sum_us % 1_000_000)?;
+    writeln!(out, "{name}_count{{{labels}}} {total}")?;
+    buckets.iter().try_for_each(|(bound, count)| writeln!(out, "{name}_bucket{{{labels},le=\"{bound}\"}} {count}"))
+}
