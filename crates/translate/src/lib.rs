@@ -4,6 +4,7 @@
 //! I/O, clock or randomness. Each module imports only those listed before it:
 //!
 //! - [`collections`]: maps with a deterministic order.
+//! - [`spelling`]: suggestions for misspelled names.
 //! - [`objects`]: Kubernetes types, their validation, and our CRDs.
 //! - `fleet_name` and `cluster`: the input, all objects and the settings.
 //! - `model`: host claims, findings, drafts and the output.
@@ -14,6 +15,7 @@
 //! - `fleet`: ports, listeners and the default backend.
 //! - `stages`: the units of work, their order and their declared reads.
 //! - `engine` and `full`: run the changed units, or all of them.
+//! - [`webhook`]: reviews one object for the validating webhook.
 
 mod cluster;
 pub mod collections;
@@ -26,8 +28,10 @@ mod ingress;
 mod model;
 pub mod objects;
 mod references;
+pub mod spelling;
 mod stages;
 mod tenancy;
+pub mod webhook;
 
 pub use cluster::{
     BUILTIN_CLASS, BUILTIN_GATEWAY_CLASSES, Change, ClusterState, FleetName, FleetSettings, INGRESS_CONTROLLER,
@@ -38,6 +42,7 @@ pub use fleet::{Addresses, default_backend_fragment};
 pub use full::translate;
 pub use gateway::placement::GATEWAY_CLASS_LABEL;
 pub use ingress::annotations;
+pub use ingress::class::ForeignClass;
 pub use model::{
     AcmeChallenge, AcmeHost, BackendRef, CertificateRequest, Condition, Delta, Draft, Finding, FleetConfig, FleetDelta,
     GatewayDraft, GatewayPort, GatewayService, GatewayStatus, Infrastructure, ListenerDraft, Members, ParentDraft,

@@ -253,7 +253,8 @@ fn unusable(secret: &NamespacedName, why: &str) -> String {
     format!("Secret {secret} is invalid: {why}")
 }
 
-fn reachable(Server { host, .. }: &Server) -> Result<(), String> {
+/// Fails if proxies must not connect to the server.
+pub(crate) fn reachable(Server { host, .. }: &Server) -> Result<(), String> {
     address::refused_name(host)
         .map_or(Ok(()), |why| Err(format!("the server {host} is not allowed: {why}; use another host")))
 }

@@ -13,3 +13,4 @@ mod mixed;
 mod scale;
 mod stories;
 mod support;
+mod webhook;

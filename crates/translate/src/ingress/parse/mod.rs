@@ -16,10 +16,11 @@ use super::class::{self, Class, ClassView};
 use super::hosts::AliasKind;
 use super::path_claims::{Contender, PathKind, PathSlot};
 use super::regex::Expression;
+use super::rules::Rules;
 use crate::cluster::FleetName;
 use crate::collections::SmallMap;
 use crate::model::{Claimant, Finding, HostKey, reasons};
-use crate::objects::{IngressSettings, NamespacedName, PortRef};
+use crate::objects::{Ingress, IngressSettings, NamespacedName, PortRef};
 
 /// A parsed Ingress of this controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -231,8 +232,22 @@ pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed
             None
         }
     };
-    let texts = &ingress.metadata.annotations;
     let rules = fleet.as_ref().and_then(|fleet| view.rules(fleet));
+    let mut parsed = read(ingress, fleet, rules, findings);
+    if let Some(rules) = rules {
+        parsed.acme = parsed.acme_hosts(view.settings(), rules, &ingress.metadata.annotations).map(Box::new);
+    }
+    Some(parsed)
+}
+
+/// Parses an Ingress whose class is resolved, without its ACME hosts. `findings` are those about the class.
+pub(crate) fn read(
+    ingress: &Ingress,
+    fleet: Option<FleetName>,
+    rules: Option<&Rules>,
+    mut findings: Vec<Finding>,
+) -> Parsed {
+    let (key, texts) = (&ingress.metadata.key, &ingress.metadata.annotations);
     let annotations = match rules {
         Some(rules) => rules.annotations(texts, &key.namespace),
         None => Arc::new(annotations::read(texts, &key.namespace, &IngressSettings::default())),
@@ -271,9 +286,8 @@ pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed
         parsed.add_aliases(&rules.settings.annotations_prefix);
         parsed.add_tls_hosts();
         parsed.reject_oversized(rules.settings.tenancy.cross_namespace_paths);
-        parsed.acme = parsed.acme_hosts(view.settings(), rules, texts).map(Box::new);
     }
-    Some(parsed)
+    parsed
 }
 
 /// Returns the valid hosts, sorted and unique.

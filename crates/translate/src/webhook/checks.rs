@@ -1,0 +1,144 @@
+//! One object is checked by the stages of translation that read no other object.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::classes::Classes;
+use crate::cluster::{Change, ClusterState, FleetSettings, Settings};
+use crate::ingress::annotations::{self, Annotations, Rejection};
+use crate::ingress::parse::{self, Parsed};
+use crate::ingress::resolve;
+use crate::ingress::rules::Rules;
+use crate::model::{Finding, Severity, reasons, shorten};
+use crate::objects::{DecodeError, FleetTemplate, Ingress, IngressSettings, Namespaces, Object, ObjectId};
+use crate::{fleet, full};
+
+/// The reasons of the findings that make an object invalid in itself.
+const FAULTS: [&str; 6] = [
+    reasons::REJECTED,
+    reasons::ANNOTATION_INVALID,
+    reasons::HOST_INVALID,
+    reasons::PATH_INVALID,
+    reasons::SETTING_INVALID,
+    reasons::TOO_LARGE,
+];
+
+/// The problems of an object.
+#[derive(Default)]
+pub(super) struct Checked {
+    /// Those that no other object can fix.
+    pub(super) faults: Vec<Finding>,
+    pub(super) warnings: Vec<Finding>,
+}
+
+impl FromIterator<Finding> for Checked {
+    fn from_iter<I: IntoIterator<Item = Finding>>(findings: I) -> Checked {
+        let findings = findings.into_iter().filter(|finding| finding.severity == Severity::Warning);
+        let (faults, warnings) = findings.partition(|finding| FAULTS.contains(&finding.reason));
+        Checked { faults, warnings }
+    }
+}
+
+/// Checks an Ingress of our classes, a ProxyFleet or a ProxyFleetTemplate. Anything else has no problems.
+pub(super) fn check(classes: &Classes, object: Value) -> Checked {
+    let is_own_kind = matches!(object["kind"].as_str(), Some("ProxyFleet" | "ProxyFleetTemplate"));
+    if !is_own_kind && object["kind"] != "Ingress" {
+        return Checked::default();
+    }
+    match Object::from_value(object) {
+        Ok(Object::Ingress(object)) => ingress(classes, &object),
+        Ok(Object::FleetTemplate(object)) => template(&object),
+        Ok(object) => proxy_fleet(object),
+        Err(DecodeError::Invalid { field, value, why, .. }) if is_own_kind => {
+            Checked::from_iter([Finding::warning(reasons::REJECTED, field, format!("{value}: {why}"))])
+        }
+        // The class of an Ingress that cannot be decoded is unknown.
+        Err(_) => Checked::default(),
+    }
+}
+
+/// Translates the fleet on its own. No class refers to it, so its Secret and Service are not looked up.
+fn proxy_fleet(object: Object) -> Checked {
+    let settings =
+        Settings { fleets: [].into(), builtin_classes: false, opens_ports: false, ..Settings::local(80, 443) };
+    let (mut cluster, id) = (ClusterState::new(settings), object.id());
+    cluster.apply(&Change::Put(Arc::new(object)));
+    let translation = full::translate(&cluster);
+    translation.drafts.get(&id).into_iter().flat_map(|draft| draft.findings.iter().cloned()).collect()
+}
+
+fn template(template: &FleetTemplate) -> Checked {
+    let state = fleet::of_template(template);
+    let settings = state.rules().into_iter().flat_map(|rules| &rules.bad);
+    let settings = settings.map(|bad| Finding::warning(reasons::SETTING_INVALID, &bad.field, &bad.why));
+    let networks = template.spec.limits.iter().flat_map(|limits| &limits.addresses);
+    let networks = networks.filter_map(|text| text.parse::<config::Network>().err());
+    let networks =
+        networks.map(|why| Finding::warning(reasons::SETTING_INVALID, "spec.limits.addresses", why.to_string()));
+    settings.chain(networks).collect()
+}
+
+/// Parses an Ingress for a fleet that exempts its namespace from every restriction. What a fleet without exemptions
+/// would add is a warning, so the response does not reveal which namespaces are exempt.
+fn ingress(classes: &Classes, ingress: &Ingress) -> Checked {
+    let Some((class, prefix)) = classes.select(ingress) else { return Checked::default() };
+    let Some(prefix) = prefix else {
+        let message = format!("the ProxyFleet of IngressClass {class} is missing or invalid; contact the fleet owner");
+        let warning = Finding::warning(reasons::REJECTED, "spec.ingressClassName", message);
+        return Checked { faults: Vec::new(), warnings: vec![warning] };
+    };
+    let strict = IngressSettings { annotations_prefix: prefix.to_owned(), ..IngressSettings::default() };
+    let mut exempt = strict.clone();
+    exempt.tenancy.ignore_snippets = Namespaces(vec!["*".to_owned()]);
+    exempt.tenancy.unverified_backends = Namespaces(vec!["*".to_owned()]);
+    let origin = ObjectId::new("Ingress", ingress.metadata.key.clone());
+    let rules = Rules::new(&origin, exempt, &[], FleetSettings { http_port: 80, https_port: 443 });
+    let parsed = parse::read(ingress, None, Some(&rules), Vec::new());
+
+    let own: Vec<Finding> = annotation_findings(&parsed.annotations).collect();
+    let restricted = annotations::read(&ingress.metadata.annotations, ingress.metadata.namespace(), &strict);
+    let conditional = annotation_findings(&restricted).filter(|finding| !own.contains(finding)).map(|finding| {
+        let effect = if finding.reason == reasons::REJECTED { "the Ingress is not served: " } else { "" };
+        let message = format!("unless the fleet exempts this namespace, {effect}{}", finding.message);
+        Finding { message, ..finding }
+    });
+    let conditional: Vec<Finding> = conditional.collect();
+    let findings = own.into_iter().chain(parsed.findings.iter().cloned());
+    let mut checked: Checked = findings.chain(path_faults(&parsed)).chain(server_faults(&parsed, prefix)).collect();
+    checked.warnings.retain(|warning| conditional.iter().all(|other| other.field != warning.field));
+    checked.warnings.splice(0..0, conditional);
+    checked
+}
+
+/// A rejection without an annotation is left out, because it repeats a finding.
+fn annotation_findings(annotations: &Annotations) -> impl Iterator<Item = Finding> {
+    let rejections = annotations.rejections.iter().filter(|rejection| !rejection.annotation.is_empty());
+    let rejections = rejections.map(|Rejection { annotation, why }| {
+        Finding::warning(reasons::REJECTED, format!("metadata.annotations[{annotation}]"), why)
+    });
+    rejections.chain(annotations.findings.iter().cloned())
+}
+
+/// The paths of a canary are not among them: its main Ingress decides how they are read.
+fn path_faults(parsed: &Parsed) -> impl Iterator<Item = Finding> {
+    parsed.domains.values().flat_map(|claim| &claim.routes).filter_map(|route| {
+        let why = shorten(route.fault.as_ref()?);
+        let message = format!("no request can match {:?}: {why}", shorten(route.written()));
+        Some(Finding::warning(reasons::PATH_INVALID, format!("{}.path", route.field), message))
+    })
+}
+
+/// Reports forbidden servers. A canary inherits these annotations from its main Ingress.
+fn server_faults(parsed: &Parsed, prefix: &str) -> Vec<Finding> {
+    let Annotations { access, routing, upstream, .. } = &*parsed.annotations;
+    let servers = [
+        ("auth-url", access.external.as_ref().and_then(|external| external.server.as_ref())),
+        ("mirror-target", upstream.mirror.as_ref().map(|mirror| &mirror.server)),
+    ];
+    let faults = servers.into_iter().filter(|_| routing.canary.is_none()).filter_map(|(name, server)| {
+        let why = resolve::reachable(server?).err()?;
+        Some(Finding::warning(reasons::REJECTED, format!("metadata.annotations[{prefix}/{name}]"), why))
+    });
+    faults.collect()
+}
