@@ -13,6 +13,7 @@ use crate::leader::election;
 use crate::source::api_server::{ApiServer, Named};
 use crate::source::cluster::ClusterArgs;
 use crate::telemetry::timeline::export::TraceArgs;
+use crate::webhook::WebhookArgs;
 
 /// Watches Kubernetes objects, translates them to proxy configuration and pushes the changes to agents.
 #[derive(Clone, Debug, Parser)]
@@ -57,6 +58,9 @@ pub struct Args {
     /// In the default fleet, let other namespaces add paths to a host. For a ProxyFleet, use spec.ingress.tenancy.
     #[arg(long)]
     pub cross_namespace_paths: bool,
+    /// Serve the IngressClasses with this spec.controller. Each installation in a cluster needs its own.
+    #[arg(long, value_name = "DOMAIN/PATH", default_value = translate::INGRESS_CONTROLLER, value_parser = controller_name)]
+    pub ingress_controller: String,
     /// Serve the GatewayClasses with this spec.controllerName. Each installation in a cluster needs its own.
     #[arg(long, value_name = "DOMAIN/PATH", default_value = gateway_types::GATEWAY_CONTROLLER, value_parser = controller_name)]
     pub gateway_controller: String,
@@ -86,6 +90,9 @@ pub struct Args {
     /// Automatic certificates.
     #[command(flatten)]
     pub acme: AcmeArgs,
+    /// The validating webhook.
+    #[command(flatten)]
+    pub webhook: WebhookArgs,
     /// Trace export.
     #[command(flatten)]
     pub traces: TraceArgs,
@@ -131,7 +138,7 @@ pub struct ReplicaArgs {
     /// it in its parameters. Otherwise it can run without one, on --http and --https.
     #[arg(long, value_name = "NAMESPACE/NAME", default_value = "scalws/default")]
     pub fleet: Named,
-    /// The address to listen on for agents.
+    /// The address to listen on for agents. `::` means all IPv4 and IPv6 addresses.
     #[arg(long, value_name = "IP", default_value_t = IpAddr::V4(Ipv4Addr::UNSPECIFIED))]
     pub listen: IpAddr,
     /// The port for enrollment.
@@ -204,6 +211,7 @@ impl Args {
         let mut settings = Settings::local(self.http, self.https);
         settings.allow_loopback_endpoints = self.allow_loopback_endpoints;
         settings.cross_namespace_paths = self.cross_namespace_paths;
+        settings.ingress_controller.clone_from(&self.ingress_controller);
         settings.gateway_controller.clone_from(&self.gateway_controller);
         settings.opens_ports = self.supervised && self.source == SourceKind::Directory;
         settings.acme_namespace = self.acme.namespace();

@@ -11,8 +11,8 @@
 //! 7. `status_writer` and [`admin`] expose the report through the API server and over HTTP.
 //!
 //! [`auth`] and [`ca`] enroll agents, `provision` creates the proxies of Gateways that have their own fleet, [`acme`]
-//! orders certificates, [`leader`] elects the replica that pushes, and [`telemetry`] provides metrics and traces. `app`
-//! starts all tasks as [`args`] specifies.
+//! orders certificates, [`leader`] elects the replica that pushes, [`webhook`] validates objects at admission, and
+//! [`telemetry`] provides metrics and traces. `app` starts all tasks as [`args`] specifies.
 
 pub mod acme;
 pub mod admin;
@@ -31,6 +31,7 @@ pub mod sessions;
 pub mod source;
 mod status_writer;
 pub mod telemetry;
+pub mod webhook;
 
 pub use app::metrics::declared_metrics;
 pub use app::run;

@@ -16,6 +16,7 @@ use crate::source::cluster::{WatchMetrics, WatchStates};
 use crate::status_writer::{StatusMetrics, state_files};
 use crate::telemetry;
 use crate::telemetry::metrics::{Registry, Row};
+use crate::webhook::WebhookMetrics;
 
 /// The metric handles to hand to the tasks that update them.
 pub(crate) struct TaskMetrics {
@@ -27,6 +28,7 @@ pub(crate) struct TaskMetrics {
     pub(crate) statuses: StatusMetrics,
     pub(crate) provision: ProvisionMetrics,
     pub(crate) acme: AcmeMetrics,
+    pub(crate) webhook: WebhookMetrics,
     pub(crate) state_failures: Counter,
 }
 
@@ -43,6 +45,7 @@ pub(crate) fn register(registry: &mut Registry, publisher: &Publisher) -> TaskMe
         statuses: StatusMetrics::new(registry),
         provision: ProvisionMetrics::new(registry, Arc::clone(&publisher.report)),
         acme: AcmeMetrics::new(registry, Arc::clone(&publisher.report)),
+        webhook: WebhookMetrics::new(registry),
         state_failures: state_files::register(registry),
     };
     let (watches, watch_metrics) = (Arc::clone(&metrics.watches), WatchMetrics::new(registry));

@@ -29,7 +29,8 @@ use crate::leader::leadership::{self, Leadership};
 use crate::pipeline::Publisher;
 use crate::provision::Provisioner;
 use crate::report::SharedReport;
-use crate::status_writer::Writer;
+use crate::status_writer::{Writer, field_manager};
+use crate::webhook;
 
 /// The time allowed for releasing the Lease at shutdown.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -122,17 +123,29 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
                 namespaces: args.cluster.settings().namespaces,
                 rate: args.cluster.status_rate,
                 gateway_controller: args.gateway_controller.as_str().into(),
+                field_manager: field_manager(&args.ingress_controller),
             };
             Some(AbortOnDropHandle::new(tokio::spawn(writer.run(role.subscribe()))))
         }
         SourceKind::Directory => None,
     };
+    let fixed = || watch::channel(Some(pki::bundle_to_pem(ca.load().bundle()).into())).1;
+    let ca_bundle = ca_sync.as_ref().map_or_else(fixed, CaSync::bundle);
     let provisioner = match args.provision_gateways {
-        true => {
-            let fixed = || watch::channel(Some(pki::bundle_to_pem(ca.load().bundle()).into())).1;
-            Some(provision(args, &service, &lead, ca_sync.as_ref().map_or_else(fixed, CaSync::bundle)).await?)
-        }
+        true => Some(provision(args, &service, &lead, ca_bundle.clone()).await?),
         false => None,
+    };
+    if let Some((address, name)) = args.webhook.webhook_listen.zip(args.webhook.webhook_service.as_ref()) {
+        let metrics = service.metrics.webhook.clone();
+        webhook::Server { ca: Arc::clone(&ca), declared: fleets.declared(), metrics }.spawn(address, name)?;
+    }
+    let webhook_ca = match args.webhook.webhook_configuration.clone() {
+        Some(name) => {
+            let publish =
+                webhook::ca_bundle::publish(args.api_server.client().await?, name, ca_bundle, Arc::clone(&term));
+            Some(AbortOnDropHandle::new(tokio::spawn(publish)))
+        }
+        None => None,
     };
     let acme = acme.map(|acme| {
         let run =
@@ -173,7 +186,7 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
         AbortOnDropHandle::new(tokio::spawn(sync))
     });
     let result = service.run(ca, authenticator, (enroll, push), lead, membership, shutdown).await;
-    drop((pods, statuses, provisioner, acme, ca_sync));
+    drop((pods, statuses, provisioner, webhook_ca, acme, ca_sync));
     result
 }
 

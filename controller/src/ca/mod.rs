@@ -29,7 +29,7 @@ use bundle::BundlePublisher;
 use contents::Contents;
 
 /// Much shorter than a rotation step.
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout per request.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -256,14 +256,14 @@ async fn bundle_exists(client: &Client, settings: &Settings) -> bool {
 }
 
 #[derive(Debug, thiserror::Error)]
-enum RequestFailed {
+pub(crate) enum RequestFailed {
     #[error("the API server did not respond within {TIMEOUT:?}")]
     TimedOut,
     #[error(transparent)]
     Api(#[from] kube::Error),
 }
 
-async fn with_timeout<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, RequestFailed> {
+pub(crate) async fn with_timeout<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, RequestFailed> {
     Ok(tokio::time::timeout(TIMEOUT, request).await.map_err(|_| RequestFailed::TimedOut)??)
 }
 

@@ -10,7 +10,7 @@ use push::grpc::tls;
 use super::metrics::ExpiryGauge;
 
 /// The certificate is renewed after half of this.
-const LIFETIME: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Short, because handshakes can fail between a clock jump or CA change and the next check.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -50,7 +50,7 @@ pub(crate) async fn renew(
 }
 
 /// Uses the wall clock, as verifiers do. It can jump in either direction, and the machine can be suspended.
-fn is_due(made: SystemTime, now: SystemTime) -> bool {
+pub(crate) fn is_due(made: SystemTime, now: SystemTime) -> bool {
     match now.duration_since(made) {
         Ok(age) => age >= LIFETIME / 2,
         Err(back) => back.duration() >= BACKDATED / 2,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use translate::objects::{Workload, WorkloadKind};
+use translate::webhook::Classes;
 use translate::{ClusterState, FleetName, ObjectId};
 
 /// The label of the objects and pods of a Gateway's own fleet. Its value is [`FleetName::workload_name`].
@@ -17,6 +18,8 @@ pub struct Declared {
     pub(crate) template_classes: BTreeSet<String>,
     /// The UIDs of the Gateways that are terminating or have no fleet of their own.
     pub(crate) gateways_without_fleet: BTreeSet<String>,
+    /// What the validating webhook may know.
+    pub(crate) ingress_classes: Classes,
 }
 
 /// The declaration of one fleet.
@@ -55,6 +58,7 @@ impl Declared {
         Declared {
             template_classes: state.template_classes(),
             gateways_without_fleet: state.gateways_without_fleet(),
+            ingress_classes: Classes::of(state),
             ..Declared::new(state.fleets(), &state.fleets_named_by_classes())
         }
     }

@@ -147,6 +147,11 @@ impl ControlPlane {
         self.kubectl_stdin(manifests, &["apply", "--filename=-"]).map(drop)
     }
 
+    /// Deletes the chart's webhook. Without nodes it is unreachable, and each write would wait for its timeout.
+    pub fn delete_webhook(&self) -> Result<()> {
+        self.kubectl(&["delete", "validatingwebhookconfigurations", "--all"]).map(drop)
+    }
+
     /// Creates an object and returns its UID.
     pub fn create(&self, object: &Value) -> Result<String> {
         self.kubectl_stdin(&object.to_string(), &["create", "--filename=-", "--output=jsonpath={.metadata.uid}"])

@@ -142,9 +142,9 @@ impl Installation {
         plane.apply(APPLICATION)?;
         plane.images("0.1.0", "")?;
         plane.helm(&[&["install", "scalws-crds", &charts("scalws-crds"), "--create-namespace"], NAMESPACE].concat())?;
-        plane.helm(
-            &[&["install", "scalws", &charts("scalws"), "--set=fleet.service.type=ClusterIP"], NAMESPACE].concat(),
-        )?;
+        // A frozen controller would add the webhook's timeout to the measured times.
+        let values = "--set=fleet.service.type=ClusterIP,webhook.enabled=false";
+        plane.helm(&[&["install", "scalws", &charts("scalws"), values], NAMESPACE].concat())?;
         let client = runtime.block_on(ApiServer { kubeconfig: Some(plane.kubeconfig()), context: None }.client())?;
         let release = Release { plane };
         release.is_rolled_out()?;

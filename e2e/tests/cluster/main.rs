@@ -22,3 +22,4 @@ mod status_writes;
 mod telemetry;
 mod top;
 mod two_fleets;
+mod webhook;

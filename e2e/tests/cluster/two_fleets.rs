@@ -262,6 +262,7 @@ fn start(what: &str) -> Result<Option<Fixture>> {
         plane.create(object)?;
     }
     apply(&plane, HOME, FIRST)?;
+    plane.delete_webhook()?;
     apply(&plane, "proxies", SECOND)?;
     let mut secrets = Secrets::default();
     secrets.add("the password", PASSWORD);

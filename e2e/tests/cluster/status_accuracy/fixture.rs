@@ -107,6 +107,7 @@ impl FleetFixture {
         plane.define_fleets()?;
         plane.kubectl(&["create", "namespace", HOME])?;
         apps::apply(&plane, HOME, CHART)?;
+        plane.delete_webhook()?;
         apps::create(&plane)?;
         let mut fixture =
             FleetFixture { proxies: Vec::new(), controllers: Vec::new(), plane, dir: tempfile::tempdir()?, runtime };

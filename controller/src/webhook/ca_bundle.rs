@@ -1,0 +1,58 @@
+//! Writes the CA bundle to the `caBundle` of each webhook in a ValidatingWebhookConfiguration.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use k8s_openapi::ByteString;
+use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
+use kube::api::{Patch, PatchParams};
+use kube::{Api, Client};
+use serde_json::json;
+use tokio::sync::watch;
+
+use crate::ca::{POLL_INTERVAL, with_timeout};
+use crate::leader::election::Term;
+
+/// How often a follower checks whether it leads. After an install, nothing is checked until the first write.
+const FOLLOWER_INTERVAL: Duration = Duration::from_secs(1);
+
+/// As leader, restores the `caBundle` of the configuration `name` whenever it differs from `bundle`. Never returns.
+pub(crate) async fn publish(client: Client, name: String, bundle: watch::Receiver<Option<Arc<str>>>, term: Arc<Term>) {
+    let (api, mut reported) = (Api::all(client), None);
+    loop {
+        let pem = bundle.borrow().clone();
+        let Some(pem) = pem.filter(|_| term.holds()) else {
+            tokio::time::sleep(FOLLOWER_INTERVAL).await;
+            continue;
+        };
+        let failure = write(&api, &name, &pem, &term).await.err().map(|error| format!("{error:#}"));
+        if let Some(error) = failure.as_ref().filter(|error| reported.as_ref() != Some(*error)) {
+            tracing::error!(
+                configuration = name,
+                error,
+                "failed to publish the webhook's CA bundle; the API server may admit objects unchecked"
+            );
+        }
+        reported = failure;
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn write(api: &Api<ValidatingWebhookConfiguration>, name: &str, pem: &str, term: &Term) -> anyhow::Result<()> {
+    // Helm creates it after the Deployment, and an administrator may delete it to switch the webhook off.
+    let Some(found) = with_timeout(api.get_opt(name)).await.context("get failed")? else { return Ok(()) };
+    let wanted = Some(ByteString(pem.as_bytes().to_vec()));
+    let outdated = found.webhooks.iter().flatten().filter(|webhook| webhook.client_config.ca_bundle != wanted);
+    let webhooks: Vec<_> =
+        outdated.map(|webhook| json!({ "name": webhook.name, "clientConfig": { "caBundle": wanted } })).collect();
+    if webhooks.is_empty() || !term.holds() {
+        return Ok(());
+    }
+    // The patch takes ownership of no other field, so it never conflicts with the tool that applies the chart.
+    let patch = json!({ "metadata": { "resourceVersion": found.metadata.resource_version }, "webhooks": webhooks });
+    let by = PatchParams { field_manager: Some("scalws-controller".to_owned()), ..PatchParams::default() };
+    with_timeout(api.patch(name, &by, &Patch::Strategic(patch))).await.context("patch failed")?;
+    tracing::info!(configuration = name, "published the webhook's CA bundle");
+    Ok(())
+}

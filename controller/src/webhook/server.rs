@@ -1,0 +1,142 @@
+//! Serves the webhook on one low-priority thread, so that no request can delay translation or a push.
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use anyhow::Context;
+use arc_swap::ArcSwap;
+use bytes::Bytes;
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, Request, Response, StatusCode};
+use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use pki::Ca;
+use push::grpc::unauthenticated::Pool;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use translate::webhook::{REQUEST_BYTES_MAX, review};
+
+use super::certificate::Certificate;
+use super::metrics::WebhookMetrics;
+use crate::fleets::declared::Declared;
+use crate::source::api_server::Named;
+
+/// Each connection buffers at most one request. A further connection evicts one.
+const MAX_CONNECTIONS: usize = 64;
+const HEADER_BYTES_MAX: usize = 16 << 10;
+/// For the TLS handshake and for a request body. No API server waits longer for a webhook.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Longer than the 90 s after which the API server closes an idle connection, so that it never uses a closed one.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+/// The nice value of the thread. It gets about a tenth of a CPU that another thread also wants.
+const NICE: i32 = 10;
+
+/// The HTTPS server of the webhook. It has no client for the API server and no access to the cached objects.
+pub(crate) struct Server {
+    pub(crate) ca: Arc<ArcSwap<Ca>>,
+    pub(crate) declared: watch::Receiver<Arc<Declared>>,
+    pub(crate) metrics: WebhookMetrics,
+}
+
+impl Server {
+    /// Binds `address` and serves until the process exits, with a certificate for `service`.
+    pub(crate) fn spawn(self, address: SocketAddr, service: &Named) -> anyhow::Result<()> {
+        let listener = process::sockets::listen(address)
+            .with_context(|| format!("--webhook-listen {address}: failed to listen"))?;
+        tracing::info!(address = %listener.local_addr()?, "serving the validating webhook");
+        let certificate = Certificate::new(service);
+        std::thread::Builder::new().name("webhook".to_owned()).spawn(move || {
+            // On Linux, this changes only the calling thread. If it is denied, the webhook still uses at most one CPU.
+            let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICE);
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            let Err(error) = runtime.and_then(|runtime| runtime.block_on(Arc::new(self).accept(listener, certificate)));
+            tracing::error!(%error, "failed to start the webhook; the API server admits objects unchecked");
+        })?;
+        Ok(())
+    }
+
+    async fn accept(
+        self: Arc<Self>,
+        listener: std::net::TcpListener,
+        mut certificate: Certificate,
+    ) -> std::io::Result<Infallible> {
+        let (listener, mut pool) = (TcpListener::from_std(listener)?, Pool::new(MAX_CONNECTIONS));
+        loop {
+            let accepted = listener.accept().await.map_err(anyhow::Error::from);
+            match accepted.and_then(|new| Ok((new, certificate.config(self.ca.load_full(), SystemTime::now())?))) {
+                Ok(((tcp, address), config)) => {
+                    let (slot, server) = (pool.admit(address.ip()).await, Arc::clone(&self));
+                    tokio::spawn(async move { slot.unless_evicted(server.serve(tcp, config.into())).await });
+                }
+                Err(error) => {
+                    tracing::warn!(%error, repeats = true, "failed to accept a webhook connection");
+                    // Probably out of file descriptors; let other connections close.
+                    tokio::time::sleep(Duration::from_millis(50)).await;
+                }
+            }
+        }
+    }
+
+    async fn serve(&self, tcp: TcpStream, tls: TlsAcceptor) {
+        // Without it, responses are only slower.
+        let _ = tcp.set_nodelay(true);
+        let Ok(Ok(stream)) = timeout(TIMEOUT, tls.accept(tcp)).await else {
+            self.metrics.failed.inc();
+            return;
+        };
+        let mut http = http1::Builder::new();
+        http.timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT).max_buf_size(HEADER_BYTES_MAX);
+        let service = service_fn(|request| self.respond(request));
+        if let Err(error) = http.serve_connection(TokioIo::new(stream), service).await {
+            tracing::debug!(%error, "webhook connection failed");
+        }
+    }
+
+    /// An error status makes the API server apply the `failurePolicy`.
+    async fn respond(&self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
+        let mut response = Response::default();
+        match self.review(request.into_body()).await {
+            Ok(json) => {
+                response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+                *response.body_mut() = json.into();
+            }
+            Err(status) => {
+                self.metrics.failed.inc();
+                *response.status_mut() = status;
+            }
+        }
+        Ok(response)
+    }
+
+    async fn review(&self, body: Incoming) -> Result<String, StatusCode> {
+        // Chunks are copied, because a list of tiny ones would take many times the limit.
+        let (mut body, mut bytes) = (Limited::new(body, REQUEST_BYTES_MAX), Vec::new());
+        let read = async {
+            while let Some(frame) = body.frame().await {
+                let frame = frame.map_err(|error| match error.is::<LengthLimitError>() {
+                    true => StatusCode::PAYLOAD_TOO_LARGE,
+                    false => StatusCode::BAD_REQUEST,
+                })?;
+                bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
+            }
+            Ok::<(), StatusCode>(())
+        };
+        timeout(TIMEOUT, read).await.map_err(|_| StatusCode::REQUEST_TIMEOUT)??;
+        let (began, declared) = (Instant::now(), Arc::clone(&self.declared.borrow()));
+        let response = review(&declared.ingress_classes, &bytes).ok_or(StatusCode::BAD_REQUEST)?;
+        self.metrics.duration.observe(began.elapsed().as_secs_f64());
+        match (response.faults.is_empty(), response.warnings.is_empty()) {
+            (false, _) => self.metrics.denied.inc(),
+            (true, false) => self.metrics.warned.inc(),
+            (true, true) => self.metrics.allowed.inc(),
+        };
+        Ok(response.to_json())
+    }
+}
