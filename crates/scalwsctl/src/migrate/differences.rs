@@ -45,8 +45,8 @@ pub(super) const GLOBAL: [Global; 6] = [
     },
     Global {
         name: "refusal",
-        text: "there is no admission webhook: an invalid Ingress gets an Event and returns 503, and its previous \
-         version is not kept",
+        text: "the admission webhook fails open: an invalid Ingress that is admitted gets an Event and returns 503, \
+         and its previous version is not kept",
         applies: |_| true,
     },
     Global {
