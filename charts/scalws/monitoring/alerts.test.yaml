@@ -234,3 +234,37 @@ tests:
         summary: Proxy edge-1 of fleet a/b has had no current endpoints for over a minute.
         description: It forwards to cluster IPs, without session affinity. Run `scalwsctl check`.
   - {alertname: ScalwsEndpointsStale, eval_time: 3m, exp_alerts: []}
+- name: a route with 1% of the traffic is down; a healthy and a nearly idle one do not fire
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",route_kind="Ingress",route_namespace="shop",route_name="small",backend="shop/small",code="503"}', values: 0+12x15 180x9}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",route_kind="Ingress",route_namespace="shop",route_name="small",backend="shop/small",code="200"}', values: 0x15 12+12x9}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",route_kind="Ingress",route_namespace="shop",route_name="large",backend="shop/large",code="200"}', values: 0+1200x25}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",route_kind="Ingress",route_namespace="shop",route_name="large",backend="shop/large",code="500"}', values: 0+12x25}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",route_kind="Ingress",route_namespace="shop",route_name="idle",code="503"}', values: 0+1x25}
+  alert_rule_test:
+  - {alertname: ScalwsRouteErrors, eval_time: 9m, exp_alerts: []}
+  - alertname: ScalwsRouteErrors
+    eval_time: 14m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b, route_kind: Ingress, route_namespace: shop, route_name: small}
+      exp_annotations:
+        summary: Ingress shop/small fails 100% of requests with 5xx.
+        description: This includes backend errors. Run `scalwsctl why` on it.
+  - {alertname: ScalwsRouteErrors, eval_time: 22m, exp_alerts: []}
+- name: an object stays refused across a controller restart; one that is fixed at once does not fire
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_object_refused{pod="a",object_kind="Ingress",object_namespace="shop",object_name="web"}', values: 1x2 stale}
+  - {series: 'scalws_controller_object_refused{pod="b",object_kind="Ingress",object_namespace="shop",object_name="web"}', values: _x2 1x4 stale}
+  - {series: 'scalws_controller_object_refused{pod="b",object_kind="Ingress",object_namespace="shop",object_name="typo"}', values: _x4 1x1 stale}
+  alert_rule_test:
+  - {alertname: ScalwsObjectRefused, eval_time: 4m, exp_alerts: []}
+  - alertname: ScalwsObjectRefused
+    eval_time: 5m
+    exp_alerts:
+    - exp_labels: {severity: warning, object_kind: Ingress, object_namespace: shop, object_name: web}
+      exp_annotations:
+        summary: Ingress shop/web is refused.
+        description: It is not served. Run `scalwsctl why` on it.
+  - {alertname: ScalwsObjectRefused, eval_time: 8m, exp_alerts: []}

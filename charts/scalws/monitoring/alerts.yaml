@@ -96,6 +96,23 @@ groups:
     annotations:
       summary: Fleet {{ $labels.fleet }} fails {{ $value | humanizePercentage }} of requests with 5xx.
       description: This includes backend errors. The access log names the hosts.
+  # Requires 30 requests in five minutes.
+  - alert: ScalwsRouteErrors
+    expr: |-
+      sum by (fleet, route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{code=~"5.."}[5m]))
+      / (sum by (fleet, route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total[5m])) >= 0.1) > 0.05
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $labels.route_kind }} {{ $labels.route_namespace }}/{{ $labels.route_name }} fails {{ $value | humanizePercentage }} of requests with 5xx.'
+      description: This includes backend errors. Run `scalwsctl why` on it.
+  - alert: ScalwsObjectRefused
+    expr: max by (object_kind, object_namespace, object_name) (scalws_controller_object_refused) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $labels.object_kind }} {{ with $labels.object_namespace }}{{ . }}/{{ end }}{{ $labels.object_name }} is refused.'
+      description: It is not served. Run `scalwsctl why` on it.
   - alert: ScalwsEndpointsStale
     expr: max by (fleet, pod) (scalwsd_endpoints_stale_seconds) > 60
     labels: {severity: warning}

@@ -9,4 +9,5 @@ metadata:
     {{- with .Values.grafanaDashboard.labels }}{{ toYaml . | nindent 4 }}{{- end }}
 data:
   scalws.json: {{ .Files.Get "monitoring/dashboard.json" | mustFromJson | toRawJson | quote }}
+  scalws-traffic.json: {{ .Files.Get "monitoring/traffic-dashboard.json" | mustFromJson | toRawJson | quote }}
 {{- end }}

@@ -1,10 +1,12 @@
 //! Computes the gauges for fleets, agents, objects and certificates on each scrape.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 
 use prometheus_client::metrics::gauge::Gauge;
 use push::grpc::server;
 use status::{AgentState, Expiry, FleetStatus};
+use translate::{ObjectId, Served};
 
 use super::{Report, SharedReport, StatusView};
 use crate::telemetry::metrics::{Registry, Series, seconds};
@@ -14,6 +16,10 @@ use crate::telemetry::timeline::Lane;
 const MAX_NAMED_AGENTS: usize = 20;
 /// The maximum number of expiry series on each side of now.
 const MAX_EXPIRY_SERIES: usize = 50;
+/// The maximum number of `object_refused` series.
+const MAX_REFUSED: usize = 200;
+/// Keeps one namespace from hiding the refused objects of others.
+const MAX_REFUSED_PER_NAMESPACE: usize = 10;
 
 type Count = Gauge<u64, AtomicU64>;
 
@@ -33,6 +39,7 @@ struct Gauges {
     member_sets: Series<Count, 1>,
     objects: Series<Count, 1>,
     findings: Series<Count, 1>,
+    refused: Series<Count, 3>,
     paused: Count,
     certificates: Series<Count, 1>,
     certificate_expiries: Series<Gauge, 2>,
@@ -52,6 +59,7 @@ impl Gauges {
             member_sets: registry.series("member_sets", ["fleet"], "Member sets in the desired state", new),
             objects: registry.series("objects", ["kind"], "Active objects", new),
             findings: registry.series("findings", ["reason"], "Current findings on objects and files", new),
+            refused: registry.series("object_refused", ["object_kind", "object_namespace", "object_name"], &format!("1 for an object that the controller refuses to serve; at most {MAX_REFUSED_PER_NAMESPACE} per namespace and {MAX_REFUSED} in all"), new),
             paused: registry.add("updates_paused", &[], "1 while the mass-deletion guard has paused updates", new()),
             certificates: registry.series("tls_certificates", ["state"], "Certificates from Secrets in use, once for each fleet, by state: `valid`, `expiring`, `expired`", new),
             certificate_expiries: registry.series("tls_certificate_expiration_timestamp_seconds", ["fleet", "secret"], &format!("Unix time at which a served certificate expires, for the {MAX_EXPIRY_SERIES} that expire next and the {MAX_EXPIRY_SERIES} that expired last"), Gauge::default),
@@ -71,6 +79,10 @@ impl Gauges {
         for (reason, count) in findings {
             self.findings.of([reason]).set(count as u64);
         }
+        self.set_refused(&report.read(|report| {
+            let refused = report.drafts.iter().filter(|(_, draft)| draft.served == Served::Refused);
+            refused.map(|(object, _)| object.clone()).collect::<Vec<_>>()
+        }));
         self.paused.set(paused.into());
         self.update_certificates(report);
         for target in fleets.targets() {
@@ -90,6 +102,19 @@ impl Gauges {
         // On a follower, every agent would count as absent.
         if leads {
             self.update_agents(report);
+        }
+    }
+
+    fn set_refused(&self, objects: &[ObjectId]) {
+        self.refused.clear();
+        let mut counts = BTreeMap::new();
+        let within_limit = objects.iter().filter(|&object| {
+            let count = counts.entry(&object.key().namespace).or_insert(0);
+            *count += 1;
+            *count <= MAX_REFUSED_PER_NAMESPACE
+        });
+        for object in within_limit.take(MAX_REFUSED) {
+            self.refused.of([object.kind(), &object.key().namespace, &object.key().name]).set(1);
         }
     }
 
@@ -144,6 +169,19 @@ mod tests {
     use status::AgentStatus;
 
     use super::*;
+
+    #[test]
+    fn refused_object_series_are_bounded_and_one_namespace_hides_no_other() {
+        let object = |namespace: u32, name: u32| {
+            ObjectId::new("Ingress", translate::NamespacedName::new(format!("ns-{namespace}"), name.to_string()))
+        };
+        let objects: Vec<_> = (0..500).map(|name| object(0, name)).chain((1..500).map(|ns| object(ns, 0))).collect();
+        let mut registry = Registry::default();
+        Gauges::new(&mut registry).set_refused(&objects);
+        let text = registry.text();
+        assert_eq!(text.matches("object_refused{").count(), MAX_REFUSED);
+        assert_eq!(text.matches(r#""ns-0""#).count(), MAX_REFUSED_PER_NAMESPACE);
+    }
 
     #[test]
     fn stuck_agent_series_are_bounded_and_cover_every_state() {

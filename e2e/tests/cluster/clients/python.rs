@@ -1,4 +1,4 @@
-//! These tests run the scenarios in `e2e/clients`. Each starts its own server on port 9000 and reaches it as `localhost`.
+//! These tests run the scripts in `e2e/clients`. Each scenario starts its own server on port 9000 and reaches it as `localhost`.
 
 use std::path::Path;
 
@@ -80,6 +80,18 @@ fn boto3_uploads_an_empty_object_and_then_others() -> Result<()> {
 #[test]
 fn git_pushes_a_chunked_pack() -> Result<()> {
     http("push")
+}
+
+#[test]
+fn the_dashboards_match_the_types_of_the_grafana_sdk() -> Result<()> {
+    let Some(python) = program::find("the Grafana Foundation SDK", "python/clients/bin/python") else { return Ok(()) };
+    let (home, e2e) = (tempfile::tempdir()?, Path::new(env!("CARGO_MANIFEST_DIR")));
+    for name in ["dashboard.json", "traffic-dashboard.json"] {
+        let (script, file) =
+            (e2e.join("clients/check_dashboard.py"), e2e.join("../charts/scalws/monitoring").join(name));
+        program::run(program::isolated(&python, home.path()).arg(script).arg(file)).context(name)?;
+    }
+    Ok(())
 }
 
 mod nightly {

@@ -74,6 +74,8 @@ fn unit_of(query: &str) -> (&'static str, RangeInclusive<f64>) {
         ("s", 0.0..=600.0)
     } else if has("memory_bytes") {
         ("bytes", 1e6..=1e9)
+    } else if has("bytes_total") {
+        ("Bps", 0.0..=1e6)
     } else if has("_bytes") {
         ("bytes", 10.0..=1e6)
     } else if has("requests_total") {
@@ -113,26 +115,32 @@ fn get_data(prometheus: &Prometheus, queries: &[&(String, String)]) -> Result<()
     Ok(())
 }
 
-/// Every query with its legend: those of panels as Grafana would send them, those of alerts without their threshold.
-fn queries() -> Result<Vec<(String, String)>> {
-    let dashboard: Value = serde_json::from_str(&file("dashboard.json")?)?;
+/// Returns the queries of a dashboard as Grafana would send them, with their legends.
+fn dashboard_queries(name: &str) -> Result<Vec<(String, String)>> {
+    let json = file(name)?.replace("$fleet", "scalws/edge").replace("$namespace", "team").replace("$route", ".*");
+    let dashboard: Value = serde_json::from_str(&json)?;
     let mut queries = Vec::new();
     for panel in items(&dashboard["panels"]) {
         for target in items(&panel["targets"]) {
             let query = text(&target["expr"]).replace("$__rate_interval", "5m").replace("$__range", "1h");
             let (shown, (unit, _)) = (&panel["fieldConfig"]["defaults"]["unit"], unit_of(&query));
             ensure!(shown == unit, "{} is shown in {shown}, and its query gives {unit}", panel["title"]);
-            queries.push((query.replace("$fleet", "scalws/edge"), text(&target["legendFormat"]).to_owned()));
+            queries.push((query, text(&target["legendFormat"]).to_owned()));
         }
     }
     for variable in items(&dashboard["templating"]["list"]).filter(|variable| variable["type"] == "query") {
-        let ["label_values", metric, label, ""] =
-            text(&variable["query"]).split(['(', ',', ')']).collect::<Vec<_>>()[..]
-        else {
-            bail!("{variable} is not label_values(METRIC, LABEL)");
+        let arguments = text(&variable["query"]).strip_prefix("label_values(").and_then(|rest| rest.strip_suffix(')'));
+        let Some((metric, label)) = arguments.and_then(|arguments| arguments.rsplit_once(',')) else {
+            bail!("{variable} is not label_values(SELECTOR, LABEL)");
         };
         queries.push((format!("count by ({label}) ({metric})"), ["{{", label.trim(), "}}"].concat()));
     }
+    Ok(queries)
+}
+
+/// Every query with its legend: those of the dashboards, and those of alerts without their threshold.
+fn queries() -> Result<Vec<(String, String)>> {
+    let mut queries = [dashboard_queries("dashboard.json")?, dashboard_queries("traffic-dashboard.json")?].concat();
     for rule in rules()? {
         let measured = text(&rule["expr"]).rsplitn(3, ' ').nth(2).context("an alert ends with a comparison")?;
         queries.push((measured.to_owned(), String::new()));
@@ -140,17 +148,29 @@ fn queries() -> Result<Vec<(String, String)>> {
     Ok(queries)
 }
 
-/// Changes in both lanes, an object with a finding, and requests that succeed and fail.
+/// Changes in both lanes, a refused object, a Service without endpoints, and requests that succeed and fail.
 fn work(fixture: &MonitoringFixture, prometheus: &Prometheus) -> Result<()> {
-    let broken = ingress("team", "broken", "broken.example.com", "missing", 80);
-    fixture.plane.apply(&broken)?;
+    let typo = "metadata: {annotations: {nginx.ingress.kubernetes.io/allowlist-source-range: 10.0.0.0/33}, ";
+    fixture
+        .plane
+        .apply(&ingress("team", "refused", "refused.example.com", "still", 80).replace("metadata: {", typo))?;
+    fixture.plane.kubectl(&["create", "service", "clusterip", "empty", "--tcp=80", "--namespace=team"])?;
+    fixture.plane.apply(&ingress("team", "broken", "broken.example.com", "empty", 80))?;
     fixture.runtime.block_on(fixture.workload.change_path(0, 1))?;
     fixture.runtime.block_on(fixture.workload.move_endpoint(1, 1))?;
-    for _ in 0..300 {
-        for host in [STILL, "broken.example.com"] {
-            fixture.runtime.block_on(get(HTTP, host, "/"))?;
-        }
+    let send_requests = || {
+        let hosts = [STILL, "broken.example.com", "refused.example.com"];
+        hosts.into_iter().try_for_each(|host| fixture.runtime.block_on(get(HTTP, host, "/")).map(drop))
+    };
+    // A rate needs a sample from before the requests, and a series has none before its first request.
+    for labels in [r#"route_name="broken",backend="team/empty""#, r#"route_name="refused",backend="""#] {
+        let query = format!(r#"scalwsd_route_requests_total{{route_kind="Ingress",code="503",{labels}}}"#);
+        until(LIMIT, &query, || {
+            send_requests()?;
+            Ok(!prometheus.query(&query)?.is_empty())
+        })?;
     }
+    (0..300).try_for_each(|_| send_requests())?;
     until(LIMIT, "the agent exports the failed requests of scalwsd", || {
         Ok(!prometheus.query(r#"scalwsd_requests_total{code="5xx"} >= 300"#)?.is_empty())
     })

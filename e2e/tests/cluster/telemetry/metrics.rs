@@ -25,12 +25,15 @@ use crate::telemetry::{fake_agent, reference};
 
 const ACME: &str = "it needs an ACME CA; the tests in acme/ have one";
 const PROVISIONING: &str = "it needs a Gateway with its own fleet; gateway_api/provisioning checks it";
+const WEBHOOK: &str = "it needs --webhook-listen; webhook.rs checks it";
 const FALLBACK: &str = "it needs --service-fallback and kube-proxy; serial/outage.rs checks it";
 const OUTLIERS: &str = "it needs an endpoint that hangs for seconds; the tests of scalwsd move it";
 const STREAMS: &str = "it needs a stream listener; the tests of scalwsd move it";
 
 /// Metrics that stay zero in this test, with the reason.
-const STAY: [(&str, &str); 17] = [
+const STAY: [(&str, &str); 19] = [
+    ("scalws_controller_webhook_requests", WEBHOOK),
+    ("scalws_controller_webhook_review_seconds", WEBHOOK),
     ("scalws_controller_acme_hosts", ACME),
     ("scalws_controller_acme_orders", ACME),
     ("scalws_controller_acme_failing_renewals", ACME),
@@ -194,6 +197,10 @@ fn refusals(fixture: &TelemetryFixture) -> Result<()> {
     fixture.is("scalws_controller_tls_certificates state=valid", 1)?;
     fixture.rises("scalws_controller_tls_certificate_expiration_timestamp_seconds secret=team/tls")?;
     swap()?;
+
+    let typo = "metadata: {annotations: {nginx.ingress.kubernetes.io/allowlist-source-range: 10.0.0.0/33}, ";
+    fixture.apply(&ingress(NAMESPACE, "typo", "typo.example.com", "still", 80).replace("metadata: {", typo))?;
+    fixture.is("scalws_controller_object_refused object_kind=Ingress object_namespace=team object_name=typo", 1)?;
 
     let lost = ingress(NAMESPACE, "lost", "lost.example.com", "no-such-service", 80);
     fixture.apply(&format!("{lost}\n---\n{}", route("scalws-test-refuse", &[1])))?;
