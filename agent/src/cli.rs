@@ -183,7 +183,7 @@ async fn serve(arguments: &Arguments, options: &Options) -> anyhow::Result<Optio
             .with_context(|| format!("cannot serve the status on {}", socket.display()))?;
     }
     if let Some(address) = arguments.metrics_listen {
-        let listener = TcpListener::bind(address).await;
+        let listener = process::sockets::listen(address).and_then(TcpListener::from_std);
         let listener = listener.with_context(|| format!("failed to bind --metrics-listen {address}"))?;
         tracing::info!(address = %listener.local_addr()?, "serving health and metrics");
         status::serve_on(listener, metrics.clone(), &options.admin);

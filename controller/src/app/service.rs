@@ -10,7 +10,7 @@ use futures_util::future::OptionFuture;
 use pki::Ca;
 use push::grpc::{accept, enroll, server};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use tokio::net::{TcpListener, TcpSocket, UnixListener};
+use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -185,12 +185,9 @@ fn raise_open_file_limit() -> usize {
     getrlimit(Resource::Nofile).current.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
 }
 
-/// Listens with a long backlog. With the default of 128, a burst of connections makes the kernel drop the SYNs of agents.
+/// Listens with a long backlog. `[::]` covers IPv4 too.
 pub(super) fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(4_096)
+    TcpListener::from_std(process::sockets::listen(address)?)
 }
 
 fn listen(flag: &str, address: Option<SocketAddr>) -> anyhow::Result<Option<TcpListener>> {

@@ -1,7 +1,7 @@
 //! Binds dual-stack sockets on all addresses.
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6, TcpListener};
 use std::os::fd::OwnedFd;
 
 use rustix::io::Errno;
@@ -9,7 +9,8 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 
 use super::Transport;
 
-/// How many connections may wait to be accepted (the kernel caps it at `net.core.somaxconn`).
+/// How many connections may wait to be accepted (the kernel caps it at `net.core.somaxconn`). With the usual 128, a burst
+/// of connections makes the kernel drop SYNs.
 const BACKLOG: i32 = 4096;
 
 /// Binds `[::]` for IPv4 and IPv6, or `0.0.0.0` if IPv6 is unavailable. Port 0 selects a free port.
@@ -27,6 +28,18 @@ pub fn bind(transport: Transport, port: u16) -> io::Result<OwnedFd> {
         }
         result => result.map_err(io::Error::from),
     }
+}
+
+/// Listens on a TCP address. `[::]` stands for all addresses of both families, as in [`bind`].
+///
+/// # Errors
+/// Returns errors from socket(2), bind(2) and listen(2).
+pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = match address {
+        SocketAddr::V6(any) if any.ip().is_unspecified() => bind(Transport::Tcp, any.port())?,
+        _ => bind_family(Transport::Tcp, address)?,
+    };
+    Ok(socket.into())
 }
 
 fn bind_family(transport: Transport, address: SocketAddr) -> Result<OwnedFd, Errno> {

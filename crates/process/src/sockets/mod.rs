@@ -10,7 +10,7 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-pub use bind::{bind, local_port};
+pub use bind::{bind, listen, local_port};
 pub use client::Client;
 pub use protocol::{KeeperError, Transport, codes};
 pub use server::Keeper;

@@ -83,6 +83,16 @@ async fn clients_share_one_socket() {
     assert_eq!(cookie(&first), cookie(&second));
 }
 
+#[test]
+fn only_the_ipv6_wildcard_listens_on_both_families() {
+    for (address, is_ipv6) in [("[::]:0", true), ("0.0.0.0:0", false)] {
+        let listener = listen(address.parse().unwrap()).unwrap();
+        let local = listener.local_addr().unwrap();
+        TcpStream::connect((Ipv4Addr::LOCALHOST, local.port())).unwrap();
+        assert_eq!(local.is_ipv6(), is_ipv6, "{address}");
+    }
+}
+
 #[tokio::test]
 async fn one_socket_serves_ipv4_and_ipv6() {
     let fixture = Fixture::new(LONG).await;
