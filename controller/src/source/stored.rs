@@ -28,8 +28,8 @@ pub struct Stored {
     pub spec_written_s: i64,
     /// The status as JSON.
     pub status: Box<str>,
-    /// Whether the controller manages `status.loadBalancer.ingress`.
-    pub has_our_addresses: bool,
+    /// The field manager of `status.loadBalancer.ingress`, if that is any installation of this controller.
+    pub address_manager: Option<Box<str>>,
     /// The parsed object, or `None` if this version is invalid.
     pub object: Option<Arc<Object>>,
 }
@@ -79,13 +79,14 @@ impl Stored {
         };
         let times = owners("\"f:spec\"").filter_map(|entry| entry.time).chain(metadata.creation_timestamp);
         let spec_written = times.filter_map(|time| time.parse::<Timestamp>().ok()).max();
+        let mut address_managers = owners("\"f:ingress\"").map(|entry| &*entry.manager);
         Some(Stored {
             api_version: api_version.into(),
             version: Version::from(&*metadata.resource_version),
             generation: metadata.generation,
             spec_written_s: spec_written.map_or(0, Timestamp::as_second),
             status: status.map_or("{}", RawValue::get).into(),
-            has_our_addresses: owners("\"f:ingress\"").any(|entry| entry.manager == FIELD_MANAGER),
+            address_manager: address_managers.find(|manager| manager.starts_with(FIELD_MANAGER)).map(Box::from),
             uid: metadata.uid,
             object: None,
         })

@@ -74,6 +74,7 @@ pub(super) async fn send(
     object: &ObjectId,
     write: &Write,
     instance: &str,
+    field_manager: &str,
 ) -> Result<String, WriteError> {
     let (namespace, name) = (&object.key().namespace, &object.key().name);
     let (request, form, body) = match write {
@@ -83,10 +84,10 @@ pub(super) async fn send(
             let path = format!("/apis/{}{scope}/{}/{name}/status", stored.api_version, kind.plural);
             // The precondition keeps a former leader or a delayed request from overwriting newer status.
             let patch = json!({ "metadata": { "resourceVersion": stored.version.to_string() }, "status": status });
-            (Request::patch(format!("{path}?fieldManager={FIELD_MANAGER}")), "application/merge-patch+json", patch)
+            (Request::patch(format!("{path}?fieldManager={field_manager}")), "application/merge-patch+json", patch)
         }
         Write::Event(stored, event) => {
-            let path = format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events?fieldManager={FIELD_MANAGER}");
+            let path = format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events?fieldManager={field_manager}");
             (Request::post(path), "application/json", event::object(object, stored, event, instance, Timestamp::now()))
         }
     };

@@ -164,11 +164,12 @@ impl<'a> Driver<'a> {
 
     /// Locks the report for one key at a time.
     fn action(&mut self, key: &Key) -> Action<Write> {
-        let Writer { report, fleets, gateway_controller: controller, .. } = self.writer;
+        let Writer { report, fleets, gateway_controller: controller, field_manager, .. } = self.writer;
         let (now_us, time) = (report.now_us(), Timestamp::now());
         let awaited_us = self.queue.awaited_us(key, now_us);
         report.read(|report| {
-            self.plan.action(key, &Snapshot { report, desired: fleets, controller, now_us, time, awaited_us })
+            let snapshot = Snapshot { report, desired: fleets, controller, field_manager, now_us, time, awaited_us };
+            self.plan.action(key, &snapshot)
         })
     }
 
@@ -180,8 +181,9 @@ impl<'a> Driver<'a> {
     fn send(&mut self, key: Key, write: Write) {
         self.queue.sent(&key, self.writer.report.now_us());
         let (client, instance) = (self.connections.client().clone(), Arc::clone(&self.writer.instance));
+        let field_manager = Arc::clone(&self.writer.field_manager);
         self.requests.spawn(async move {
-            let response = api::send(&client, &key.0, &write, &instance).await;
+            let response = api::send(&client, &key.0, &write, &instance, &field_manager).await;
             (key, write, response)
         });
     }

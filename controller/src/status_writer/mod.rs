@@ -28,6 +28,7 @@ use crate::fleets::Fleets;
 use crate::leader::election::Term;
 use crate::report::{Report, SharedReport};
 use crate::source::api_server::Connections;
+use crate::source::cluster::FIELD_MANAGER;
 
 /// How long a new leader waits for agents to reconnect. Until then the previous leader's status is more accurate.
 const RECONNECT_GRACE: Duration = Duration::from_secs(3);
@@ -57,6 +58,19 @@ pub(crate) struct Writer {
     pub(crate) rate: NonZeroU16,
     /// The `controllerName` of this controller's entries in Gateway API statuses.
     pub(crate) gateway_controller: Arc<str>,
+    /// See [`field_manager`].
+    pub(crate) field_manager: Arc<str>,
+}
+
+/// Returns the field manager of an installation's status writes.
+///
+/// The controller removes its addresses from Ingresses of other classes, so installations that shared a field manager
+/// would remove each other's. A hash keeps the name within the limit of 128 characters.
+pub(crate) fn field_manager(ingress_controller: &str) -> Arc<str> {
+    if ingress_controller == translate::INGRESS_CONTROLLER {
+        return FIELD_MANAGER.into();
+    }
+    format!("{FIELD_MANAGER}-{}", &blake3::hash(ingress_controller.as_bytes()).to_hex()[..10]).into()
 }
 
 impl Writer {

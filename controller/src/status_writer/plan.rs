@@ -43,6 +43,8 @@ pub(super) struct Snapshot<'a> {
     pub(super) desired: &'a Fleets,
     /// This controller's `controllerName`.
     pub(super) controller: &'a str,
+    /// This installation's name in `metadata.managedFields`.
+    pub(super) field_manager: &'a str,
     /// The report's monotonic clock.
     pub(super) now_us: u64,
     /// The wall clock.
@@ -155,7 +157,7 @@ impl Plan {
                     (Some(Served::Refused), Some(addresses)) => Ownership::Refused(addresses),
                     (_, Some(addresses)) => Ownership::Served(addresses),
                 };
-                patch::ingress(&current, stored.has_our_addresses, ownership)
+                patch::ingress(&current, stored.address_manager.as_deref() == Some(snapshot.field_manager), ownership)
             }
             Object::Gateway(_) => {
                 // A stuck proxy must not cause a write for each of thousands of unchanged routes.

@@ -86,6 +86,7 @@ impl Fixture {
             namespaces,
             rate,
             gateway_controller: gateway_types::GATEWAY_CONTROLLER.into(),
+            field_manager: field_manager(translate::INGRESS_CONTROLLER),
         };
         let writing = AbortOnDropHandle::new(tokio::spawn(writer.run(role.subscribe())));
         Fixture { api, publisher, metrics, term, role, worker: handle, _parts: (writing, directory) }
@@ -199,6 +200,7 @@ async fn live_events_need_all_proxies_and_a_recent_change() {
             let snapshot = plan::Snapshot {
                 report,
                 desired: &fixture.publisher.fleets,
+                field_manager: FIELD_MANAGER,
                 now_us: fixture.publisher.report.now_us(),
                 controller: "",
                 time,
@@ -259,7 +261,8 @@ async fn an_unchanged_fleet_is_confirmed_once_a_minute_even_if_the_crd_prunes_th
             plan.set_fleets(report.proxy_fleets(), time);
             plan.confirm_fleets(time);
             let desired = &fixture.publisher.fleets;
-            let snapshot = plan::Snapshot { report, desired, now_us: 0, controller: "", time, awaited_us: 0 };
+            let snapshot =
+                plan::Snapshot { report, desired, now_us: 0, controller: "", field_manager: "", time, awaited_us: 0 };
             let action = plan.action(&(object.clone(), queue::Part::Status), &snapshot);
             let queue::Action::Write(plan::Write::Status(old, patch)) = action else { continue };
             let mut status = patch.clone();

@@ -21,6 +21,10 @@ pub struct ClusterArgs {
     /// Watch only ConfigMaps that match this label selector [default: all].
     #[arg(long, value_name = "SELECTOR")]
     pub config_map_selector: Option<Selector>,
+    /// Watch only ProxyFleets that match this label selector, so that installations do not write the status of each
+    /// other's fleets [default: all].
+    #[arg(long, value_name = "SELECTOR")]
+    pub fleet_selector: Option<Selector>,
     /// Watch Ingresses and IngressClasses.
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t = true)]
     pub ingress: bool,
@@ -59,6 +63,7 @@ impl ClusterArgs {
             namespaces,
             secrets: self.secret_selector.as_ref().and_then(Selector::text),
             config_maps: self.config_map_selector.as_ref().and_then(Selector::text),
+            fleets: self.fleet_selector.as_ref().and_then(Selector::text),
             ..WatchSettings::default()
         }
     }
@@ -104,7 +109,7 @@ mod tests {
     fn a_selector_that_does_not_parse_names_its_argument() {
         let settings = parse(&["--secret-selector", "a in (b)"]).unwrap();
         assert_eq!(settings.secrets.as_deref(), Some("a in (b)"));
-        for flag in ["--secret-selector", "--config-map-selector"] {
+        for flag in ["--secret-selector", "--config-map-selector", "--fleet-selector"] {
             let error = parse(&[flag, "a in b"]).unwrap_err();
             assert!(error.contains(flag) && error.contains("a in b"), "{error}");
         }

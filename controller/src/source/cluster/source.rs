@@ -41,6 +41,8 @@ pub struct WatchSettings {
     pub secrets: Option<Arc<str>>,
     /// The label selector of ConfigMaps; none for all.
     pub config_maps: Option<Arc<str>>,
+    /// The label selector of ProxyFleets; none for all.
+    pub fleets: Option<Arc<str>>,
     /// The namespace whose Secrets are all watched, regardless of `namespaces` and `secrets`.
     pub acme_namespace: Option<String>,
     /// Timeouts and backoff.
@@ -54,6 +56,7 @@ impl Default for WatchSettings {
             namespaces: Vec::new(),
             secrets: None,
             config_maps: None,
+            fleets: None,
             acme_namespace: None,
             timing: Timing::default(),
         }
@@ -67,6 +70,7 @@ impl WatchSettings {
             let selector = match kind.name {
                 "Secret" => self.secrets.clone(),
                 "ConfigMap" => self.config_maps.clone(),
+                "ProxyFleet" => self.fleets.clone(),
                 _ => None,
             };
             let scope = |namespace| Scope { kind, namespace, selector: selector.clone(), field_selector: None };

@@ -218,7 +218,7 @@ async fn classes_listener_sets_and_policies_get_a_status_without_a_new_translati
     let validation = json!({ "hostname": "web.test", "wellKnownCACertificates": "System" });
     let policy = object("BackendTLSPolicy", "tls", json!({ "targetRefs": [target], "validation": validation }));
     let fixture = Fixture::with([gateway(&["one"]), route("r", &["gate"]), set, policy], []).await;
-    let objects = || fixture.publisher.report.read(|report| report.gateway_objects.clone());
+    let objects = || fixture.publisher.report.read(|report| report.objects.clone());
     let before = objects();
     ["a", "b"].into_iter().for_each(|agent| fixture.applies(agent, Vec::new()));
     let ancestor = || fixture.status("BackendTLSPolicy", "tls")["ancestors"][0].clone();
@@ -269,7 +269,8 @@ async fn lagging_proxies_are_named_after_ten_seconds_and_a_pruned_patch_is_not_r
             let written_s = report.status_targets.all[&route].stored.spec_written_s;
             let time = k8s_openapi::jiff::Timestamp::from_second(written_s + age_s).unwrap();
             let (desired, now_us) = (&fixture.publisher.fleets, fixture.publisher.report.now_us());
-            let snapshot = plan::Snapshot { report, desired, controller: CONTROLLER, now_us, time, awaited_us };
+            let snapshot =
+                plan::Snapshot { report, desired, controller: CONTROLLER, field_manager: "", now_us, time, awaited_us };
             match plan.action(&(route.clone(), queue::Part::Status), &snapshot) {
                 queue::Action::Write(plan::Write::Status(stored, patch)) => Some((stored, patch)),
                 _ => None,

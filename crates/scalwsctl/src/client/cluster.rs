@@ -45,9 +45,14 @@ pub struct Installation {
 impl Installation {
     /// Returns the value of a controller flag, without any `NAMESPACE/` prefix.
     pub fn flag(&self, flag: &str) -> Option<&str> {
+        self.values_of(flag).first()?.rsplit('/').next()
+    }
+
+    /// Returns every value of a controller flag.
+    pub fn values_of(&self, flag: &str) -> Vec<&str> {
         let containers = list(&self.deployment["spec"]["template"]["spec"]["containers"]);
-        let mut arguments = containers.iter().flat_map(|container| list(&container["args"]));
-        arguments.find_map(|argument| text(argument).strip_prefix(flag)?.strip_prefix('=')?.rsplit('/').next())
+        let arguments = containers.iter().flat_map(|container| list(&container["args"]));
+        arguments.filter_map(|argument| text(argument).strip_prefix(flag)?.strip_prefix('=')).collect()
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Re
     if let Some(namespace) = installation.flag("--acme-namespace") {
         roles.extend(parse(ACME)?.into_iter().map(|role| (Some(namespace), role)));
     }
-    let mut denied = Vec::new();
+    let (watched, mut denied) = (installation.values_of("--namespace"), Vec::new());
     for (scope, rule) in roles.iter().flat_map(|(scope, role)| list(&role["rules"]).iter().map(|rule| (*scope, rule))) {
         let is_off = |group: &str, flag| rule["apiGroups"][0] == group && installation.flag(flag) == Some("false");
         if is_off("gateway.networking.k8s.io", "--gateway-api")
@@ -37,18 +37,26 @@ pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Re
             continue;
         }
         for resource in list(&rule["resources"]).iter().map(text) {
-            let verbs = list(&rule["verbs"]).iter().map(text);
-            let reviews = verbs.clone().map(|verb| cluster.allows(review(installation, scope, rule, resource, verb)));
-            let results = verbs.zip(try_join_all(reviews).await?);
-            let refused: Vec<&str> = results.filter(|(_, is_allowed)| !is_allowed).map(|(verb, _)| verb).collect();
-            if !refused.is_empty() {
-                let elsewhere = scope.filter(|namespace| *namespace != installation.namespace);
-                let place = elsewhere.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
-                denied.push(format!("{} {resource}{place}", refused.join(", ")));
+            let is_narrowed = scope.is_none() && !watched.is_empty() && !is_cluster_scoped(resource);
+            for scope in if is_narrowed { watched.iter().copied().map(Some).collect() } else { vec![scope] } {
+                let verbs = list(&rule["verbs"]).iter().map(text);
+                let reviews =
+                    verbs.clone().map(|verb| cluster.allows(review(installation, scope, rule, resource, verb)));
+                let results = verbs.zip(try_join_all(reviews).await?);
+                let refused: Vec<&str> = results.filter(|(_, is_allowed)| !is_allowed).map(|(verb, _)| verb).collect();
+                if !refused.is_empty() {
+                    let elsewhere = scope.filter(|namespace| *namespace != installation.namespace);
+                    let place = elsewhere.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
+                    denied.push(format!("{} {resource}{place}", refused.join(", ")));
+                }
             }
         }
     }
     Ok(denied)
+}
+
+fn is_cluster_scoped(resource: &str) -> bool {
+    matches!(resource, "namespaces" | "tokenreviews" | "ingressclasses" | "gatewayclasses" | "gatewayclasses/status")
 }
 
 /// Builds a SubjectAccessReview `spec` with this installation's resource names. `scope` is a namespace, or `None` for all.

@@ -88,8 +88,10 @@ pub(crate) fn is_terminated(pod: &Value) -> bool {
 
 async fn installed(cluster: &Cluster) -> Fetched<Installed> {
     let installation = cluster.installation().await?.clone();
-    let (denied, fleets) =
-        tokio::join!(rbac::denied(cluster, &installation), cluster.items("/apis/scalws.io/v1alpha1/proxyfleets"));
+    // Other fleets belong to other installations.
+    let selector = installation.values_of("--fleet-selector").concat().replace(' ', "+");
+    let fleets = format!("/apis/scalws.io/v1alpha1/proxyfleets?labelSelector={selector}");
+    let (denied, fleets) = tokio::join!(rbac::denied(cluster, &installation), cluster.items(&fleets));
     let mut others: BTreeSet<_> = fleets.iter().flatten().map(|fleet| text(&fleet["metadata"]["namespace"])).collect();
     others.remove(installation.namespace.as_str());
     let ca_bundle = installation.flag("--ca-configmap").unwrap_or("scalws-ca-bundle");
