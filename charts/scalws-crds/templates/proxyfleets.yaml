@@ -1643,6 +1643,12 @@ spec:
                   in the template of a class.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              podDisruptionBudget:
+                description: >-
+                  The spec of the PodDisruptionBudget, without its selector. Defaults to
+                  maxUnavailable 1.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               replicas:
                 description: >-
                   The number of proxies. If unset, the Deployment starts with one and may be
@@ -1696,9 +1702,29 @@ spec:
                     - Local
                     - Cluster
                     type: string
+                  ipFamilies:
+                    description: IPv4, IPv6 or both, with the primary family first.
+                    items:
+                      type: string
+                    type: array
+                  ipFamilyPolicy:
+                    description: SingleStack, PreferDualStack or RequireDualStack.
+                    type: string
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Labels of the Service only.
+                    type: object
                   loadBalancerClass:
                     description: The implementation of the load balancer.
                     type: string
+                  loadBalancerSourceRanges:
+                    description: >-
+                      The client networks that the load balancer accepts, in CIDR notation. Empty
+                      means all.
+                    items:
+                      type: string
+                    type: array
                   type:
                     description: The type of the Service. Defaults to LoadBalancer.
                     enum:
@@ -1707,6 +1733,12 @@ spec:
                     - ClusterIP
                     type: string
                 type: object
+              strategy:
+                description: >-
+                  The update strategy of the Deployment (apps/v1 DeploymentStrategy). By default,
+                  a new proxy is ready before an old one terminates.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
             type: object
         required:
         - spec

@@ -34,19 +34,21 @@ pub(super) struct Planned {
 pub(super) fn objects(infrastructure: &Infrastructure, ca_bundle: &str) -> [Planned; OWNED_KINDS.len()] {
     let name = infrastructure.fleet.workload_name();
     let selector = json!({ GATEWAY_FLEET_LABEL: name });
-    let none = BTreeMap::new();
+    let empty = BTreeMap::new();
+    let (none, of_service) = ([&empty; 2], [&infrastructure.service.labels, &infrastructure.service.annotations]);
     let [config_map, account, service, deployment, budget] = &OWNED_KINDS;
     [
-        (config_map, &none, json!({ "data": { CERTIFICATE: ca_bundle } })),
-        (account, &none, json!({ "automountServiceAccountToken": false })),
-        (service, &infrastructure.service.annotations, json!({ "spec": service_spec(infrastructure, &selector) })),
-        (deployment, &none, json!({ "spec": deployment_spec(infrastructure, &name, &selector) })),
-        (budget, &none, json!({ "spec": { "maxUnavailable": 1, "selector": { "matchLabels": selector } } })),
+        (config_map, none, json!({ "data": { CERTIFICATE: ca_bundle } })),
+        (account, none, json!({ "automountServiceAccountToken": false })),
+        (service, of_service, json!({ "spec": service_spec(infrastructure, &selector) })),
+        (deployment, none, json!({ "spec": deployment_spec(infrastructure, &name, &selector) })),
+        (budget, none, json!({ "spec": budget_spec(infrastructure, &selector) })),
     ]
-    .map(|(kind, annotations, mut fields)| {
+    .map(|(kind, [labels, annotations], mut fields)| {
         let mut annotations = annotations.clone();
         annotations.extend(infrastructure.annotations.clone());
-        let mut labels = infrastructure.labels.clone();
+        let mut labels = labels.clone();
+        labels.extend(infrastructure.labels.clone());
         labels.extend(own_labels(infrastructure));
         // With `blockOwnerDeletion`, the controller would need the right to update the finalizers of Gateways.
         let owner = json!({
@@ -114,19 +116,30 @@ fn service_spec(Infrastructure { service, .. }: &Infrastructure, selector: &Valu
         // A Service needs a port, and deleting it would release its address. No route uses this one.
         ports.push(json!({ "name": "placeholder", "port": 80, "protocol": "TCP", "targetPort": 80 }));
     }
+    let unless_empty = |list: &[String]| (!list.is_empty()).then(|| json!(list));
     without_nulls(json!({
         "type": service.kind, "selector": selector, "ports": ports,
         "externalTrafficPolicy": service.external_traffic_policy,
         "loadBalancerClass": service.load_balancer_class, "loadBalancerIP": service.address,
+        "loadBalancerSourceRanges": unless_empty(&service.load_balancer_source_ranges),
+        "ipFamilyPolicy": service.ip_family_policy, "ipFamilies": unless_empty(&service.ip_families),
     }))
 }
 
+fn budget_spec(infrastructure: &Infrastructure, selector: &Value) -> Value {
+    let of_template = infrastructure.pod_disruption_budget.as_deref();
+    let mut spec = of_template.map_or_else(|| json!({ "maxUnavailable": 1 }), |spec| json!(spec));
+    spec["selector"] = json!({ "matchLabels": selector });
+    spec
+}
+
 fn deployment_spec(infrastructure: &Infrastructure, name: &str, selector: &Value) -> Value {
+    // A new proxy is ready before an old one terminates.
+    let surge = || json!({ "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 1, "maxUnavailable": 0 } });
     without_nulls(json!({
         "replicas": infrastructure.replicas,
         "selector": { "matchLabels": selector },
-        // A new proxy is ready before an old one terminates.
-        "strategy": { "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 1, "maxUnavailable": 0 } },
+        "strategy": infrastructure.strategy.as_deref().map_or_else(surge, |strategy| json!(strategy)),
         "template": { "metadata": pod_metadata(infrastructure), "spec": pod_spec(infrastructure, name, selector) },
     }))
 }

@@ -28,11 +28,17 @@ fn infrastructure(name: &str) -> Infrastructure {
         pod: Arc::new(pod.as_object().unwrap().clone()),
         replicas: None,
         resources: None,
+        strategy: None,
+        pod_disruption_budget: None,
         service: GatewayService {
             kind: ServiceType::LoadBalancer,
             external_traffic_policy: Some(TrafficPolicy::Local),
             load_balancer_class: None,
+            load_balancer_source_ranges: Vec::new(),
+            ip_family_policy: None,
+            ip_families: Vec::new(),
             address: None,
+            labels: BTreeMap::new(),
             annotations: BTreeMap::new(),
             ports: vec![GatewayPort { port: 53, is_udp: false, target_port: 53 }],
         },
@@ -86,6 +92,27 @@ fn the_gateway_owns_every_object_and_cannot_override_the_labels_that_select_it()
     let spread = &pod["spec"]["topologySpreadConstraints"][0]["labelSelector"];
     let selector = json!({ GATEWAY_FLEET_LABEL: hostile.fleet.workload_name() });
     assert_eq!([&service, &deployment["matchLabels"], &budget["matchLabels"], &spread["matchLabels"]], [&selector; 4]);
+}
+
+#[test]
+fn the_template_sets_the_strategy_the_budget_and_service_fields_but_no_selector() {
+    let object = |value: Value| value.as_object().cloned().map(Arc::new);
+    let mut web = infrastructure("web");
+    web.strategy = object(json!({ "type": "Recreate" }));
+    web.pod_disruption_budget = object(json!({ "minAvailable": "50%", "selector": {} }));
+    web.service.labels = [("tier", "edge"), (GATEWAY_FLEET_LABEL, "other")].map(|(k, v)| (k.into(), v.into())).into();
+    web.service.load_balancer_source_ranges = vec!["192.0.2.0/24".to_owned()];
+    web.service.ip_families = vec!["IPv6".to_owned()];
+    let [deployment, budget, service] =
+        ["Deployment", "PodDisruptionBudget", "Service"].map(|kind| planned(&web, kind));
+    assert_eq!(deployment["spec"]["strategy"], json!({ "type": "Recreate" }));
+    assert_eq!(budget["spec"], json!({ "minAvailable": "50%", "selector": deployment["spec"]["selector"] }));
+    assert_eq!(service["spec"]["loadBalancerSourceRanges"], json!(["192.0.2.0/24"]));
+    assert_eq!(service["spec"]["ipFamilies"], json!(["IPv6"]));
+    let mut labels = deployment["metadata"]["labels"].clone();
+    assert!(labels.get("tier").is_none());
+    labels["tier"] = "edge".into();
+    assert_eq!(service["metadata"]["labels"], labels);
 }
 
 #[test]

@@ -72,7 +72,14 @@ pub(crate) fn read(
         kind,
         external_traffic_policy: (kind != ServiceType::ClusterIP).then(|| policy.unwrap_or_default()),
         load_balancer_class: base.service.load_balancer_class.clone().filter(|_| kind == ServiceType::LoadBalancer),
+        load_balancer_source_ranges: match kind {
+            ServiceType::LoadBalancer => base.service.load_balancer_source_ranges.clone(),
+            ServiceType::NodePort | ServiceType::ClusterIP => Vec::new(),
+        },
+        ip_family_policy: base.service.ip_family_policy.clone(),
+        ip_families: base.service.ip_families.clone(),
         address,
+        labels: base.service.labels.clone(),
         annotations: base.service.annotations.clone(),
         ports: Vec::new(),
     };
@@ -86,6 +93,8 @@ pub(crate) fn read(
         pod,
         replicas: own.replicas.or(base.replicas),
         resources: own.resources.clone().or_else(|| base.resources.clone()),
+        strategy: base.strategy.clone(),
+        pod_disruption_budget: base.pod_disruption_budget.clone(),
         service,
     })
 }
@@ -103,12 +112,27 @@ fn parameters<'a>(
     let object = view
         .fleet_template(&name)
         .ok_or_else(|| invalid(format!("ProxyFleetTemplate {name} does not exist; create it")))?;
-    let FleetTemplateSpec { pod, replicas, resources: _, service, limits: own_limits, ingress } = &*object.spec;
+    let FleetTemplateSpec {
+        pod,
+        replicas,
+        resources: _,
+        strategy,
+        pod_disruption_budget,
+        service,
+        limits: own_limits,
+        ingress,
+    } = &*object.spec;
     let forbidden = [
         ("pod", pod.is_some()),
+        ("strategy", strategy.is_some()),
+        ("podDisruptionBudget", pod_disruption_budget.is_some()),
         ("limits", own_limits.is_some()),
         ("ingress", ingress.is_some() || !object.bad_settings.is_empty()),
         ("service.loadBalancerClass", service.load_balancer_class.is_some()),
+        ("service.loadBalancerSourceRanges", !service.load_balancer_source_ranges.is_empty()),
+        ("service.ipFamilyPolicy", service.ip_family_policy.is_some()),
+        ("service.ipFamilies", !service.ip_families.is_empty()),
+        ("service.labels", !service.labels.is_empty()),
         ("service.annotations", !service.annotations.is_empty()),
     ];
     let refuse = |why: String| Err(invalid(format!("ProxyFleetTemplate {name}: {why}")));

@@ -30,6 +30,10 @@ pub struct Infrastructure {
     pub replicas: Option<u32>,
     /// Overrides single requests and limits of the `scalwsd` container.
     pub resources: Option<Resources>,
+    /// `spec.strategy` of the Deployment; `None` for the default.
+    pub strategy: Option<Arc<Map<String, Value>>>,
+    /// The spec of the PodDisruptionBudget, without its selector; `None` for the default.
+    pub pod_disruption_budget: Option<Arc<Map<String, Value>>>,
     /// The Service.
     pub service: GatewayService,
 }
@@ -45,6 +49,14 @@ pub struct GatewayService {
     pub load_balancer_class: Option<String>,
     /// `spec.loadBalancerIP`, from `spec.addresses` of the Gateway; only for the type LoadBalancer.
     pub address: Option<IpAddr>,
+    /// `spec.loadBalancerSourceRanges`; only for the type LoadBalancer.
+    pub load_balancer_source_ranges: Vec<String>,
+    /// `spec.ipFamilyPolicy`.
+    pub ip_family_policy: Option<String>,
+    /// `spec.ipFamilies`; empty for the cluster's default.
+    pub ip_families: Vec<String>,
+    /// The template's labels for the Service. [`Infrastructure::labels`] override them.
+    pub labels: BTreeMap<String, String>,
     /// The template's annotations for the Service. [`Infrastructure::annotations`] override them.
     pub annotations: BTreeMap<String, String>,
     /// The ports of the Gateway's and its ListenerSets' listeners, sorted. Empty if no listener is usable.

@@ -37,6 +37,13 @@ pub struct FleetTemplateSpec {
     /// The resources of the scalwsd container. Each value overrides that in the pod template.
     #[schemars(with = "Resources")]
     pub resources: Option<Resources>,
+    /// The update strategy of the Deployment (apps/v1 DeploymentStrategy). By default, a new proxy is ready before an
+    /// old one terminates.
+    #[schemars(schema_with = "any_object")]
+    pub strategy: Option<Arc<Map<String, Value>>>,
+    /// The spec of the PodDisruptionBudget, without its selector. Defaults to maxUnavailable 1.
+    #[schemars(schema_with = "any_object")]
+    pub pod_disruption_budget: Option<Arc<Map<String, Value>>>,
     /// The Service that exposes the proxies.
     pub service: ServiceSettings,
     /// What the owners of Gateways may ask for.
@@ -85,6 +92,15 @@ pub struct ServiceSettings {
     /// The implementation of the load balancer.
     #[schemars(with = "String")]
     pub load_balancer_class: Option<String>,
+    /// The client networks that the load balancer accepts, in CIDR notation. Empty means all.
+    pub load_balancer_source_ranges: Vec<String>,
+    /// SingleStack, PreferDualStack or RequireDualStack.
+    #[schemars(with = "String")]
+    pub ip_family_policy: Option<String>,
+    /// IPv4, IPv6 or both, with the primary family first.
+    pub ip_families: Vec<String>,
+    /// Labels of the Service only.
+    pub labels: BTreeMap<String, String>,
     /// Annotations of the Service only.
     pub annotations: BTreeMap<String, String>,
 }

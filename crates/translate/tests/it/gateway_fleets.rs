@@ -278,6 +278,12 @@ fn parameters_set_only_replicas_resources_and_allowed_service_fields() {
         (json!({"service": {"type": "NodePort"}}), "spec.service.type "),
         (json!({"service": {"loadBalancerClass": "public"}}), "spec.service.loadBalancerClass "),
         (json!({"service": {"annotations": {"a": "b"}}}), "spec.service.annotations "),
+        (json!({"service": {"labels": {"a": "b"}}}), "spec.service.labels "),
+        (json!({"service": {"loadBalancerSourceRanges": ["::/0"]}}), "spec.service.loadBalancerSourceRanges "),
+        (json!({"service": {"ipFamilyPolicy": "SingleStack"}}), "spec.service.ipFamilyPolicy "),
+        (json!({"service": {"ipFamilies": ["IPv6"]}}), "spec.service.ipFamilies "),
+        (json!({"strategy": {"type": "Recreate"}}), "spec.strategy "),
+        (json!({"podDisruptionBudget": {"maxUnavailable": 0}}), "spec.podDisruptionBudget "),
     ] {
         let why = with(spec).unwrap_err();
         assert!(why.starts_with("InvalidParameters") && why.contains(field), "{why}");
