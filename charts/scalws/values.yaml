@@ -1,4 +1,11 @@
-# Container images. To pin digests, set controller.imageTag and fleet.imageTag.
+# examples/ has values for AWS, GKE, AKS, bare metal and OpenShift.
+
+# Replaces the release name in the names of objects and classes. Set it in a subchart.
+fullnameOverride: ""
+# Labels for the chart's objects and all pods.
+commonLabels: {}
+
+# Settings for both images. See also controller.image and fleet.image.
 image:
   registry: localhost
   # -- Defaults to the chart's appVersion.
@@ -11,10 +18,13 @@ controller:
   enabled: true
   # The name and namespace of that other release.
   release: {name: scalws, namespace: scalws-system}
+  # Tells installations in one cluster apart; at most one may leave it empty. It becomes a suffix of the controller names in the classes.
+  # A release without controllers needs the name of those that serve it (docs/guides/install.md#two-installations).
+  name: ""
   # One replica is the leader. The others are warm standbys.
   replicas: 3
-  # Overrides image.tag, for a digest or a staged upgrade.
-  imageTag: ""
+  # `repository` replaces REGISTRY/scalws-controller, and `tag` replaces image.tag. `digest` has the form sha256:HEX.
+  image: {repository: "", tag: "", digest: ""}
   # Per replica. Memory grows with the cluster: about 120 MiB at 5,000 Ingresses, 930 MiB at 50,000 (docs/performance.md).
   resources:
     requests: {cpu: 100m, memory: 256Mi}
@@ -26,8 +36,11 @@ controller:
   caLifetime: 8760h
   certificateLifetime: 24h
   # Namespaces to watch in addition to the release namespace; include those of other fleets. Empty means all namespaces.
-  # RBAC permissions are cluster-wide in either case.
+  # They must exist, and the controllers get no access to other namespaces.
   watchNamespaces: []
+  # Label selectors, such as `scalws.io/use=true`. Other Secrets and ConfigMaps count as missing. RBAC cannot enforce this.
+  secretSelector: ""
+  configMapSelector: ""
   # The two inputs. One that is switched off gets no watches, RBAC rules or class.
   ingress: true
   # The chart never installs the Gateway API CRDs. The controllers pick them up when they appear.
@@ -38,10 +51,45 @@ controller:
   statusRate: 50
   # Tracing of changes: an OTLP gRPC endpoint such as http://HOST:4317 (empty disables tracing), and the sampling ratio.
   traces: {endpoint: "", sampleRatio: 0.1}
+  # error, warn, info, debug or trace, or a filter such as `info,controller=debug`. Empty means info.
+  logLevel: ""
+  # Annotations of the Deployment.
+  annotations: {}
+  # By default, a new replica is ready before an old one terminates.
+  updateStrategy: {}
+  # Takes minAvailable or maxUnavailable, which defaults to 1, and unhealthyPodEvictionPolicy.
+  podDisruptionBudget: {enabled: true}
+  podAnnotations: {}
+  podLabels: {}
   nodeSelector: {}
   tolerations: []
-  # Additional arguments for scalws-controller.
+  affinity: {}
+  # A constraint without a labelSelector selects these pods.
+  topologySpreadConstraints:
+  - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway}
+  - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway}
+  priorityClassName: ""
+  dnsPolicy: ""
+  dnsConfig: {}
+  # These satisfy the restricted Pod Security Standard. The images run as user 65532 unless the platform assigns another.
+  podSecurityContext:
+    runAsNonRoot: true
+    seccompProfile: {type: RuntimeDefault}
+  containerSecurityContext:
+    allowPrivilegeEscalation: false
+    capabilities: {drop: [ALL]}
+    readOnlyRootFilesystem: true
+  # A replica is ready to take over once it has listed every kind.
+  readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 5}
+  livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
+  startupProbe: {}
+  # Additions to the controller container (docs/reference/cli.md) and to the pod.
   extraArgs: []
+  extraEnv: []
+  extraVolumeMounts: []
+  extraVolumes: []
+  extraContainers: []
+  extraInitContainers: []
 
 # The fleet that this chart installs: a ProxyFleet, its workload, its IngressClass and its GatewayClass.
 fleet:
@@ -50,12 +98,18 @@ fleet:
   kind: Deployment
   # Ignored for a DaemonSet.
   replicas: 2
-  # Overrides image.tag.
-  imageTag: ""
+  # Like controller.image, for scalws-proxy.
+  image: {repository: "", tag: "", digest: ""}
   # Container ports of the proxies.
   ports: {http: 80, https: 443}
+  # Use the node's network. Ports below 1024 then need a privilege, and ports 9446 and 9447 are open on the node (examples/bare-metal.yaml).
+  hostNetwork: false
+  # Forward these ports of the node to `ports`, which needs no privilege. It does not cover extraPorts.
+  hostPort:
+    enabled: false
+    ports: {http: 80, https: 443}
   # More ports for the listeners of Gateways, such as {port: 8443, protocol: HTTPS}. The protocols are HTTP, HTTPS, TLS, TCP and UDP.
-  # `port` is that of the Service and the listener; `containerPort` defaults to it. Adding or removing one restarts no pod.
+  # `port` is that of the Service and the listener; `containerPort` defaults to it, and `nodePort` is optional. Adding or removing one restarts no pod.
   extraPorts: []
   gatewayClass:
     # -- Defaults to the name of the release.
@@ -76,7 +130,23 @@ fleet:
     # Local preserves the client IP address.
     externalTrafficPolicy: Local
     annotations: {}
+    labels: {}
     ports: {http: 80, https: 443}
+    # Set https to http if the load balancer terminates TLS.
+    targetPorts: {http: http, https: https}
+    # Such as {http: 30080, https: 30443}.
+    nodePorts: {}
+    externalIPs: []
+    ipFamilyPolicy: ""
+    ipFamilies: []
+    loadBalancerClass: ""
+    loadBalancerIP: ""
+    loadBalancerSourceRanges: []
+    # A second Service, NAME-internal, for the same proxies and routes. It takes the keys above, and inherits the type, traffic policy,
+    # IP families, ports and target ports. Its address is not published in any status.
+    internal:
+      enabled: false
+      annotations: {}
   # IP addresses or DNS names to publish in Ingress and Gateway status instead of those of the Service.
   addresses: []
   # A terminating proxy accepts connections for delaySeconds, so that load balancers can react, and then drains for up to timeoutSeconds.
@@ -100,22 +170,82 @@ fleet:
     enabled: false
     minReplicas: 2
     maxReplicas: 10
+    # 0 omits a target.
     targetCPUUtilizationPercentage: 70
+    targetMemoryUtilizationPercentage: 0
+    # More entries of spec.metrics, and spec.behavior, of the HorizontalPodAutoscaler.
+    metrics: []
+    behavior: {}
+  # Annotations of the workload.
+  annotations: {}
+  # By default, a new proxy is ready before an old one terminates. With a DaemonSet or the node's ports, the old one terminates first.
+  updateStrategy: {}
+  minReadySeconds: 0
+  # The remaining values are like those of `controller`. Those of a container apply to scalwsd; logLevel and containerSecurityContext
+  # apply to the agent too.
+  podDisruptionBudget: {enabled: true}
+  logLevel: ""
+  podAnnotations: {}
+  podLabels: {}
   nodeSelector: {}
   tolerations: []
+  affinity: {}
+  topologySpreadConstraints:
+  - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway}
+  - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway}
+  priorityClassName: ""
+  # With hostNetwork, this defaults to ClusterFirstWithHostNet.
+  dnsPolicy: ""
+  dnsConfig: {}
+  # Without hostNetwork, `sysctls` defaults to net.ipv4.ip_unprivileged_port_start=0. Keep that entry if you set it.
+  podSecurityContext:
+    runAsNonRoot: true
+    seccompProfile: {type: RuntimeDefault}
+  containerSecurityContext:
+    allowPrivilegeEscalation: false
+    capabilities: {drop: [ALL]}
+    readOnlyRootFilesystem: true
+  # Ready once the proxy has a configuration and listens. Lagging or losing the agent or the controller never makes it unready.
+  readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, failureThreshold: 2}
+  # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.
+  livenessProbe:
+    httpGet: {path: /healthz, port: 9447}
+    initialDelaySeconds: 4
+    periodSeconds: 2
+    timeoutSeconds: 2
+    failureThreshold: 4
+    terminationGracePeriodSeconds: 1
+  startupProbe: {}
+  extraArgs: []
+  extraEnv: []
+  extraVolumeMounts: []
+  extraVolumes: []
+  extraContainers: []
+  extraInitContainers: []
+  agent:
+    # A pod is unready while any container is down, so the agent restarts itself and this is the last resort.
+    livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6, terminationGracePeriodSeconds: 1}
+    extraArgs: []
+    extraEnv: []
+    extraVolumeMounts: []
 
 # A second GatewayClass, whose Gateways each get their own proxies and address (docs/guides/install.md#a-fleet-per-gateway).
-# Their pods use the image, resources, drain, volume and scheduling values of `fleet`.
+# Their pods use the values of `fleet`, except hostNetwork and hostPort.
 gatewayFleets:
   # Lets the controllers create workloads, within the bounds of an admission policy. Requires the Gateway API CRDs.
   enabled: false
   # -- Defaults to RELEASE-per-gateway.
   className: ""
-  # The namespaces in which the controllers may create workloads. They must exist. Empty means all namespaces.
+  # The namespaces in which the controllers may create workloads. They must exist. Empty means all watched namespaces.
   namespaces: []
   # Proxies per Gateway. With null, a Deployment starts with one and an autoscaler may change that.
   replicas: 2
-  # The Service of each Gateway. loadBalancerClass may be set too.
+  # Replaces pod values of `fleet` key by key, without merging. For example, `extraVolumes: []` removes the volumes.
+  pod: {}
+  # Like those of `fleet`, which are not inherited. Each Gateway always has a budget.
+  updateStrategy: {}
+  podDisruptionBudget: {}
+  # The Service of each Gateway. It also takes labels, loadBalancerClass, loadBalancerSourceRanges, ipFamilyPolicy and ipFamilies.
   service:
     type: LoadBalancer
     externalTrafficPolicy: Local
@@ -158,15 +288,34 @@ acme:
   # Create that namespace. `helm uninstall` keeps it.
   createNamespace: true
 
+# The validating webhook, which refuses invalid Ingresses and fleets at `kubectl apply` (docs/guides/webhook.md).
+webhook:
+  enabled: true
+  # The container port. A firewall between the API server and the nodes must allow it.
+  port: 8443
+  # If no controller responds in this time, the object is admitted unchecked.
+  timeoutSeconds: 3
+  # NetworkPolicy peers that may connect, such as the ipBlock of the API server. Empty means any.
+  from: []
+
 # NetworkPolicies for controllers and proxies. Disable them if the network plugin does not support them.
 networkPolicies:
   enabled: true
+  # The peers (NetworkPolicyPeer) that may reach the proxies' listeners, all metrics ports, and the controllers' ports for agents.
+  # Empty means any. Proxies with hostNetwork connect from the addresses of their nodes.
+  clientsFrom: []
+  metricsFrom: []
+  agentsFrom: []
 
 # ServiceMonitor and PodMonitor. Requires the Prometheus Operator CRDs.
 serviceMonitor:
   enabled: false
   interval: 15s
+  scrapeTimeout: ""
   labels: {}
+  # For every monitor, after the chart's own relabelings.
+  relabelings: []
+  metricRelabelings: []
 
 # The alerts in monitoring/alerts.yaml, for the Prometheus Operator (docs/guides/monitoring.md).
 prometheusRule:
@@ -175,7 +324,7 @@ prometheusRule:
   # Names of alerts to omit.
   without: []
 
-# monitoring/dashboard.json as a ConfigMap for the Grafana sidecar.
+# The dashboards in monitoring/ as a ConfigMap for the Grafana sidecar.
 grafanaDashboard:
   enabled: false
   # -- Defaults to the release namespace.

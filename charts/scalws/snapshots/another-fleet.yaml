@@ -18,7 +18,8 @@ spec:
       app.kubernetes.io/component: proxy
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: http}, {port: https}, {port: metrics}, {port: 9447}]
+  - ports: [{port: http}, {port: https}]
+  - ports: [{port: metrics}, {port: 9447}]
 ---
 # Source: scalws/templates/fleet.yaml
 apiVersion: policy/v1
@@ -82,7 +83,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: edge-default-ca
 subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
 ---
-# Source: scalws/templates/fleet.yaml
+# Source: scalws/templates/service.yaml
 apiVersion: v1
 kind: Service
 metadata:
@@ -123,8 +124,9 @@ spec:
       app.kubernetes.io/component: proxy
   replicas: 2
   strategy:
-    # A new proxy is ready before an old one terminates.
-    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
@@ -140,12 +142,28 @@ spec:
       terminationGracePeriodSeconds: 50
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
-        # Allows ports below 1024 without a capability. This is a safe sysctl.
-        sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
+        seccompProfile:
+          type: RuntimeDefault
+        sysctls:
+        - name: net.ipv4.ip_unprivileged_port_start
+          value: "0"
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: proxy
+            app.kubernetes.io/instance: edge
+            app.kubernetes.io/name: scalws
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: proxy
+            app.kubernetes.io/instance: edge
+            app.kubernetes.io/name: scalws
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
       containers:
       - name: scalwsd
         image: localhost/scalws-proxy:0.1.0
@@ -171,16 +189,21 @@ spec:
         ports:
         - {name: http, containerPort: 8080}
         - {name: https, containerPort: 8443}
-        # Ready once the proxy has a configuration and listens. Lagging or losing the agent or the controller never makes it unready.
-        readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, failureThreshold: 2}
-        # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.
         livenessProbe:
-          httpGet: {path: /healthz, port: 9447}
+          failureThreshold: 4
+          httpGet:
+            path: /healthz
+            port: 9447
           initialDelaySeconds: 4
           periodSeconds: 2
-          timeoutSeconds: 2
-          failureThreshold: 4
           terminationGracePeriodSeconds: 1
+          timeoutSeconds: 2
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /readyz
+            port: 9447
+          periodSeconds: 1
         # Keep serving until load balancers have removed the pod.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
@@ -191,7 +214,9 @@ spec:
             memory: 192Mi
         securityContext:
           allowPrivilegeEscalation: false
-          capabilities: {drop: [ALL]}
+          capabilities:
+            drop:
+            - ALL
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: volume, mountPath: /run/scalws}
@@ -207,7 +232,7 @@ spec:
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
         - --auto-restart
-        - --metrics-listen=0.0.0.0:9446
+        - --metrics-listen=[::]:9446
         - --name=$(POD_NAME)
         - --log=json
         env:
@@ -215,8 +240,13 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         ports:
         - {name: metrics, containerPort: 9446}
-        # A pod is unready while any container is down, so --auto-restart handles hangs and crashes and this is the last resort.
-        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6, terminationGracePeriodSeconds: 1}
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz
+            port: metrics
+          periodSeconds: 10
+          terminationGracePeriodSeconds: 1
         # Keep applying endpoint changes while the proxy drains.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
@@ -227,7 +257,9 @@ spec:
             memory: 64Mi
         securityContext:
           allowPrivilegeEscalation: false
-          capabilities: {drop: [ALL]}
+          capabilities:
+            drop:
+            - ALL
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: volume, mountPath: /run/scalws}
@@ -244,23 +276,6 @@ spec:
         projected:
           sources:
           - serviceAccountToken: {audience: scalws.io/agent, expirationSeconds: 3600, path: token}
-      topologySpreadConstraints:
-      - maxSkew: 1
-        topologyKey: kubernetes.io/hostname
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels:
-            app.kubernetes.io/name: scalws
-            app.kubernetes.io/instance: edge
-            app.kubernetes.io/component: proxy
-      - maxSkew: 1
-        topologyKey: topology.kubernetes.io/zone
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels:
-            app.kubernetes.io/name: scalws
-            app.kubernetes.io/instance: edge
-            app.kubernetes.io/component: proxy
 ---
 # Source: scalws/templates/fleet.yaml
 # A fleet receives configuration only if a class references it.

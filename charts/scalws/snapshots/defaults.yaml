@@ -1,7 +1,7 @@
 ---
 # Source: scalws/templates/network.yaml
-# Controllers accept probes, scrapes and agents from anywhere; agents authenticate themselves. Egress is unrestricted because a
-# NetworkPolicy cannot select the API server.
+# Controllers accept agents, which authenticate themselves, probes and scrapes. Egress is unrestricted because a NetworkPolicy
+# cannot select the API server.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -19,7 +19,9 @@ spec:
       app.kubernetes.io/component: controller
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: enrollment}, {port: push}, {port: metrics}]
+  - ports: [{port: enrollment}, {port: push}]
+  - ports: [{port: metrics}]
+  - ports: [{port: webhook}]
 ---
 # Source: scalws/templates/network.yaml
 # Proxies accept requests, probes and scrapes. Egress is unrestricted because backends can be anywhere.
@@ -40,7 +42,8 @@ spec:
       app.kubernetes.io/component: proxy
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: http}, {port: https}, {port: metrics}, {port: 9447}]
+  - ports: [{port: http}, {port: https}]
+  - ports: [{port: metrics}, {port: 9447}]
 ---
 # Source: scalws/templates/controller.yaml
 apiVersion: policy/v1
@@ -168,6 +171,23 @@ rules:
   resources: [events]
   verbs: [create, list]
 ---
+# Source: scalws/templates/webhook.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: scalws-system-scalws-webhook
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+rules:
+# Publishes the CA bundle. The admission policy of the same name denies any other change.
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [validatingwebhookconfigurations]
+  resourceNames: [scalws-system-scalws-webhook]
+  verbs: [get, patch]
+---
 # Source: scalws/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -178,10 +198,21 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: scalws-system-scalws-controller
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-controller}
+subjects:
+- {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
+---
+# Source: scalws/templates/webhook.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: scalws-system-scalws-webhook
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-webhook}
 subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
 ---
@@ -294,7 +325,7 @@ spec:
   - {name: push, port: 9444, targetPort: push}
   - {name: metrics, port: 9445, targetPort: metrics}
 ---
-# Source: scalws/templates/fleet.yaml
+# Source: scalws/templates/service.yaml
 apiVersion: v1
 kind: Service
 metadata:
@@ -316,6 +347,24 @@ spec:
   - {name: http, port: 80, targetPort: http}
   - {name: https, port: 443, targetPort: https}
 ---
+# Source: scalws/templates/webhook.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: scalws-webhook
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  selector:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/component: controller
+  ports:
+  - {name: https, port: 443, targetPort: webhook}
+---
 # Source: scalws/templates/controller.yaml
 apiVersion: apps/v1
 kind: Deployment
@@ -335,8 +384,9 @@ spec:
       app.kubernetes.io/instance: scalws
       app.kubernetes.io/component: controller
   strategy:
-    # Replace one replica at a time, and start the new one first.
-    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
@@ -351,10 +401,25 @@ spec:
       terminationGracePeriodSeconds: 15
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: controller
+            app.kubernetes.io/instance: scalws
+            app.kubernetes.io/name: scalws
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: controller
+            app.kubernetes.io/instance: scalws
+            app.kubernetes.io/name: scalws
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
       containers:
       - name: controller
         image: localhost/scalws-controller:0.1.0
@@ -372,12 +437,17 @@ spec:
         - --renew-deadline=10s
         - --retry-period=2s
         - --status-rate=50
+        - "--listen=::"
         - --advertise=$(POD_IP)
         - --state=/var/lib/scalws
         - --socket=/run/scalws/controller.sock
-        - --metrics-listen=0.0.0.0:9445
+        - --metrics-listen=[::]:9445
         - --status-listen=127.0.0.1:9446
         - --log=json
+        - --webhook-listen=[::]:8443
+        - --webhook-service=scalws-system/scalws-webhook
+        - --webhook-configuration=scalws-system-scalws-webhook
+        - --fleet-selector=!scalws.io/controller
         env:
         - name: POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
@@ -385,9 +455,18 @@ spec:
         - {name: enrollment, containerPort: 9443}
         - {name: push, containerPort: 9444}
         - {name: metrics, containerPort: 9445}
-        # A replica is ready to take over once it has listed every kind.
-        readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 5}
-        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
+        - {name: webhook, containerPort: 8443}
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz
+            port: metrics
+          periodSeconds: 10
+        readinessProbe:
+          httpGet:
+            path: /readyz
+            port: metrics
+          periodSeconds: 5
         resources:
           limits:
             memory: 1Gi
@@ -396,7 +475,9 @@ spec:
             memory: 256Mi
         securityContext:
           allowPrivilegeEscalation: false
-          capabilities: {drop: [ALL]}
+          capabilities:
+            drop:
+            - ALL
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: state, mountPath: /var/lib/scalws}
@@ -405,23 +486,6 @@ spec:
       # Local state. It never holds keys, and the epoch is stored on the Lease.
       - {name: state, emptyDir: {sizeLimit: 256Mi}}
       - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
-      topologySpreadConstraints:
-      - maxSkew: 1
-        topologyKey: kubernetes.io/hostname
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels:
-            app.kubernetes.io/name: scalws
-            app.kubernetes.io/instance: scalws
-            app.kubernetes.io/component: controller
-      - maxSkew: 1
-        topologyKey: topology.kubernetes.io/zone
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels:
-            app.kubernetes.io/name: scalws
-            app.kubernetes.io/instance: scalws
-            app.kubernetes.io/component: controller
 ---
 # Source: scalws/templates/fleet.yaml
 apiVersion: apps/v1
@@ -442,8 +506,9 @@ spec:
       app.kubernetes.io/component: proxy
   replicas: 2
   strategy:
-    # A new proxy is ready before an old one terminates.
-    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
@@ -459,12 +524,28 @@ spec:
       terminationGracePeriodSeconds: 50
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
-        # Allows ports below 1024 without a capability. This is a safe sysctl.
-        sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
+        seccompProfile:
+          type: RuntimeDefault
+        sysctls:
+        - name: net.ipv4.ip_unprivileged_port_start
+          value: "0"
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: proxy
+            app.kubernetes.io/instance: scalws
+            app.kubernetes.io/name: scalws
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: proxy
+            app.kubernetes.io/instance: scalws
+            app.kubernetes.io/name: scalws
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
       containers:
       - name: scalwsd
         image: localhost/scalws-proxy:0.1.0
@@ -490,16 +571,21 @@ spec:
         ports:
         - {name: http, containerPort: 80}
         - {name: https, containerPort: 443}
-        # Ready once the proxy has a configuration and listens. Lagging or losing the agent or the controller never makes it unready.
-        readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, failureThreshold: 2}
-        # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.
         livenessProbe:
-          httpGet: {path: /healthz, port: 9447}
+          failureThreshold: 4
+          httpGet:
+            path: /healthz
+            port: 9447
           initialDelaySeconds: 4
           periodSeconds: 2
-          timeoutSeconds: 2
-          failureThreshold: 4
           terminationGracePeriodSeconds: 1
+          timeoutSeconds: 2
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /readyz
+            port: 9447
+          periodSeconds: 1
         # Keep serving until load balancers have removed the pod.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
@@ -510,7 +596,9 @@ spec:
             memory: 192Mi
         securityContext:
           allowPrivilegeEscalation: false
-          capabilities: {drop: [ALL]}
+          capabilities:
+            drop:
+            - ALL
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: volume, mountPath: /run/scalws}
@@ -526,7 +614,7 @@ spec:
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
         - --auto-restart
-        - --metrics-listen=0.0.0.0:9446
+        - --metrics-listen=[::]:9446
         - --name=$(POD_NAME)
         - --log=json
         env:
@@ -534,8 +622,13 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         ports:
         - {name: metrics, containerPort: 9446}
-        # A pod is unready while any container is down, so --auto-restart handles hangs and crashes and this is the last resort.
-        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6, terminationGracePeriodSeconds: 1}
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz
+            port: metrics
+          periodSeconds: 10
+          terminationGracePeriodSeconds: 1
         # Keep applying endpoint changes while the proxy drains.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
@@ -546,7 +639,9 @@ spec:
             memory: 64Mi
         securityContext:
           allowPrivilegeEscalation: false
-          capabilities: {drop: [ALL]}
+          capabilities:
+            drop:
+            - ALL
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: volume, mountPath: /run/scalws}
@@ -563,23 +658,6 @@ spec:
         projected:
           sources:
           - serviceAccountToken: {audience: scalws.io/agent, expirationSeconds: 3600, path: token}
-      topologySpreadConstraints:
-      - maxSkew: 1
-        topologyKey: kubernetes.io/hostname
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels:
-            app.kubernetes.io/name: scalws
-            app.kubernetes.io/instance: scalws
-            app.kubernetes.io/component: proxy
-      - maxSkew: 1
-        topologyKey: topology.kubernetes.io/zone
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels:
-            app.kubernetes.io/name: scalws
-            app.kubernetes.io/instance: scalws
-            app.kubernetes.io/component: proxy
 ---
 # Source: scalws/templates/fleet.yaml
 # A fleet receives configuration only if a class references it.
@@ -628,3 +706,85 @@ spec:
     publicPorts:
       http: 80
       https: 443
+---
+# Source: scalws/templates/webhook.yaml
+# Otherwise a stolen token could have every write in the cluster sent to its holder, or denied.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: scalws-system-scalws-webhook
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [admissionregistration.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [validatingwebhookconfigurations]}
+  matchConditions:
+  - name: controller
+    expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"
+  variables:
+  - {name: new, expression: 'dyn(object).?webhooks.orValue([])'}
+  - {name: old, expression: 'dyn(oldObject).?webhooks.orValue([])'}
+  validations:
+  - message: the controller may change only caBundle
+    expression: >-
+      ["labels", "annotations", "finalizers", "ownerReferences"].all(key, dyn(object).metadata[?key] == dyn(oldObject).metadata[?key]) &&
+      size(variables.new) == size(variables.old) && variables.new.all(new, variables.old.exists(old,
+        size(new) == size(old) && new.all(key, key == "clientConfig" || new[?key] == old[?key]) &&
+        new.clientConfig.?service == old.clientConfig.?service && new.clientConfig.?url == old.clientConfig.?url))
+---
+# Source: scalws/templates/webhook.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: scalws-system-scalws-webhook
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  policyName: scalws-system-scalws-webhook
+  validationActions: [Deny]
+---
+# Source: scalws/templates/webhook.yaml
+# caBundle is left to the controllers, so that applying this object again does not reset it.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata:
+  name: scalws-system-scalws-webhook
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+webhooks:
+- name: fleets.validate.scalws.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service: {namespace: "scalws-system", name: scalws-webhook, port: 443}
+  failurePolicy: Ignore
+  sideEffects: None
+  timeoutSeconds: 3
+  rules:
+  - {apiGroups: [scalws.io], apiVersions: [v1alpha1], operations: [CREATE, UPDATE], resources: [proxyfleets, proxyfleettemplates], scope: Namespaced}
+  matchConditions:
+  # An upgrade applies the new settings of a release while its old controllers, which may not know them, still run.
+  - name: same-release
+    expression: >-
+      object.metadata.?labels[?"app.kubernetes.io/name"].orValue("") != "scalws" ||
+      object.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.1.0" &&
+      (oldObject == null || oldObject.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.1.0")
+- name: ingresses.validate.scalws.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service: {namespace: "scalws-system", name: scalws-webhook, port: 443}
+  failurePolicy: Ignore
+  sideEffects: None
+  timeoutSeconds: 3
+  rules:
+  - {apiGroups: [networking.k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [ingresses], scope: Namespaced}

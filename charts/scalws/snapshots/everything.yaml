@@ -10,11 +10,12 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
   annotations: {helm.sh/resource-policy: keep}
 ---
 # Source: scalws/templates/network.yaml
-# Controllers accept probes, scrapes and agents from anywhere; agents authenticate themselves. Egress is unrestricted because a
-# NetworkPolicy cannot select the API server.
+# Controllers accept agents, which authenticate themselves, probes and scrapes. Egress is unrestricted because a NetworkPolicy
+# cannot select the API server.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -24,6 +25,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
   podSelector:
     matchLabels:
@@ -32,7 +34,24 @@ spec:
       app.kubernetes.io/component: controller
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: enrollment}, {port: push}, {port: metrics}]
+  - ports: [{port: enrollment}, {port: push}]
+    from:
+    - namespaceSelector: {}
+      podSelector:
+        matchLabels:
+          app.kubernetes.io/name: scalws
+  - ports: [{port: metrics}]
+    from:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: monitoring
+    # Followers probe the leader.
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/name: scalws
+          app.kubernetes.io/instance: scalws
+          app.kubernetes.io/component: controller
+  - ports: [{port: webhook}]
 ---
 # Source: scalws/templates/network.yaml
 # Proxies accept requests, probes and scrapes. Egress is unrestricted because backends can be anywhere.
@@ -45,6 +64,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
   podSelector:
     matchLabels:
@@ -53,7 +73,15 @@ spec:
       app.kubernetes.io/component: proxy
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: http}, {port: https}, {port: metrics}, {port: 9447}, {port: 18080}, {port: 9443}, {port: 853}, {port: 53}, {port: 53, protocol: UDP}]
+  - ports: [{port: http}, {port: https}, {port: 18080}, {port: 9443}, {port: 853}, {port: 53}, {port: 53, protocol: UDP}]
+    from:
+    - ipBlock:
+        cidr: 192.0.2.0/24
+  - ports: [{port: metrics}, {port: 9447}]
+    from:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: monitoring
 ---
 # Source: scalws/templates/controller.yaml
 apiVersion: policy/v1
@@ -65,8 +93,9 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
-  maxUnavailable: 1
+  minAvailable: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: scalws
@@ -83,8 +112,10 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
-  maxUnavailable: 1
+  maxUnavailable: 25%
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       app.kubernetes.io/name: scalws
@@ -102,6 +133,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 automountServiceAccountToken: false
 ---
 # Source: scalws/templates/rbac.yaml
@@ -114,6 +146,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 ---
 # Source: scalws/templates/acme.yaml
 apiVersion: v1
@@ -125,6 +158,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 data:
   ca.crt: "-----BEGIN CERTIFICATE-----\nZXhhbXBsZQ==\n-----END CERTIFICATE-----\n"
 ---
@@ -139,9 +173,11 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
     grafana_dashboard: "1"
 data:
   scalws.json: "{\"annotations\":{\"list\":[]},\"description\":\"Push lag by fleet and stage, agents, rejections, churn, resources and requests.\",\"editable\":true,\"graphTooltip\":1,\"panels\":[{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":0},\"id\":1,\"panels\":[],\"title\":\"Propagation\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Age of the oldest change that a proxy has yet to acknowledge.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"orange\",\"value\":1},{\"color\":\"red\",\"value\":10}]},\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":0,\"y\":1},\"id\":2,\"targets\":[{\"expr\":\"max(scalws_controller_oldest_unacknowledged_seconds{fleet=~\\\"$fleet\\\"})\",\"instant\":true,\"legendFormat\":\"age\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Oldest unacknowledged\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the controller seeing a change to a proxy acknowledging it, over the time shown.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"orange\",\"value\":1},{\"color\":\"red\",\"value\":10}]},\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":4,\"y\":1},\"id\":3,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__range])))\",\"instant\":true,\"legendFormat\":\"p99\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Push lag, p99\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Proxies that serve everything published up to a second ago.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":8,\"y\":1},\"id\":4,\"targets\":[{\"expr\":\"sum(scalws_controller_agents{fleet=~\\\"$fleet\\\", state=\\\"current\\\"})\",\"instant\":true,\"legendFormat\":\"current\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Proxies current\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The table below names them.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"red\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":12,\"y\":1},\"id\":5,\"targets\":[{\"expr\":\"sum(scalws_controller_agents{fleet=~\\\"$fleet\\\", state!=\\\"current\\\"})\",\"instant\":true,\"legendFormat\":\"not current\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Proxies not current\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Should be 1. Without a leader, nothing is pushed and proxy state is unknown.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":1},{\"color\":\"orange\",\"value\":2}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":16,\"y\":1},\"id\":6,\"targets\":[{\"expr\":\"sum(scalws_controller_leader)\",\"instant\":true,\"legendFormat\":\"leaders\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Leaders\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"1 while a mass deletion awaits verification or scalwsctl confirm.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"red\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":20,\"y\":1},\"id\":7,\"targets\":[{\"expr\":\"max(scalws_controller_updates_paused and scalws_controller_leader == 1)\",\"instant\":true,\"legendFormat\":\"paused\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Updates paused\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From observing a change to its ACK. Gaps mean no changes.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":5},\"id\":8,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99 {{fleet}} {{lane}}\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50 {{fleet}} {{lane}}\",\"refId\":\"B\"}],\"title\":\"Push lag by fleet\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Covers pending changes, which the histograms do not include.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":5},\"id\":9,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (fleet, lane) (scalws_controller_oldest_unacknowledged_seconds{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{fleet}} {{lane}}\",\"refId\":\"A\"}],\"title\":\"Oldest unacknowledged by fleet\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Time spent in each stage. Quantiles do not add up.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":5},\"id\":10,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, stage, le) (rate(scalws_controller_push_stage_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}} {{stage}}\",\"refId\":\"A\"}],\"title\":\"Stages, p99\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":13},\"id\":11,\"panels\":[],\"title\":\"Agents\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Up to 20 per fleet; empty if all are current. Run scalwsctl agents for details.\",\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":10,\"x\":0,\"y\":14},\"id\":12,\"targets\":[{\"expr\":\"max by (fleet, agent, node, state) (scalws_controller_agent_stuck{fleet=~\\\"$fleet\\\"})\",\"format\":\"table\",\"instant\":true,\"range\":false,\"refId\":\"A\"}],\"title\":\"Stuck proxies\",\"transformations\":[{\"id\":\"organize\",\"options\":{\"excludeByName\":{\"Time\":true,\"Value\":true},\"renameByName\":{\"agent\":\"pod\"}}}],\"type\":\"table\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"As reported by the leader.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":40,\"stacking\":{\"group\":\"A\",\"mode\":\"normal\"}},\"min\":0,\"unit\":\"short\"},\"overrides\":[{\"matcher\":{\"id\":\"byName\",\"options\":\"current\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"green\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"lagging\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"yellow\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"not_live\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"orange\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"refused\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"red\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"absent\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"dark-red\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"outdated\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"purple\",\"mode\":\"fixed\"}}]}]},\"gridPos\":{\"h\":8,\"w\":7,\"x\":10,\"y\":14},\"id\":13,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (state) (scalws_controller_agents{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{state}}\",\"refId\":\"A\"}],\"title\":\"Agents by state\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Agent connects, disconnects and attempts deferred by the admission limit.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":7,\"x\":17,\"y\":14},\"id\":14,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalws_controller_connects_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"connected\",\"refId\":\"A\"},{\"expr\":\"sum by (reason) (rate(scalws_controller_disconnects_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"disconnected: {{reason}}\",\"refId\":\"B\"},{\"expr\":\"sum(rate(scalws_controller_admission_rejections_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"not admitted\",\"refId\":\"C\"}],\"title\":\"Connections\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":22},\"id\":15,\"panels\":[],\"title\":\"Rejections\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Configuration problems by reason, in all fleets. scalwsctl status names the objects.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":23},\"id\":16,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (reason) (scalws_controller_findings)\",\"legendFormat\":\"{{reason}}\",\"refId\":\"A\"}],\"title\":\"Findings about objects\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Rejected pushes, and resyncs in which controller and agent compared digests.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":23},\"id\":17,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalws_controller_rejections_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"rejected: {{code}}\",\"refId\":\"A\"},{\"expr\":\"sum by (lane) (rate(scalws_controller_resyncs_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"resync: {{lane}}\",\"refId\":\"B\"}],\"title\":\"Rejections and resyncs\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resources loaded but not served; the maximum over all proxies.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":23},\"id\":18,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (fleet) (scalwsd_resources_not_live{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{fleet}}\",\"refId\":\"A\"}],\"title\":\"Resources not live\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":31},\"id\":19,\"panels\":[],\"title\":\"Churn\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Changes of objects in all fleets, and pushes to agents. Full pushes are for new agents.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":32},\"id\":20,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max(rate(scalws_controller_changes_total[$__rate_interval]))\",\"legendFormat\":\"changes\",\"refId\":\"A\"},{\"expr\":\"sum by (lane, mode) (rate(scalws_controller_pushes_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{lane}} {{mode}}\",\"refId\":\"B\"}],\"title\":\"Changes and pushes\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Should scale with the size of the change, not of the cluster.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":32},\"id\":21,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, le) (rate(scalws_controller_push_size_bytes_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}}\",\"refId\":\"A\"}],\"title\":\"Size of a push, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resources or member sets.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":32},\"id\":22,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, le) (rate(scalws_controller_push_items_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}}\",\"refId\":\"A\"}],\"title\":\"Items in a push, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Queued work in the controllers.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":40},\"id\":23,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (queue) (scalws_controller_queue_depth)\",\"legendFormat\":\"{{queue}}\",\"refId\":\"A\"},{\"expr\":\"max(scalws_controller_status_queue_depth)\",\"legendFormat\":\"status writes\",\"refId\":\"B\"}],\"title\":\"Queues\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Time until a status or Event is written. Pushes never wait for it.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":40},\"id\":24,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalws_controller_status_lag_seconds_bucket[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"}],\"title\":\"Status lag, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Writes to the API server.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":40},\"id\":25,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (kind, result) (rate(scalws_controller_status_writes_total[$__rate_interval]))\",\"legendFormat\":\"{{kind}} {{result}}\",\"refId\":\"A\"}],\"title\":\"Status writes\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":48},\"id\":26,\"panels\":[],\"title\":\"Resources\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"100% is one core.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":0,\"y\":49},\"id\":27,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(process_cpu_seconds_total[$__rate_interval]) and on (job, instance) scalws_controller_leader\",\"legendFormat\":\"{{instance}}\",\"refId\":\"A\"}],\"title\":\"Controller CPU\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resident memory, which grows with the number of objects.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":6,\"y\":49},\"id\":28,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"process_resident_memory_bytes and on (job, instance) scalws_controller_leader\",\"legendFormat\":\"{{instance}}\",\"refId\":\"A\"}],\"title\":\"Controller memory\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Objects of the cluster; resources and member sets of the chosen fleets.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":12,\"y\":49},\"id\":29,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (kind) (scalws_controller_objects)\",\"legendFormat\":\"{{kind}}\",\"refId\":\"A\"},{\"expr\":\"sum(max by (fleet) (scalws_controller_resources{fleet=~\\\"$fleet\\\"}))\",\"legendFormat\":\"resources\",\"refId\":\"B\"},{\"expr\":\"sum(max by (fleet) (scalws_controller_member_sets{fleet=~\\\"$fleet\\\"}))\",\"legendFormat\":\"member sets\",\"refId\":\"C\"}],\"title\":\"Objects and resources\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The next controller and agent certificates to expire. Each is renewed at half its lifetime.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":18,\"y\":49},\"id\":30,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"min(scalws_controller_certificate_expiration_timestamp_seconds > 0) - time()\",\"legendFormat\":\"controllers\",\"refId\":\"A\"},{\"expr\":\"min(scalws_agent_certificate_expiration_timestamp_seconds{fleet=~\\\"$fleet\\\"} > 0) - time()\",\"legendFormat\":\"agents\",\"refId\":\"B\"}],\"title\":\"Certificates: time left\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":57},\"id\":31,\"panels\":[],\"title\":\"Proxies\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"By status code class.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":40,\"stacking\":{\"group\":\"A\",\"mode\":\"normal\"}},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[{\"matcher\":{\"id\":\"byName\",\"options\":\"2xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"green\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"3xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"blue\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"4xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"yellow\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"5xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"red\",\"mode\":\"fixed\"}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":58},\"id\":32,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{code}}\",\"refId\":\"A\"}],\"title\":\"Requests\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The fraction of 5xx responses, including those from backends.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":58},\"id\":33,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (fleet) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\", code=\\\"5xx\\\"}[$__rate_interval])) / sum by (fleet) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{fleet}}\",\"refId\":\"A\"}],\"title\":\"Errors\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the request headers to the end of the response.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":58},\"id\":34,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalwsd_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(scalwsd_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50\",\"refId\":\"B\"}],\"title\":\"Latency\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Open client connections and active requests.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":66},\"id\":35,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(scalwsd_connections_active{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"connections\",\"refId\":\"A\"},{\"expr\":\"sum(scalwsd_requests_active{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"requests\",\"refId\":\"B\"}],\"title\":\"In flight\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Upstream and client-side failures.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":66},\"id\":36,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalwsd_upstream_connect_errors_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"backend unreachable\",\"refId\":\"A\"},{\"expr\":\"sum(rate(scalwsd_upstream_responses_aborted_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"response aborted\",\"refId\":\"B\"},{\"expr\":\"sum(rate(scalwsd_handshakes_failed_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"TLS handshake\",\"refId\":\"C\"}],\"title\":\"Failures\",\"type\":\"timeseries\"}],\"refresh\":\"30s\",\"schemaVersion\":39,\"tags\":[\"scalws\",\"ingress\"],\"templating\":{\"list\":[{\"label\":\"Data source\",\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Fleet\",\"multi\":true,\"name\":\"fleet\",\"query\":\"label_values(scalws_controller_generation, fleet)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"ScalWS\",\"uid\":\"scalws\"}"
+  scalws-traffic.json: "{\"annotations\":{\"list\":[]},\"description\":\"Requests, errors and latency by Ingress, route and backend Service, and the proxies' CPU and memory.\",\"editable\":true,\"graphTooltip\":1,\"panels\":[{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":0},\"id\":1,\"panels\":[],\"title\":\"Selected Ingresses and routes\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"By status code, including the proxy's own responses. 499 means that the client disconnected.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":1},\"id\":2,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{code}}\",\"refId\":\"A\"}],\"title\":\"Requests\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the request headers to the end of the response. The highest bucket is 10 s.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":1},\"id\":3,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.9, sum by (le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p90\",\"refId\":\"B\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50\",\"refId\":\"C\"}],\"title\":\"Request duration\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the first attempt to the response headers or a failure, including retries.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":1},\"id\":4,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.9, sum by (le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p90\",\"refId\":\"B\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50\",\"refId\":\"C\"}],\"title\":\"Upstream duration\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":9},\"id\":5,\"panels\":[],\"title\":\"By object (top 20)\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"_overflow stands for the series beyond --route-metrics-limit.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":10},\"id\":6,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{route_kind}} {{route_namespace}}/{{route_name}}\",\"refId\":\"A\"}],\"title\":\"Requests by object\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The fraction of 5xx responses. Objects without any are not shown.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":10},\"id\":7,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", code=~\\\"5..\\\"}[$__rate_interval])) / sum by (route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{route_kind}} {{route_namespace}}/{{route_name}}\",\"refId\":\"A\"}],\"title\":\"Errors by object\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the request headers to the end of the response.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":10},\"id\":8,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, histogram_quantile(0.99, sum by (route_kind, route_namespace, route_name, le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))))\",\"legendFormat\":\"{{route_kind}} {{route_namespace}}/{{route_name}}\",\"refId\":\"A\"}],\"title\":\"Request duration by object, p99\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":18},\"id\":9,\"panels\":[],\"title\":\"By backend Service (top 20)\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Select one route to compare a canary with its main Service.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":19},\"id\":10,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (backend) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{backend}}\",\"refId\":\"A\"}],\"title\":\"Requests by backend\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The fraction of 5xx responses, including 503 for a Service without endpoints.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":19},\"id\":11,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (backend) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\", code=~\\\"5..\\\"}[$__rate_interval])) / sum by (backend) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{backend}}\",\"refId\":\"A\"}],\"title\":\"Errors by backend\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the first attempt to the response headers or a failure.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":19},\"id\":12,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, histogram_quantile(0.99, sum by (backend, le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\"}[$__rate_interval]))))\",\"legendFormat\":\"{{backend}}\",\"refId\":\"A\"}],\"title\":\"Upstream duration by backend, p99\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":27},\"id\":13,\"panels\":[],\"title\":\"Throughput and refused objects\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Body bytes, counted when a request ends.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"Bps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":28},\"id\":14,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalwsd_route_response_bytes_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))\",\"legendFormat\":\"responses\",\"refId\":\"A\"},{\"expr\":\"sum(rate(scalwsd_route_request_bytes_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))\",\"legendFormat\":\"requests\",\"refId\":\"B\"}],\"title\":\"Throughput\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Objects that the controller refuses to serve, in every fleet and namespace. Run scalwsctl why.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":28},\"id\":15,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (object_kind, object_namespace, object_name) (scalws_controller_object_refused)\",\"legendFormat\":\"{{object_kind}} {{object_namespace}}/{{object_name}}\",\"refId\":\"A\"}],\"title\":\"Refused objects\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":36},\"id\":16,\"panels\":[],\"title\":\"Proxies\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The scalwsd worker of each pod, for all routes. 100% is one core.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":37},\"id\":17,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(scalwsd_process_cpu_seconds_total{fleet=~\\\"$fleet\\\"}[$__rate_interval])\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Proxy CPU\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resident memory of the scalwsd worker of each pod.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":37},\"id\":18,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"scalwsd_process_resident_memory_bytes{fleet=~\\\"$fleet\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Proxy memory\",\"type\":\"timeseries\"}],\"refresh\":\"30s\",\"schemaVersion\":39,\"tags\":[\"scalws\",\"ingress\"],\"templating\":{\"list\":[{\"label\":\"Data source\",\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Fleet\",\"multi\":true,\"name\":\"fleet\",\"query\":\"label_values(scalwsd_resources, fleet)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Namespace\",\"multi\":true,\"name\":\"namespace\",\"query\":\"label_values(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\"}, route_namespace)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Ingress or route\",\"multi\":true,\"name\":\"route\",\"query\":\"label_values(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\"}, route_name)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"ScalWS traffic\",\"uid\":\"scalws-traffic\"}"
 ---
 # Source: scalws/templates/gateway-fleets.yaml
 # Without admission-policy.yaml, this role could run any pod as any service account.
@@ -154,6 +190,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 rules:
 - {apiGroups: [""], resources: [configmaps, serviceaccounts, services], verbs: [get, create, patch]}
 - {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch, delete]}
@@ -170,6 +207,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 rules:
 # Backends, certificates, CA bundles, credentials, header ConfigMaps and namespace labels.
 - apiGroups: [""]
@@ -230,19 +268,69 @@ rules:
   verbs: [create, list]
 ---
 # Source: scalws/templates/rbac.yaml
+# The rules above that a RoleBinding cannot grant.
 apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
+kind: ClusterRole
 metadata:
-  name: scalws-system-scalws-controller
+  name: scalws-system-scalws-controller-cluster-scoped
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: scalws-system-scalws-controller
+    example.com/owner: platform
+rules:
+- {apiGroups: [""], resources: [namespaces], verbs: [list, watch]}
+- {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
+- {apiGroups: [networking.k8s.io], resources: [ingressclasses], verbs: [list, watch]}
+- {apiGroups: [gateway.networking.k8s.io], resources: [gatewayclasses], verbs: [list, watch]}
+- {apiGroups: [gateway.networking.k8s.io], resources: [gatewayclasses/status], verbs: [patch]}
+---
+# Source: scalws/templates/webhook.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: scalws-system-scalws-webhook
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+rules:
+# Publishes the CA bundle. The admission policy of the same name denies any other change.
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [validatingwebhookconfigurations]
+  resourceNames: [scalws-system-scalws-webhook]
+  verbs: [get, patch]
+---
+# Source: scalws/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: scalws-system-scalws-controller-cluster-scoped
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-controller-cluster-scoped}
+subjects:
+- {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
+---
+# Source: scalws/templates/webhook.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: scalws-system-scalws-webhook
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-webhook}
 subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
 ---
@@ -258,6 +346,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 rules:
 - {apiGroups: [""], resources: [secrets], verbs: [get, list, watch, create, update, delete]}
 ---
@@ -271,6 +360,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 rules:
 # Leader election.
 - apiGroups: [coordination.k8s.io]
@@ -307,6 +397,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 rules:
 # Finds the controllers and the leader.
 - apiGroups: [apps]
@@ -343,6 +434,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-controller}
 subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
@@ -358,6 +450,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-per-gateway}
 subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
@@ -373,7 +466,56 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-per-gateway}
+subjects:
+- {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
+---
+# Source: scalws/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: scalws-system-scalws-controller
+  namespace: "shop"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-controller}
+subjects:
+- {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
+---
+# Source: scalws/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: scalws-system-scalws-controller
+  namespace: "blog"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-controller}
+subjects:
+- {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
+---
+# Source: scalws/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: scalws-system-scalws-controller
+  namespace: "scalws-system"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-controller}
 subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
 ---
@@ -387,6 +529,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-controller}
 subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
@@ -402,6 +545,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
     app.kubernetes.io/component: controller
 spec:
   clusterIP: None
@@ -415,7 +559,7 @@ spec:
   - {name: push, port: 9444, targetPort: push}
   - {name: metrics, port: 9445, targetPort: metrics}
 ---
-# Source: scalws/templates/fleet.yaml
+# Source: scalws/templates/service.yaml
 apiVersion: v1
 kind: Service
 metadata:
@@ -425,24 +569,85 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+    app.kubernetes.io/component: proxy
+    exposure: public
+  annotations:
+    example.com/scheme: public
+spec:
+  type: LoadBalancer
+  externalTrafficPolicy: Local
+  ipFamilies:
+  - IPv4
+  ipFamilyPolicy: PreferDualStack
+  loadBalancerClass: example.com/balancer
+  loadBalancerIP: 198.51.100.1
+  loadBalancerSourceRanges:
+  - 192.0.2.0/24
+  selector:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/component: proxy
+  ports:
+  - {name: http, port: 80, targetPort: http, nodePort: 30080}
+  - {name: https, port: 443, targetPort: http}
+  - {name: http-8080, port: 8080, targetPort: 18080}
+  - {name: https-9443, port: 9443, targetPort: 9443, nodePort: 30943}
+  - {name: tls-853, port: 853, targetPort: 853}
+  - {name: tcp-53, port: 53, targetPort: 53}
+  - {name: udp-53, port: 53, targetPort: 53, protocol: UDP}
+---
+# Source: scalws/templates/service.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: scalws-edge-internal
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
     app.kubernetes.io/component: proxy
   annotations:
     example.com/scheme: internal
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Local
+  ipFamilies:
+  - IPv4
+  ipFamilyPolicy: PreferDualStack
   selector:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/component: proxy
   ports:
-  - {name: http, port: 80, targetPort: http}
-  - {name: https, port: 443, targetPort: https}
+  - {name: http, port: 81, targetPort: http}
+  - {name: https, port: 443, targetPort: http}
   - {name: http-8080, port: 8080, targetPort: 18080}
   - {name: https-9443, port: 9443, targetPort: 9443}
   - {name: tls-853, port: 853, targetPort: 853}
   - {name: tcp-53, port: 53, targetPort: 53}
   - {name: udp-53, port: 53, targetPort: 53, protocol: UDP}
+---
+# Source: scalws/templates/webhook.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: scalws-webhook
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+spec:
+  selector:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/component: controller
+  ports:
+  - {name: https, port: 443, targetPort: webhook}
 ---
 # Source: scalws/templates/controller.yaml
 apiVersion: apps/v1
@@ -454,7 +659,10 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
     app.kubernetes.io/component: controller
+  annotations:
+    example.com/note: workload
 spec:
   replicas: 3
   selector:
@@ -463,8 +671,7 @@ spec:
       app.kubernetes.io/instance: scalws
       app.kubernetes.io/component: controller
   strategy:
-    # Replace one replica at a time, and start the new one first.
-    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+    type: Recreate
   template:
     metadata:
       labels:
@@ -472,24 +679,49 @@ spec:
         app.kubernetes.io/instance: scalws
         app.kubernetes.io/version: "0.1.0"
         app.kubernetes.io/managed-by: Helm
+        example.com/owner: platform
         app.kubernetes.io/component: controller
-      # The bundle is read at startup.
-      annotations: {checksum/acme-ca: "dac8fb8a05d70259fcf140d3e1082b28b8f2dd4ffd291a3c27984dc8c4253e14"}
+        tier: control
+      annotations:
+        checksum/acme-ca: dac8fb8a05d70259fcf140d3e1082b28b8f2dd4ffd291a3c27984dc8c4253e14
+        example.com/note: pod
     spec:
       serviceAccountName: scalws-controller
       # Long enough to release the Lease.
       terminationGracePeriodSeconds: 15
+      imagePullSecrets:
+      - name: pull
+      nodeSelector:
+        kubernetes.io/os: linux
+      priorityClassName: system-cluster-critical
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
-      imagePullSecrets:
-        - name: pull
+        runAsUser: 1000
+        seccompProfile:
+          type: RuntimeDefault
+      tolerations:
+      - key: dedicated
+        operator: Exists
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: controller
+            app.kubernetes.io/instance: scalws
+            app.kubernetes.io/name: scalws
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: controller
+            app.kubernetes.io/instance: scalws
+            app.kubernetes.io/name: scalws
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
       containers:
       - name: controller
-        image: registry.example.com/scalws/scalws-controller:0.1.0
+        image: mirror.example.com:5000/controller:0.1.0@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
         imagePullPolicy: IfNotPresent
         args:
         - --source=cluster
@@ -504,17 +736,24 @@ spec:
         - --renew-deadline=10s
         - --retry-period=2s
         - --status-rate=50
+        - "--listen=::"
         - --advertise=$(POD_IP)
         - --state=/var/lib/scalws
         - --socket=/run/scalws/controller.sock
-        - --metrics-listen=0.0.0.0:9445
+        - --metrics-listen=[::]:9445
         - --status-listen=127.0.0.1:9446
         - --status-page
         - --log=json
+        - --webhook-listen=[::]:8443
+        - --webhook-service=scalws-system/scalws-webhook
+        - --webhook-configuration=scalws-system-scalws-webhook
         - --provision-gateways
+        - --fleet-selector=!scalws.io/controller
         - --namespace=shop
         - --namespace=blog
         - --namespace=scalws-system
+        - "--secret-selector=scalws.io/use=true"
+        - "--config-map-selector=tier in (edge)"
         - --trace-endpoint=http://collector.monitoring:4317
         - --trace-sample-ratio=0.5
         - "--acme-directory=https://ca.example.com/directory"
@@ -531,13 +770,26 @@ spec:
         env:
         - name: POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
+        - name: SCALWS_LOG
+          value: info,controller=debug,kube_client::client::builder=off
+        - name: HTTPS_PROXY
+          value: http://proxy.example.com:3128
         ports:
         - {name: enrollment, containerPort: 9443}
         - {name: push, containerPort: 9444}
         - {name: metrics, containerPort: 9445}
-        # A replica is ready to take over once it has listed every kind.
-        readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 5}
-        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
+        - {name: webhook, containerPort: 8443}
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz
+            port: metrics
+          periodSeconds: 10
+        readinessProbe:
+          httpGet:
+            path: /readyz
+            port: metrics
+          periodSeconds: 5
         resources:
           limits:
             memory: 1Gi
@@ -546,13 +798,19 @@ spec:
             memory: 256Mi
         securityContext:
           allowPrivilegeEscalation: false
-          capabilities: {drop: [ALL]}
+          capabilities:
+            drop:
+            - ALL
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: state, mountPath: /var/lib/scalws}
         - {name: run, mountPath: /run/scalws}
         - {name: acme-ca, mountPath: /etc/scalws/acme-ca, readOnly: true}
         - {name: acme-eab, mountPath: /etc/scalws/acme-eab, readOnly: true}
+        - mountPath: /scratch
+          name: scratch
+      - image: shipper:1
+        name: shipper
       volumes:
       # Local state. It never holds keys, and the epoch is stored on the Lease.
       - {name: state, emptyDir: {sizeLimit: 256Mi}}
@@ -560,28 +818,8 @@ spec:
       - {name: acme-ca, configMap: {name: scalws-acme-ca}}
       - name: acme-eab
         secret: {secretName: "eab", items: [{key: "hmac", path: key}]}
-      topologySpreadConstraints:
-      - maxSkew: 1
-        topologyKey: kubernetes.io/hostname
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels:
-            app.kubernetes.io/name: scalws
-            app.kubernetes.io/instance: scalws
-            app.kubernetes.io/component: controller
-      - maxSkew: 1
-        topologyKey: topology.kubernetes.io/zone
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels:
-            app.kubernetes.io/name: scalws
-            app.kubernetes.io/instance: scalws
-            app.kubernetes.io/component: controller
-      nodeSelector:
-        kubernetes.io/os: linux
-      tolerations:
-        - key: dedicated
-          operator: Exists
+      - emptyDir: {}
+        name: scratch
 ---
 # Source: scalws/templates/fleet.yaml
 apiVersion: apps/v1
@@ -593,16 +831,19 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
     app.kubernetes.io/component: proxy
 spec:
+  minReadySeconds: 5
   selector:
     matchLabels:
       app.kubernetes.io/name: scalws
       app.kubernetes.io/instance: scalws
       app.kubernetes.io/component: proxy
   strategy:
-    # A new proxy is ready before an old one terminates.
-    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
@@ -610,22 +851,71 @@ spec:
         app.kubernetes.io/instance: scalws
         app.kubernetes.io/version: "0.1.0"
         app.kubernetes.io/managed-by: Helm
+        example.com/owner: platform
         app.kubernetes.io/component: proxy
+        tier: edge
+      annotations:
+        example.com/scrape: "true"
     spec:
       serviceAccountName: scalws-edge
       automountServiceAccountToken: false
       # The drain delay, the drain timeout and a margin.
       terminationGracePeriodSeconds: 50
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - preference:
+              matchExpressions:
+              - key: edge
+                operator: Exists
+                values: []
+            weight: 1
+      dnsConfig:
+        options:
+        - name: ndots
+          value: "2"
+      imagePullSecrets:
+      - name: pull
+      initContainers:
+      - image: prepare:1
+        name: prepare
+        resources:
+          limits:
+            cpu: 1
+          requests:
+            cpu: 0.5
+            memory: 1024Mi
+      - image: wait:latest
+        name: wait
+      priorityClassName: edge
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
-        # Allows ports below 1024 without a capability. This is a safe sysctl.
-        sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
-      imagePullSecrets:
-        - name: pull
+        seccompProfile:
+          type: RuntimeDefault
+        sysctls:
+        - name: net.ipv4.ip_unprivileged_port_start
+          value: "0"
+      tolerations:
+      - effect: ""
+        key: dedicated
+        operator: Exists
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: proxy
+            app.kubernetes.io/instance: scalws
+            app.kubernetes.io/name: scalws
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: proxy
+            app.kubernetes.io/instance: scalws
+            app.kubernetes.io/name: scalws
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
       containers:
       - name: scalwsd
         image: registry.example.com/scalws/scalws-proxy:0.1.0
@@ -642,25 +932,49 @@ spec:
         - --probe-port=9447
         - --access-log=stdout
         - --log=json
+        - --route-metrics-limit=1000
         env:
         # For topology hints. Kubernetes 1.35 and later copy the zone label from the node; without it the value is empty.
         - name: SCALWS_NODE
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
         - name: SCALWS_ZONE
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+        - name: SCALWS_LOG
+          value: warn
+        - name: EMPTY
+          value: ""
+        - name: CPUS
+          valueFrom:
+            resourceFieldRef:
+              resource: limits.cpu
+        - name: KEY
+          valueFrom:
+            secretKeyRef:
+              key: key
+              name: settings
+              optional: false
         ports:
         - {name: http, containerPort: 8080}
         - {name: https, containerPort: 8443}
-        # Ready once the proxy has a configuration and listens. Lagging or losing the agent or the controller never makes it unready.
-        readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, failureThreshold: 2}
-        # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.
         livenessProbe:
-          httpGet: {path: /healthz, port: 9447}
+          failureThreshold: 4
+          httpGet:
+            path: /healthz
+            port: 9447
           initialDelaySeconds: 4
           periodSeconds: 2
-          timeoutSeconds: 2
-          failureThreshold: 4
           terminationGracePeriodSeconds: 1
+          timeoutSeconds: 2
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /readyz
+            port: 9447
+          periodSeconds: 1
+        startupProbe:
+          httpGet:
+            port: 9447
+          initialDelaySeconds: 0
         # Keep serving until load balancers have removed the pod.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
@@ -671,11 +985,16 @@ spec:
             memory: 192Mi
         securityContext:
           allowPrivilegeEscalation: false
-          capabilities: {drop: [ALL]}
+          capabilities:
+            drop:
+            - ALL
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: volume, mountPath: /run/scalws}
         - {name: request-buffer, mountPath: /var/cache/scalws}
+        - mountPath: /etc/ssl/certs
+          name: roots
+          readOnly: false
       - name: agent
         image: registry.example.com/scalws/scalws-proxy:0.1.0
         imagePullPolicy: IfNotPresent
@@ -687,16 +1006,25 @@ spec:
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
         - --auto-restart
-        - --metrics-listen=0.0.0.0:9446
+        - --metrics-listen=[::]:9446
         - --name=$(POD_NAME)
         - --log=json
         env:
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        - name: SCALWS_LOG
+          value: warn
+        - name: SCALWS_HANG_TIMEOUT_SECONDS
+          value: "20"
         ports:
         - {name: metrics, containerPort: 9446}
-        # A pod is unready while any container is down, so --auto-restart handles hangs and crashes and this is the last resort.
-        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6, terminationGracePeriodSeconds: 1}
+        livenessProbe:
+          failureThreshold: 12
+          httpGet:
+            path: /healthz
+            port: metrics
+          periodSeconds: 10
+          terminationGracePeriodSeconds: 1
         # Keep applying endpoint changes while the proxy drains.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
@@ -707,12 +1035,21 @@ spec:
             memory: 64Mi
         securityContext:
           allowPrivilegeEscalation: false
-          capabilities: {drop: [ALL]}
+          capabilities:
+            drop:
+            - ALL
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: volume, mountPath: /run/scalws}
         - {name: ca-bundle, mountPath: /etc/scalws/ca-bundle, readOnly: true}
         - {name: token, mountPath: /var/run/secrets/scalws.io, readOnly: true}
+      - image: registry.example.com:5000/shipper
+        name: shipper
+        ports:
+        - containerPort: 2020
+        readinessProbe:
+          grpc:
+            port: 2020
       volumes:
       # Memory-backed, because it holds private keys.
       - {name: volume, emptyDir: {medium: Memory, sizeLimit: 1024Mi}}
@@ -724,27 +1061,20 @@ spec:
         projected:
           sources:
           - serviceAccountToken: {audience: scalws.io/agent, expirationSeconds: 3600, path: token}
-      topologySpreadConstraints:
-      - maxSkew: 1
-        topologyKey: kubernetes.io/hostname
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels:
-            app.kubernetes.io/name: scalws
-            app.kubernetes.io/instance: scalws
-            app.kubernetes.io/component: proxy
-      - maxSkew: 1
-        topologyKey: topology.kubernetes.io/zone
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels:
-            app.kubernetes.io/name: scalws
-            app.kubernetes.io/instance: scalws
-            app.kubernetes.io/component: proxy
-      tolerations:
-        - effect: ""
-          key: dedicated
-          operator: Exists
+      - configMap:
+          name: roots
+        name: roots
+      - name: settings
+        secret:
+          secretName: settings
+      - downwardAPI:
+          items:
+          - fieldRef:
+              fieldPath: metadata.labels
+            path: labels
+        name: labels
+      - emptyDir: {}
+        name: scratch
 ---
 # Source: scalws/templates/fleet.yaml
 apiVersion: autoscaling/v2
@@ -756,6 +1086,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
   scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: scalws-edge}
   minReplicas: 2
@@ -765,6 +1096,20 @@ spec:
     resource:
       name: cpu
       target: {type: Utilization, averageUtilization: 70}
+  - type: Resource
+    resource:
+      name: memory
+      target: {type: Utilization, averageUtilization: 80}
+  - pods:
+      metric:
+        name: requests
+      target:
+        averageValue: 1k
+        type: AverageValue
+    type: Pods
+  behavior:
+    scaleDown:
+      stabilizationWindowSeconds: 600
 ---
 # Source: scalws/templates/fleet.yaml
 # A fleet receives configuration only if a class references it.
@@ -777,6 +1122,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
   controller: scalws.io/ingress-controller
   parameters: {apiGroup: scalws.io, kind: ProxyFleet, scope: Namespace, namespace: scalws-system, name: edge}
@@ -791,6 +1137,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
   controllerName: scalws.io/gateway-controller
   parametersRef: {group: scalws.io, kind: ProxyFleet, namespace: scalws-system, name: edge}
@@ -805,6 +1152,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
   controllerName: scalws.io/gateway-controller
   parametersRef: {group: scalws.io, kind: ProxyFleetTemplate, namespace: scalws-system, name: scalws-per-gateway}
@@ -820,6 +1168,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 ---
 # Source: scalws/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -831,6 +1180,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
     release: prometheus
 spec:
   selector:
@@ -845,6 +1195,15 @@ spec:
     relabelings:
     - {action: replace, targetLabel: fleet, replacement: scalws-system/edge}
     - {action: replace, targetLabel: node, sourceLabels: [__meta_kubernetes_pod_node_name]}
+    - action: replace
+      replacement: east
+      targetLabel: cluster
+    metricRelabelings:
+    - action: drop
+      regex: process_.*
+      sourceLabels:
+      - __name__
+    scrapeTimeout: 5s
 ---
 # Source: scalws/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -856,6 +1215,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
     release: prometheus
 spec:
   namespaceSelector: {matchNames: ["shop","blog"]}
@@ -878,6 +1238,15 @@ spec:
       regex: (.+);(.+);.*-(.+)
       replacement: ${1}/gateway_${2}_${3}
     - {action: replace, targetLabel: node, sourceLabels: [__meta_kubernetes_pod_node_name]}
+    - action: replace
+      replacement: east
+      targetLabel: cluster
+    metricRelabelings:
+    - action: drop
+      regex: process_.*
+      sourceLabels:
+      - __name__
+    scrapeTimeout: 5s
 ---
 # Source: scalws/templates/alerts.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -889,6 +1258,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
     release: prometheus
 spec:
   groups:
@@ -994,6 +1364,27 @@ spec:
       for: 1h
       labels:
         severity: warning
+    - alert: ScalwsRouteErrors
+      annotations:
+        description: This includes backend errors. Run `scalwsctl why` on it.
+        summary: '{{ $labels.route_kind }} {{ $labels.route_namespace }}/{{ $labels.route_name
+          }} fails {{ $value | humanizePercentage }} of requests with 5xx.'
+      expr: |-
+        sum by (fleet, route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{code=~"5.."}[5m]))
+        / (sum by (fleet, route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total[5m])) >= 0.1) > 0.05
+      for: 10m
+      labels:
+        severity: warning
+    - alert: ScalwsObjectRefused
+      annotations:
+        description: It is not served. Run `scalwsctl why` on it.
+        summary: '{{ $labels.object_kind }} {{ with $labels.object_namespace }}{{ . }}/{{
+          end }}{{ $labels.object_name }} is refused.'
+      expr: max by (object_kind, object_namespace, object_name) (scalws_controller_object_refused)
+        > 0
+      for: 5m
+      labels:
+        severity: warning
     - alert: ScalwsEndpointsStale
       annotations:
         description: It forwards to cluster IPs, without session affinity. Run `scalwsctl
@@ -1014,6 +1405,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
   workload: {kind: Deployment, name: scalws-edge}
   serviceName: scalws-edge
@@ -1055,13 +1447,24 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
   replicas: 2
+  strategy:
+    rollingUpdate:
+      maxSurge: 2
+  podDisruptionBudget:
+    minAvailable: 1
   service:
     annotations:
       example.com/scheme: internal
     externalTrafficPolicy: Local
+    ipFamilyPolicy: PreferDualStack
+    labels:
+      exposure: internal
     loadBalancerClass: example.com/balancer
+    loadBalancerSourceRanges:
+    - 10.0.0.0/8
     type: LoadBalancer
   limits:
     addresses:
@@ -1089,21 +1492,62 @@ spec:
         app.kubernetes.io/instance: scalws
         app.kubernetes.io/version: "0.1.0"
         app.kubernetes.io/managed-by: Helm
+        example.com/owner: platform
         app.kubernetes.io/component: gateway-proxy
+        tier: edge
+      annotations:
+        example.com/scrape: "true"
     spec:
       automountServiceAccountToken: false
       # The drain delay, the drain timeout and a margin.
       terminationGracePeriodSeconds: 50
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - preference:
+              matchExpressions:
+              - key: edge
+                operator: Exists
+                values: []
+            weight: 1
+      dnsConfig:
+        options:
+        - name: ndots
+          value: "2"
+      imagePullSecrets:
+      - name: pull
+      initContainers:
+      - image: prepare:1
+        name: prepare
+        resources:
+          limits:
+            cpu: 1
+          requests:
+            cpu: 0.5
+            memory: 1024Mi
+      - image: wait:latest
+        name: wait
+      nodeSelector:
+        node-role.kubernetes.io/tenant: ""
+      priorityClassName: tenant
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
-        # Allows ports below 1024 without a capability. This is a safe sysctl.
-        sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
-      imagePullSecrets:
-        - name: pull
+        seccompProfile:
+          type: RuntimeDefault
+        sysctls:
+        - name: net.ipv4.ip_unprivileged_port_start
+          value: "0"
+      tolerations:
+      - effect: ""
+        key: dedicated
+        operator: Exists
+      topologySpreadConstraints:
+      - maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      - maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
       containers:
       - name: scalwsd
         image: registry.example.com/scalws/scalws-proxy:0.1.0
@@ -1120,22 +1564,46 @@ spec:
         - --probe-port=9447
         - --access-log=stdout
         - --log=json
+        - --route-metrics-limit=1000
         env:
         # For topology hints. Kubernetes 1.35 and later copy the zone label from the node; without it the value is empty.
         - name: SCALWS_NODE
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
         - name: SCALWS_ZONE
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
-        # Ready once the proxy has a configuration and listens. Lagging or losing the agent or the controller never makes it unready.
-        readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, failureThreshold: 2}
-        # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.
+        - name: SCALWS_LOG
+          value: warn
+        - name: EMPTY
+          value: ""
+        - name: CPUS
+          valueFrom:
+            resourceFieldRef:
+              resource: limits.cpu
+        - name: KEY
+          valueFrom:
+            secretKeyRef:
+              key: key
+              name: settings
+              optional: false
         livenessProbe:
-          httpGet: {path: /healthz, port: 9447}
+          failureThreshold: 4
+          httpGet:
+            path: /healthz
+            port: 9447
           initialDelaySeconds: 4
           periodSeconds: 2
-          timeoutSeconds: 2
-          failureThreshold: 4
           terminationGracePeriodSeconds: 1
+          timeoutSeconds: 2
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /readyz
+            port: 9447
+          periodSeconds: 1
+        startupProbe:
+          httpGet:
+            port: 9447
+          initialDelaySeconds: 0
         # Keep serving until load balancers have removed the pod.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
@@ -1146,11 +1614,16 @@ spec:
             memory: 192Mi
         securityContext:
           allowPrivilegeEscalation: false
-          capabilities: {drop: [ALL]}
+          capabilities:
+            drop:
+            - ALL
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: volume, mountPath: /run/scalws}
         - {name: request-buffer, mountPath: /var/cache/scalws}
+        - mountPath: /etc/ssl/certs
+          name: roots
+          readOnly: false
       - name: agent
         image: registry.example.com/scalws/scalws-proxy:0.1.0
         imagePullPolicy: IfNotPresent
@@ -1162,16 +1635,25 @@ spec:
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
         - --auto-restart
-        - --metrics-listen=0.0.0.0:9446
+        - --metrics-listen=[::]:9446
         - --name=$(POD_NAME)
         - --log=json
         env:
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        - name: SCALWS_LOG
+          value: warn
+        - name: SCALWS_HANG_TIMEOUT_SECONDS
+          value: "20"
         ports:
         - {name: metrics, containerPort: 9446}
-        # A pod is unready while any container is down, so --auto-restart handles hangs and crashes and this is the last resort.
-        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6, terminationGracePeriodSeconds: 1}
+        livenessProbe:
+          failureThreshold: 12
+          httpGet:
+            path: /healthz
+            port: metrics
+          periodSeconds: 10
+          terminationGracePeriodSeconds: 1
         # Keep applying endpoint changes while the proxy drains.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
@@ -1182,12 +1664,21 @@ spec:
             memory: 64Mi
         securityContext:
           allowPrivilegeEscalation: false
-          capabilities: {drop: [ALL]}
+          capabilities:
+            drop:
+            - ALL
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: volume, mountPath: /run/scalws}
         - {name: ca-bundle, mountPath: /etc/scalws/ca-bundle, readOnly: true}
         - {name: token, mountPath: /var/run/secrets/scalws.io, readOnly: true}
+      - image: registry.example.com:5000/shipper
+        name: shipper
+        ports:
+        - containerPort: 2020
+        readinessProbe:
+          grpc:
+            port: 2020
       volumes:
       # Memory-backed, because it holds private keys.
       - {name: volume, emptyDir: {medium: Memory, sizeLimit: 1024Mi}}
@@ -1199,17 +1690,20 @@ spec:
         projected:
           sources:
           - serviceAccountToken: {audience: scalws.io/agent, expirationSeconds: 3600, path: token}
-      topologySpreadConstraints:
-      - maxSkew: 1
-        topologyKey: kubernetes.io/hostname
-        whenUnsatisfiable: ScheduleAnyway
-      - maxSkew: 1
-        topologyKey: topology.kubernetes.io/zone
-        whenUnsatisfiable: ScheduleAnyway
-      tolerations:
-        - effect: ""
-          key: dedicated
-          operator: Exists
+      - configMap:
+          name: roots
+        name: roots
+      - name: settings
+        secret:
+          secretName: settings
+      - downwardAPI:
+          items:
+          - fieldRef:
+              fieldPath: metadata.labels
+            path: labels
+        name: labels
+      - emptyDir: {}
+        name: scratch
 ---
 # Source: scalws/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -1221,6 +1715,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
     release: prometheus
 spec:
   selector:
@@ -1229,7 +1724,18 @@ spec:
       app.kubernetes.io/instance: scalws
       app.kubernetes.io/component: controller
   endpoints:
-  - {port: metrics, interval: 15s}
+  - port: metrics
+    interval: 15s
+    metricRelabelings:
+    - action: drop
+      regex: process_.*
+      sourceLabels:
+      - __name__
+    relabelings:
+    - action: replace
+      replacement: east
+      targetLabel: cluster
+    scrapeTimeout: 5s
 ---
 # Source: scalws/templates/acme.yaml
 # Restricts that Role to the controllers' own Secrets, even if their token is stolen or the namespace is shared by mistake.
@@ -1242,6 +1748,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1271,6 +1778,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1300,32 +1808,43 @@ spec:
       variables.old.?spec.?template.?metadata.orValue({})]]
   - name: labels
     expression: >-
-      {"app.kubernetes.io/component": dyn("gateway-proxy"), "app.kubernetes.io/instance": dyn("scalws"), "app.kubernetes.io/managed-by": dyn("scalws-controller"), "app.kubernetes.io/name": dyn("scalws"), "app.kubernetes.io/version": dyn("0.1.0"), "scalws.io/gateway-fleet": dyn(variables.name)}
+      {"app.kubernetes.io/component": dyn("gateway-proxy"), "app.kubernetes.io/instance": dyn("scalws"), "app.kubernetes.io/managed-by": dyn("scalws-controller"), "app.kubernetes.io/name": dyn("scalws"), "app.kubernetes.io/version": dyn("0.1.0"), "example.com/owner": dyn("platform"), "scalws.io/gateway-fleet": dyn(variables.name), "tier": dyn("edge")}
   - name: serviceAnnotations
     expression: >-
       {"example.com/scheme": dyn("internal")}
+  - name: serviceLabels
+    expression: >-
+      {"exposure": dyn("internal")}
+  - name: podAnnotations
+    expression: >-
+      {"example.com/scrape": dyn("true")}
   - name: pod
     expression: >-
       {
+      "affinity": dyn({"nodeAffinity": dyn({"preferredDuringSchedulingIgnoredDuringExecution": dyn([dyn({"preference": dyn({"matchExpressions": dyn([dyn({"key": dyn("edge"), "operator": dyn("Exists")})])}), "weight": dyn(1)})])})}),
       "automountServiceAccountToken": dyn(false),
+      "dnsConfig": dyn({"options": dyn([dyn({"name": dyn("ndots"), "value": dyn("2")})])}),
       "dnsPolicy": dyn("ClusterFirst"),
       "imagePullSecrets": dyn([dyn({"name": dyn("pull")})]),
+      "initContainers": dyn([dyn({"image": dyn("prepare:1"), "imagePullPolicy": dyn("IfNotPresent"), "name": dyn("prepare"), "resources": dyn({"limits": dyn({"cpu": dyn("1")}), "requests": dyn({"cpu": dyn("500m"), "memory": dyn("1Gi")})}), "terminationMessagePath": dyn("/dev/termination-log"), "terminationMessagePolicy": dyn("File")}), dyn({"image": dyn("wait:latest"), "imagePullPolicy": dyn("Always"), "name": dyn("wait"), "resources": dyn({}), "terminationMessagePath": dyn("/dev/termination-log"), "terminationMessagePolicy": dyn("File")})]),
+      "nodeSelector": dyn({"node-role.kubernetes.io/tenant": dyn("")}),
+      "priorityClassName": dyn("tenant"),
       "restartPolicy": dyn("Always"),
       "schedulerName": dyn("default-scheduler"),
-      "securityContext": dyn({"fsGroup": dyn(65532), "runAsGroup": dyn(65532), "runAsNonRoot": dyn(true), "runAsUser": dyn(65532), "seccompProfile": dyn({"type": dyn("RuntimeDefault")}), "sysctls": dyn([dyn({"name": dyn("net.ipv4.ip_unprivileged_port_start"), "value": dyn("0")})])}),
+      "securityContext": dyn({"runAsNonRoot": dyn(true), "seccompProfile": dyn({"type": dyn("RuntimeDefault")}), "sysctls": dyn([dyn({"name": dyn("net.ipv4.ip_unprivileged_port_start"), "value": dyn("0")})])}),
       "serviceAccount": dyn(variables.name),
       "serviceAccountName": dyn(variables.name),
       "terminationGracePeriodSeconds": dyn(50),
       "tolerations": dyn([dyn({"key": dyn("dedicated"), "operator": dyn("Exists")})]),
       "topologySpreadConstraints": dyn([dyn({"labelSelector": dyn({"matchLabels": dyn({"scalws.io/gateway-fleet": dyn(variables.name)})}), "maxSkew": dyn(1), "topologyKey": dyn("kubernetes.io/hostname"), "whenUnsatisfiable": dyn("ScheduleAnyway")}), dyn({"labelSelector": dyn({"matchLabels": dyn({"scalws.io/gateway-fleet": dyn(variables.name)})}), "maxSkew": dyn(1), "topologyKey": dyn("topology.kubernetes.io/zone"), "whenUnsatisfiable": dyn("ScheduleAnyway")})]),
-      "volumes": dyn([dyn({"emptyDir": dyn({"medium": dyn("Memory"), "sizeLimit": dyn("1Gi")}), "name": dyn("volume")}), dyn({"emptyDir": dyn({"sizeLimit": dyn("4160Mi")}), "name": dyn("request-buffer")}), dyn({"configMap": dyn({"defaultMode": dyn(420), "name": dyn(variables.name)}), "name": dyn("ca-bundle")}), dyn({"name": dyn("token"), "projected": dyn({"defaultMode": dyn(420), "sources": dyn([dyn({"serviceAccountToken": dyn({"audience": dyn("scalws.io/agent"), "expirationSeconds": dyn(3600), "path": dyn("token")})})])})})]),}
+      "volumes": dyn([dyn({"emptyDir": dyn({"medium": dyn("Memory"), "sizeLimit": dyn("1Gi")}), "name": dyn("volume")}), dyn({"emptyDir": dyn({"sizeLimit": dyn("4160Mi")}), "name": dyn("request-buffer")}), dyn({"configMap": dyn({"defaultMode": dyn(420), "name": dyn(variables.name)}), "name": dyn("ca-bundle")}), dyn({"name": dyn("token"), "projected": dyn({"defaultMode": dyn(420), "sources": dyn([dyn({"serviceAccountToken": dyn({"audience": dyn("scalws.io/agent"), "expirationSeconds": dyn(3600), "path": dyn("token")})})])})}), dyn({"configMap": dyn({"defaultMode": dyn(420), "name": dyn("roots")}), "name": dyn("roots")}), dyn({"name": dyn("settings"), "secret": dyn({"defaultMode": dyn(420), "secretName": dyn("settings")})}), dyn({"downwardAPI": dyn({"defaultMode": dyn(420), "items": dyn([dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.labels")}), "path": dyn("labels")})])}), "name": dyn("labels")}), dyn({"emptyDir": dyn({}), "name": dyn("scratch")})]),}
   - name: containers
     expression: >-
       {
       "scalwsd": {
-        "args": dyn([dyn("run"), dyn("--volume=/run/scalws"), dyn("--admin=/run/scalws/admin.sock"), dyn("--drain-timeout=30s"), dyn("--buffer-dir=/var/cache/scalws"), dyn("--buffer-size-mib=4096"), dyn("--service-fallback"), dyn("--probe-port=9447"), dyn("--access-log=stdout"), dyn("--log=json")]),
+        "args": dyn([dyn("run"), dyn("--volume=/run/scalws"), dyn("--admin=/run/scalws/admin.sock"), dyn("--drain-timeout=30s"), dyn("--buffer-dir=/var/cache/scalws"), dyn("--buffer-size-mib=4096"), dyn("--service-fallback"), dyn("--probe-port=9447"), dyn("--access-log=stdout"), dyn("--log=json"), dyn("--route-metrics-limit=1000")]),
         "command": dyn([dyn("/usr/local/bin/scalwsd")]),
-        "env": dyn([dyn({"name": dyn("SCALWS_NODE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("spec.nodeName")})})}), dyn({"name": dyn("SCALWS_ZONE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.labels['topology.kubernetes.io/zone']")})})})]),
+        "env": dyn([dyn({"name": dyn("SCALWS_NODE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("spec.nodeName")})})}), dyn({"name": dyn("SCALWS_ZONE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.labels['topology.kubernetes.io/zone']")})})}), dyn({"name": dyn("SCALWS_LOG"), "value": dyn("warn")}), dyn({"name": dyn("EMPTY")}), dyn({"name": dyn("CPUS"), "valueFrom": dyn({"resourceFieldRef": dyn({"divisor": dyn("0"), "resource": dyn("limits.cpu")})})}), dyn({"name": dyn("KEY"), "valueFrom": dyn({"secretKeyRef": dyn({"key": dyn("key"), "name": dyn("settings"), "optional": dyn(false)})})})]),
         "image": dyn("registry.example.com/scalws/scalws-proxy:0.1.0"),
         "imagePullPolicy": dyn("IfNotPresent"),
         "lifecycle": dyn({"preStop": dyn({"sleep": dyn({"seconds": dyn(10)})})}),
@@ -1333,23 +1852,32 @@ spec:
         "name": dyn("scalwsd"),
         "readinessProbe": dyn({"failureThreshold": dyn(2), "httpGet": dyn({"path": dyn("/readyz"), "port": dyn(9447), "scheme": dyn("HTTP")}), "periodSeconds": dyn(1), "successThreshold": dyn(1), "timeoutSeconds": dyn(1)}),
         "securityContext": dyn({"allowPrivilegeEscalation": dyn(false), "capabilities": dyn({"drop": dyn([dyn("ALL")])}), "readOnlyRootFilesystem": dyn(true)}),
+        "startupProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/"), "port": dyn(9447), "scheme": dyn("HTTP")}), "periodSeconds": dyn(10), "successThreshold": dyn(1), "timeoutSeconds": dyn(1)}),
         "terminationMessagePath": dyn("/dev/termination-log"),
         "terminationMessagePolicy": dyn("File"),
-        "volumeMounts": dyn([dyn({"mountPath": dyn("/run/scalws"), "name": dyn("volume")}), dyn({"mountPath": dyn("/var/cache/scalws"), "name": dyn("request-buffer")})]),},
+        "volumeMounts": dyn([dyn({"mountPath": dyn("/run/scalws"), "name": dyn("volume")}), dyn({"mountPath": dyn("/var/cache/scalws"), "name": dyn("request-buffer")}), dyn({"mountPath": dyn("/etc/ssl/certs"), "name": dyn("roots")})]),},
       "agent": {
-        "args": dyn([dyn("--controller=scalws-agents.scalws-system.svc"), dyn("--ca-file=/etc/scalws/ca-bundle/ca.crt"), dyn("--token=/var/run/secrets/scalws.io/token"), dyn("--volume=/run/scalws"), dyn("--admin=/run/scalws/admin.sock"), dyn("--auto-restart"), dyn("--metrics-listen=0.0.0.0:9446"), dyn("--name=$(POD_NAME)"), dyn("--log=json")]),
+        "args": dyn([dyn("--controller=scalws-agents.scalws-system.svc"), dyn("--ca-file=/etc/scalws/ca-bundle/ca.crt"), dyn("--token=/var/run/secrets/scalws.io/token"), dyn("--volume=/run/scalws"), dyn("--admin=/run/scalws/admin.sock"), dyn("--auto-restart"), dyn("--metrics-listen=[::]:9446"), dyn("--name=$(POD_NAME)"), dyn("--log=json")]),
         "command": dyn([dyn("/usr/local/bin/scalws-agent")]),
-        "env": dyn([dyn({"name": dyn("POD_NAME"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.name")})})})]),
+        "env": dyn([dyn({"name": dyn("POD_NAME"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.name")})})}), dyn({"name": dyn("SCALWS_LOG"), "value": dyn("warn")}), dyn({"name": dyn("SCALWS_HANG_TIMEOUT_SECONDS"), "value": dyn("20")})]),
         "image": dyn("registry.example.com/scalws/scalws-proxy:0.1.0"),
         "imagePullPolicy": dyn("IfNotPresent"),
         "lifecycle": dyn({"preStop": dyn({"sleep": dyn({"seconds": dyn(10)})})}),
-        "livenessProbe": dyn({"failureThreshold": dyn(6), "httpGet": dyn({"path": dyn("/healthz"), "port": dyn("metrics"), "scheme": dyn("HTTP")}), "periodSeconds": dyn(10), "successThreshold": dyn(1), "terminationGracePeriodSeconds": dyn(1), "timeoutSeconds": dyn(1)}),
+        "livenessProbe": dyn({"failureThreshold": dyn(12), "httpGet": dyn({"path": dyn("/healthz"), "port": dyn("metrics"), "scheme": dyn("HTTP")}), "periodSeconds": dyn(10), "successThreshold": dyn(1), "terminationGracePeriodSeconds": dyn(1), "timeoutSeconds": dyn(1)}),
         "name": dyn("agent"),
         "ports": dyn([dyn({"containerPort": dyn(9446), "name": dyn("metrics"), "protocol": dyn("TCP")})]),
         "securityContext": dyn({"allowPrivilegeEscalation": dyn(false), "capabilities": dyn({"drop": dyn([dyn("ALL")])}), "readOnlyRootFilesystem": dyn(true)}),
         "terminationMessagePath": dyn("/dev/termination-log"),
         "terminationMessagePolicy": dyn("File"),
-        "volumeMounts": dyn([dyn({"mountPath": dyn("/run/scalws"), "name": dyn("volume")}), dyn({"mountPath": dyn("/etc/scalws/ca-bundle"), "name": dyn("ca-bundle"), "readOnly": dyn(true)}), dyn({"mountPath": dyn("/var/run/secrets/scalws.io"), "name": dyn("token"), "readOnly": dyn(true)})]),},}
+        "volumeMounts": dyn([dyn({"mountPath": dyn("/run/scalws"), "name": dyn("volume")}), dyn({"mountPath": dyn("/etc/scalws/ca-bundle"), "name": dyn("ca-bundle"), "readOnly": dyn(true)}), dyn({"mountPath": dyn("/var/run/secrets/scalws.io"), "name": dyn("token"), "readOnly": dyn(true)})]),},
+      "shipper": {
+        "image": dyn("registry.example.com:5000/shipper"),
+        "imagePullPolicy": dyn("Always"),
+        "name": dyn("shipper"),
+        "ports": dyn([dyn({"containerPort": dyn(2020), "protocol": dyn("TCP")})]),
+        "readinessProbe": dyn({"failureThreshold": dyn(3), "grpc": dyn({"port": dyn(2020), "service": dyn("")}), "periodSeconds": dyn(10), "successThreshold": dyn(1), "timeoutSeconds": dyn(1)}),
+        "terminationMessagePath": dyn("/dev/termination-log"),
+        "terminationMessagePolicy": dyn("File"),},}
   # The pod and each container, as [new, old, expected, the field that is exempt].
   - name: podParts
     expression: >-
@@ -1393,6 +1921,7 @@ spec:
     expression: >-
       variables.metadata.all(pair, pair[0].?labels.orValue({}).all(key,
         pair[0].labels[?key] == pair[1].?labels[?key] || pair[0].labels[?key] == variables.labels[?key] ||
+        variables.kind == "Service" && pair[0].labels[?key] == variables.serviceLabels[?key] ||
         key in ["gateway.networking.k8s.io/gateway-name", "gateway.networking.k8s.io/gateway-class-name"] ||
         !(key in variables.labels) && (key == "team" || key.startsWith("example.com/"))))
   - message: an annotation is not allowed by gatewayFleets.limits.annotations
@@ -1400,6 +1929,7 @@ spec:
       variables.metadata.all(pair, pair[0].?annotations.orValue({}).all(key,
         pair[0].annotations[?key] == pair[1].?annotations[?key] || key.startsWith("scalws.io/") ||
         variables.kind == "Service" && pair[0].annotations[?key] == variables.serviceAnnotations[?key] ||
+        variables.kind == "Deployment" && pair[0].annotations[?key] == variables.podAnnotations[?key] ||
         key == "note"))
   - messageExpression: '"these fields of the pod differ from the chart: " + variables.forbiddenFields.join(" ")'
     expression: variables.kind != "Deployment" || size(variables.forbiddenFields) == 0
@@ -1414,6 +1944,12 @@ spec:
       variables.new.spec.type in [string(variables.old.?spec.?type.orValue(""))] + ["ClusterIP","LoadBalancer"] &&
       variables.new.spec.?loadBalancerClass.orValue("") in
         ["", "example.com/balancer", string(variables.old.?spec.?loadBalancerClass.orValue(""))]
+  - message: the source ranges differ from gatewayFleets.service.loadBalancerSourceRanges
+    expression: >-
+      variables.kind != "Service" || variables.new.spec.type != "LoadBalancer" ||
+      variables.new.spec.?loadBalancerSourceRanges.orValue([]) == ["10.0.0.0/8"] ||
+      variables.old.?spec.?type.orValue("") == "LoadBalancer" &&
+        variables.new.spec.?loadBalancerSourceRanges == variables.old.spec.?loadBalancerSourceRanges
   # With externalIPs, a Service intercepts the cluster's traffic to any address (CVE-2020-8554).
   - message: an address is not allowed by gatewayFleets.limits.addresses
     expression: >-
@@ -1429,6 +1965,37 @@ spec:
       variables.kind != "ConfigMap" || variables.new.?binaryData == variables.old.?binaryData &&
       variables.new.?data.orValue({}).all(key, key == "ca.crt" || variables.new.data[?key] == variables.old.?data[?key])
 ---
+# Source: scalws/templates/webhook.yaml
+# Otherwise a stolen token could have every write in the cluster sent to its holder, or denied.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: scalws-system-scalws-webhook
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [admissionregistration.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [validatingwebhookconfigurations]}
+  matchConditions:
+  - name: controller
+    expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"
+  variables:
+  - {name: new, expression: 'dyn(object).?webhooks.orValue([])'}
+  - {name: old, expression: 'dyn(oldObject).?webhooks.orValue([])'}
+  validations:
+  - message: the controller may change only caBundle
+    expression: >-
+      ["labels", "annotations", "finalizers", "ownerReferences"].all(key, dyn(object).metadata[?key] == dyn(oldObject).metadata[?key]) &&
+      size(variables.new) == size(variables.old) && variables.new.all(new, variables.old.exists(old,
+        size(new) == size(old) && new.all(key, key == "clientConfig" || new[?key] == old[?key]) &&
+        new.clientConfig.?service == old.clientConfig.?service && new.clientConfig.?url == old.clientConfig.?url))
+---
 # Source: scalws/templates/acme.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1439,6 +2006,7 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
   policyName: scalws-system-scalws-acme
   validationActions: [Deny]
@@ -1453,6 +2021,65 @@ metadata:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
 spec:
   policyName: scalws-system-scalws-per-gateway
   validationActions: [Deny]
+---
+# Source: scalws/templates/webhook.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: scalws-system-scalws-webhook
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+spec:
+  policyName: scalws-system-scalws-webhook
+  validationActions: [Deny]
+---
+# Source: scalws/templates/webhook.yaml
+# caBundle is left to the controllers, so that applying this object again does not reset it.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata:
+  name: scalws-system-scalws-webhook
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+webhooks:
+- name: fleets.validate.scalws.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service: {namespace: "scalws-system", name: scalws-webhook, port: 443}
+  failurePolicy: Ignore
+  sideEffects: None
+  timeoutSeconds: 3
+  namespaceSelector:
+    matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: ["shop","blog","scalws-system"]}]
+  rules:
+  - {apiGroups: [scalws.io], apiVersions: [v1alpha1], operations: [CREATE, UPDATE], resources: [proxyfleets, proxyfleettemplates], scope: Namespaced}
+  matchConditions:
+  # An upgrade applies the new settings of a release while its old controllers, which may not know them, still run.
+  - name: same-release
+    expression: >-
+      object.metadata.?labels[?"app.kubernetes.io/name"].orValue("") != "scalws" ||
+      object.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.1.0" &&
+      (oldObject == null || oldObject.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.1.0")
+- name: ingresses.validate.scalws.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service: {namespace: "scalws-system", name: scalws-webhook, port: 443}
+  failurePolicy: Ignore
+  sideEffects: None
+  timeoutSeconds: 3
+  namespaceSelector:
+    matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: ["shop","blog","scalws-system"]}]
+  rules:
+  - {apiGroups: [networking.k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [ingresses], scope: Namespaced}

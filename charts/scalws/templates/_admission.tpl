@@ -38,32 +38,70 @@
 {{- end -}}
 
 {{/*
+Changes a part of a pod spec in place, as the API server does: it adds defaults and omits zero values. Takes (list FIELD VALUE DEFAULTS),
+where FIELD is the name under which VALUE appears. A default that is missing here makes the policy deny the Deployment.
+*/}}
+{{- define "scalws.normalize" -}}
+{{- $field := first . -}}
+{{- $object := index . 1 -}}
+{{- if kindIs "slice" $object -}}
+  {{- range $object }}{{ include "scalws.normalize" (list $field . (last $)) }}{{ end -}}
+{{- else if and (kindIs "map" $object) (not (has $field (list "nodeSelector" "matchLabels" "volumeAttributes"))) -}}
+  {{- range $key, $value := $object -}}
+    {{- $isZero := and (not $value) (has $key (list "initialDelaySeconds" "hostPort" "stdin" "tty" "readOnly")) (ne $field "csi") -}}
+    {{- if or $isZero (eq (toJson $value) `""` "null" "[]") -}}
+      {{- $_ := unset $object $key -}}
+    {{- else if and (eq $key "cpu") (regexMatch "^[0-9.]+m?$" (toString $value)) -}}
+      {{- $millis := toString $value | hasSuffix "m" | ternary 1 1000 | mulf (toString $value | trimSuffix "m") | int -}}
+      {{- $_ := set $object $key (mod $millis 1000 | eq 0 | ternary (div $millis 1000 | toString) (print $millis "m")) -}}
+    {{- else if and (has $key (list "sizeLimit" "memory" "ephemeral-storage" "divisor")) (regexMatch "^[0-9]+[KMG]i$" (toString $value)) -}}
+      {{- $_ := set $object $key (include "scalws.canonicalSize" $value) -}}
+    {{- else -}}
+      {{- include "scalws.normalize" (list $key $value (last $)) -}}
+    {{- end -}}
+  {{- end -}}
+  {{- range $key, $value := get (last $) $field | default dict -}}
+    {{- if not (hasKey $object $key) }}{{ $_ := set $object $key $value }}{{ end -}}
+  {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The defaults of core/v1 by field. */}}
+{{- define "scalws.defaults" -}}
+spec: {restartPolicy: Always, dnsPolicy: ClusterFirst, schedulerName: default-scheduler}
+containers: &container {terminationMessagePath: /dev/termination-log, terminationMessagePolicy: File, resources: {}}
+initContainers: *container
+ports: {protocol: TCP}
+fieldRef: {apiVersion: v1}
+resourceFieldRef: {divisor: "0"}
+livenessProbe: &probe {timeoutSeconds: 1, periodSeconds: 10, successThreshold: 1, failureThreshold: 3}
+readinessProbe: *probe
+startupProbe: *probe
+httpGet: {path: /, scheme: HTTP}
+grpc: {service: ""}
+hostPath: {type: ""}
+serviceAccountToken: {expirationSeconds: 3600}
+{{- end -}}
+
+{{/*
 The pod template of a Gateway as admission sees it, in JSON: with the fields that the controller fills in and the defaults of the
 API server. $NAME stands for the name of the Deployment.
 */}}
 {{- define "scalws.admittedPod" -}}
 {{- $pod := include "scalws.pod" (dict "root" . "shared" false) | fromYaml -}}
+{{- include "scalws.normalize" (list "spec" $pod.spec (include "scalws.defaults" . | fromYaml)) -}}
 {{- $_ := merge $pod.spec (dict "serviceAccountName" "$NAME" "serviceAccount" "$NAME") -}}
-{{- $_ = merge $pod.spec (dict "restartPolicy" "Always" "dnsPolicy" "ClusterFirst" "schedulerName" "default-scheduler") -}}
 {{- range $pod.spec.topologySpreadConstraints -}}
   {{- $_ = set . "labelSelector" (dict "matchLabels" (dict "scalws.io/gateway-fleet" "$NAME")) -}}
 {{- end -}}
-{{- range $toleration := $pod.spec.tolerations -}}
-  {{- range $key, $value := . }}{{ if eq (toJson $value) `""` "null" }}{{ $_ = unset $toleration $key }}{{ end }}{{ end -}}
-{{- end -}}
 {{- range $pod.spec.volumes -}}
-  {{- with .emptyDir }}{{ $_ = include "scalws.canonicalSize" .sizeLimit | set . "sizeLimit" }}{{ end -}}
-  {{- with .configMap }}{{ $_ = set . "name" "$NAME" }}{{ end -}}
-  {{- with .configMap | default .projected }}{{ $_ = set . "defaultMode" 420 }}{{ end -}}
+  {{- if eq .name "ca-bundle" }}{{ $_ = set .configMap "name" "$NAME" }}{{ end -}}
+  {{- with coalesce .configMap .secret .projected .downwardAPI }}{{ $_ = merge . (dict "defaultMode" 420) }}{{ end -}}
 {{- end -}}
-{{- range $pod.spec.containers -}}
-  {{- $_ = unset . "resources" -}}
-  {{- $_ = merge . (dict "terminationMessagePath" "/dev/termination-log" "terminationMessagePolicy" "File") -}}
-  {{- range .ports }}{{ $_ = set . "protocol" "TCP" }}{{ end -}}
-  {{- range .env }}{{ $_ = set .valueFrom.fieldRef "apiVersion" "v1" }}{{ end -}}
-  {{- range list .readinessProbe .livenessProbe | compact -}}
-    {{- $_ = merge . (dict "httpGet" (dict "scheme" "HTTP") "timeoutSeconds" 1 "successThreshold" 1 "failureThreshold" 3) -}}
-  {{- end -}}
+{{- range concat $pod.spec.containers ($pod.spec.initContainers | default list) -}}
+  {{- $isPinned := and (regexMatch "[:@][^/]+$" .image) (not (regexMatch ":latest(@|$)" .image)) -}}
+  {{- $_ = merge . (dict "imagePullPolicy" ($isPinned | ternary "IfNotPresent" "Always")) -}}
 {{- end -}}
+{{- range $pod.spec.containers }}{{ $_ = unset . "resources" }}{{ end -}}
 {{- toJson $pod -}}
 {{- end -}}

@@ -5,9 +5,29 @@ account, the name of the CA bundle and the selectors. admission-policy.yaml requ
 {{- define "scalws.pod" -}}
 {{- $shared := .shared -}}
 {{- with .root -}}
+{{- $fleet := deepCopy .Values.fleet -}}
+{{- if not $shared -}}
+  {{- /* The owner of a Gateway chooses its ports, so its pods never use the node's. */ -}}
+  {{- $fleet = omit $fleet "hostNetwork" "hostPort" -}}
+  {{- range $key, $value := deepCopy .Values.gatewayFleets.pod }}{{ $_ := set $fleet $key $value }}{{ end -}}
+{{- end -}}
+{{- if $fleet.hostNetwork -}}
+  {{- /* The agent finds the controllers through the cluster's DNS. */ -}}
+  {{- $_ := set $fleet "dnsPolicy" ($fleet.dnsPolicy | default "ClusterFirstWithHostNet") -}}
+{{- else -}}
+  {{- /* Allows ports below 1024 without a capability. This is a safe sysctl, but the node's network does not allow it. */ -}}
+  {{- $security := $fleet.podSecurityContext | default dict -}}
+  {{- if not (hasKey $security "sysctls") -}}
+    {{- $_ := set $security "sysctls" (list (dict "name" "net.ipv4.ip_unprivileged_port_start" "value" "0")) -}}
+  {{- end -}}
+  {{- $_ := set $fleet "podSecurityContext" $security -}}
+{{- end -}}
+{{- $image := include "scalws.image" (list . "scalws-proxy" $fleet.image) -}}
 metadata:
   labels: {{- include "scalws.labels" . | nindent 4 }}
     app.kubernetes.io/component: {{ $shared | ternary "proxy" "gateway-proxy" }}
+    {{- include "scalws.items" (list 4 $fleet.podLabels) }}
+  {{- include "scalws.fields" (list 2 (dict "annotations" $fleet.podAnnotations)) }}
 spec:
   {{- if $shared }}
   serviceAccountName: {{ include "scalws.proxies" . }}
@@ -15,20 +35,13 @@ spec:
   automountServiceAccountToken: false
   # The drain delay, the drain timeout and a margin.
   terminationGracePeriodSeconds: {{ add .Values.fleet.drain.delaySeconds .Values.fleet.drain.timeoutSeconds 10 }}
-  securityContext:
-    runAsNonRoot: true
-    runAsUser: 65532
-    runAsGroup: 65532
-    fsGroup: 65532
-    seccompProfile: {type: RuntimeDefault}
-    # Allows ports below 1024 without a capability. This is a safe sysctl.
-    sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
-  {{- with .Values.image.pullSecrets }}
-  imagePullSecrets: {{- toYaml . | nindent 4 }}
+  {{- if $fleet.hostNetwork }}
+  hostNetwork: true
   {{- end }}
+  {{- include "scalws.podFields" (list 2 . $fleet (ternary (include "scalws.proxySelector" .) "" $shared)) }}
   containers:
   - name: scalwsd
-    image: {{ include "scalws.image" (dict "root" . "name" "scalws-proxy" "tag" .Values.fleet.imageTag) }}
+    image: {{ $image }}
     imagePullPolicy: {{ .Values.image.pullPolicy }}
     command: [/usr/local/bin/scalwsd]
     args:
@@ -44,36 +57,31 @@ spec:
     - --probe-port=9447
     - --access-log=stdout
     - --log=json
+    {{- include "scalws.items" (list 4 $fleet.extraArgs) }}
     env:
     # For topology hints. Kubernetes 1.35 and later copy the zone label from the node; without it the value is empty.
     - name: SCALWS_NODE
       valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
     - name: SCALWS_ZONE
       valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+    {{- include "scalws.env" (list 4 $fleet.logLevel $fleet.extraEnv) }}
     {{- if $shared }}
     ports:
-    - {name: http, containerPort: {{ .Values.fleet.ports.http }}}
-    - {name: https, containerPort: {{ .Values.fleet.ports.https }}}
+    {{- range $scheme, $port := $fleet.ports }}
+    - {name: {{ $scheme }}, containerPort: {{ $port }}{{ if $fleet.hostPort.enabled }}, hostPort: {{ get $fleet.hostPort.ports $scheme }}{{ end }}}
     {{- end }}
-    # Ready once the proxy has a configuration and listens. Lagging or losing the agent or the controller never makes it unready.
-    readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, failureThreshold: 2}
-    # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.
-    livenessProbe:
-      httpGet: {path: /healthz, port: 9447}
-      initialDelaySeconds: 4
-      periodSeconds: 2
-      timeoutSeconds: 2
-      failureThreshold: 4
-      terminationGracePeriodSeconds: 1
+    {{- end }}
+    {{- include "scalws.fields" (list 4 (pick $fleet "livenessProbe" "readinessProbe" "startupProbe")) }}
     # Keep serving until load balancers have removed the pod.
     lifecycle: {preStop: {sleep: {seconds: {{ .Values.fleet.drain.delaySeconds }}}}}
-    resources: {{- toYaml .Values.fleet.resources.scalwsd | nindent 6 }}
-    securityContext: {{- include "scalws.containerSecurity" . | nindent 6 }}
+    resources: {{- toYaml $fleet.resources.scalwsd | nindent 6 }}
+    securityContext: {{- toYaml $fleet.containerSecurityContext | nindent 6 }}
     volumeMounts:
     - {name: volume, mountPath: /run/scalws}
     - {name: request-buffer, mountPath: /var/cache/scalws}
+    {{- include "scalws.items" (list 4 $fleet.extraVolumeMounts) }}
   - name: agent
-    image: {{ include "scalws.image" (dict "root" . "name" "scalws-proxy" "tag" .Values.fleet.imageTag) }}
+    image: {{ $image }}
     imagePullPolicy: {{ .Values.image.pullPolicy }}
     command: [/usr/local/bin/scalws-agent]
     args:
@@ -83,24 +91,27 @@ spec:
     - --volume=/run/scalws
     - --admin=/run/scalws/admin.sock
     - --auto-restart
-    - --metrics-listen=0.0.0.0:9446
+    - --metrics-listen=[::]:9446
     - --name=$(POD_NAME)
     - --log=json
+    {{- include "scalws.items" (list 4 $fleet.agent.extraArgs) }}
     env:
     - name: POD_NAME
       valueFrom: {fieldRef: {fieldPath: metadata.name}}
+    {{- include "scalws.env" (list 4 $fleet.logLevel $fleet.agent.extraEnv) }}
     ports:
     - {name: metrics, containerPort: 9446}
-    # A pod is unready while any container is down, so --auto-restart handles hangs and crashes and this is the last resort.
-    livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6, terminationGracePeriodSeconds: 1}
+    {{- include "scalws.fields" (list 4 (pick $fleet.agent "livenessProbe")) }}
     # Keep applying endpoint changes while the proxy drains.
     lifecycle: {preStop: {sleep: {seconds: {{ .Values.fleet.drain.delaySeconds }}}}}
-    resources: {{- toYaml .Values.fleet.resources.agent | nindent 6 }}
-    securityContext: {{- include "scalws.containerSecurity" . | nindent 6 }}
+    resources: {{- toYaml $fleet.resources.agent | nindent 6 }}
+    securityContext: {{- toYaml $fleet.containerSecurityContext | nindent 6 }}
     volumeMounts:
     - {name: volume, mountPath: /run/scalws}
     - {name: ca-bundle, mountPath: /etc/scalws/ca-bundle, readOnly: true}
     - {name: token, mountPath: /var/run/secrets/scalws.io, readOnly: true}
+    {{- include "scalws.items" (list 4 $fleet.agent.extraVolumeMounts) }}
+  {{- include "scalws.items" (list 2 $fleet.extraContainers) }}
   volumes:
   # Memory-backed, because it holds private keys.
   - {name: volume, emptyDir: {medium: Memory, sizeLimit: {{ .Values.fleet.volumeSize }}}}
@@ -112,21 +123,6 @@ spec:
     projected:
       sources:
       - serviceAccountToken: {audience: scalws.io/agent, expirationSeconds: 3600, path: token}
-  topologySpreadConstraints:
-  {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-  - maxSkew: 1
-    topologyKey: {{ . }}
-    whenUnsatisfiable: ScheduleAnyway
-    {{- if $shared }}
-    labelSelector:
-      matchLabels: {{- include "scalws.proxySelector" $.root | nindent 8 }}
-    {{- end }}
-  {{- end }}
-  {{- with .Values.fleet.nodeSelector }}
-  nodeSelector: {{- toYaml . | nindent 4 }}
-  {{- end }}
-  {{- with .Values.fleet.tolerations }}
-  tolerations: {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "scalws.items" (list 2 $fleet.extraVolumes) }}
 {{- end -}}
 {{- end -}}

@@ -45,6 +45,12 @@ spec:
   - name: serviceAnnotations
     expression: >-
       {{ include "scalws.cel" ($values.service.annotations | default dict) }}
+  - name: serviceLabels
+    expression: >-
+      {{ include "scalws.cel" ($values.service.labels | default dict) }}
+  - name: podAnnotations
+    expression: >-
+      {{ include "scalws.cel" ($pod.metadata.annotations | default dict) }}
   - name: pod
     expression: >-
       { {{- range $key, $value := omit $pod.spec "containers" }}
@@ -100,6 +106,7 @@ spec:
     expression: >-
       variables.metadata.all(pair, pair[0].?labels.orValue({}).all(key,
         pair[0].labels[?key] == pair[1].?labels[?key] || pair[0].labels[?key] == variables.labels[?key] ||
+        variables.kind == "Service" && pair[0].labels[?key] == variables.serviceLabels[?key] ||
         key in ["gateway.networking.k8s.io/gateway-name", "gateway.networking.k8s.io/gateway-class-name"] ||
         !(key in variables.labels) && ({{ include "scalws.isAllowedKey" $values.limits.labels }})))
   - message: an annotation is not allowed by gatewayFleets.limits.annotations
@@ -107,6 +114,7 @@ spec:
       variables.metadata.all(pair, pair[0].?annotations.orValue({}).all(key,
         pair[0].annotations[?key] == pair[1].?annotations[?key] || key.startsWith("scalws.io/") ||
         variables.kind == "Service" && pair[0].annotations[?key] == variables.serviceAnnotations[?key] ||
+        variables.kind == "Deployment" && pair[0].annotations[?key] == variables.podAnnotations[?key] ||
         {{ include "scalws.isAllowedKey" $values.limits.annotations }}))
   - messageExpression: '"these fields of the pod differ from the chart: " + variables.forbiddenFields.join(" ")'
     expression: variables.kind != "Deployment" || size(variables.forbiddenFields) == 0
@@ -121,6 +129,14 @@ spec:
       variables.new.spec.type in [string(variables.old.?spec.?type.orValue(""))] + {{ append ($values.limits.serviceTypes | default list) $values.service.type | toJson }} &&
       variables.new.spec.?loadBalancerClass.orValue("") in
         ["", {{ $values.service.loadBalancerClass | default "" | quote }}, string(variables.old.?spec.?loadBalancerClass.orValue(""))]
+  {{- with $values.service.loadBalancerSourceRanges }}
+  - message: the source ranges differ from gatewayFleets.service.loadBalancerSourceRanges
+    expression: >-
+      variables.kind != "Service" || variables.new.spec.type != "LoadBalancer" ||
+      variables.new.spec.?loadBalancerSourceRanges.orValue([]) == {{ toJson . }} ||
+      variables.old.?spec.?type.orValue("") == "LoadBalancer" &&
+        variables.new.spec.?loadBalancerSourceRanges == variables.old.spec.?loadBalancerSourceRanges
+  {{- end }}
   # With externalIPs, a Service intercepts the cluster's traffic to any address (CVE-2020-8554).
   - message: an address is not allowed by gatewayFleets.limits.addresses
     expression: >-

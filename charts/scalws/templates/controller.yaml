@@ -6,37 +6,30 @@ metadata:
   name: {{ include "scalws.name" . }}-controller
   labels: {{- include "scalws.labels" . | nindent 4 }}
     app.kubernetes.io/component: controller
+  {{- include "scalws.fields" (list 2 (pick .Values.controller "annotations")) }}
 spec:
   replicas: {{ .Values.controller.replicas }}
   selector:
     matchLabels: {{- include "scalws.controllerSelector" . | nindent 6 }}
-  strategy:
-    # Replace one replica at a time, and start the new one first.
-    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  {{- /* Replace one replica at a time, and start the new one first. */}}
+  strategy: {{- .Values.controller.updateStrategy | default (dict "rollingUpdate" (dict "maxSurge" 1 "maxUnavailable" 0)) | toYaml | nindent 4 }}
   template:
     metadata:
       labels: {{- include "scalws.labels" . | nindent 8 }}
         app.kubernetes.io/component: controller
-      {{- with $acme.caBundle }}
-      # The bundle is read at startup.
-      annotations: {checksum/acme-ca: {{ sha256sum . | quote }}}
-      {{- end }}
+        {{- include "scalws.items" (list 8 .Values.controller.podLabels) }}
+      {{- $annotations := .Values.controller.podAnnotations | default dict | deepCopy }}
+      {{- /* The bundle is read at startup. */}}
+      {{- with $acme.caBundle }}{{ $_ := set $annotations "checksum/acme-ca" (sha256sum .) }}{{ end }}
+      {{- include "scalws.fields" (list 6 (dict "annotations" $annotations)) }}
     spec:
       serviceAccountName: {{ include "scalws.name" . }}-controller
       # Long enough to release the Lease.
       terminationGracePeriodSeconds: 15
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "scalws.podFields" (list 6 . .Values.controller (include "scalws.controllerSelector" .)) }}
       containers:
       - name: controller
-        image: {{ include "scalws.image" (dict "root" . "name" "scalws-controller" "tag" .Values.controller.imageTag) }}
+        image: {{ include "scalws.image" (list . "scalws-controller" .Values.controller.image) }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
         args:
         - --source=cluster
@@ -51,15 +44,21 @@ spec:
         - --renew-deadline={{ .Values.controller.lease.renewDeadline }}
         - --retry-period={{ .Values.controller.lease.retryPeriod }}
         - --status-rate={{ .Values.controller.statusRate }}
+        - "--listen=::"
         - --advertise=$(POD_IP)
         - --state=/var/lib/scalws
         - --socket=/run/scalws/controller.sock
-        - --metrics-listen=0.0.0.0:9445
+        - --metrics-listen=[::]:9445
         - --status-listen=127.0.0.1:9446
         {{- if .Values.controller.statusPage }}
         - --status-page
         {{- end }}
         - --log=json
+        {{- if .Values.webhook.enabled }}
+        - --webhook-listen=[::]:{{ .Values.webhook.port }}
+        - --webhook-service={{ .Release.Namespace }}/{{ include "scalws.name" . }}-webhook
+        - --webhook-configuration={{ .Release.Namespace }}-{{ include "scalws.name" . }}-webhook
+        {{- end }}
         {{- if not .Values.controller.ingress }}
         - --ingress=false
         {{- end }}
@@ -69,11 +68,21 @@ spec:
         {{- if .Values.gatewayFleets.enabled }}
         - --provision-gateways
         {{- end }}
-        {{- with .Values.controller.watchNamespaces }}
-        {{- /* The ProxyFleet is in the release namespace. */}}
-        {{- range append . $.Release.Namespace | uniq }}
+        {{- with .Values.controller.name }}
+        - --ingress-controller={{ include "scalws.ingressController" $ }}
+        - --gateway-controller={{ include "scalws.gatewayController" $ }}
+        - --fleet-selector=scalws.io/controller={{ . }}
+        {{- else }}
+        - --fleet-selector=!scalws.io/controller
+        {{- end }}
+        {{- range include "scalws.watchedNamespaces" . | fromJsonArray }}
         - --namespace={{ . }}
         {{- end }}
+        {{- with .Values.controller.secretSelector }}
+        - {{ print "--secret-selector=" . | quote }}
+        {{- end }}
+        {{- with .Values.controller.configMapSelector }}
+        - {{ print "--config-map-selector=" . | quote }}
         {{- end }}
         {{- with .Values.controller.traces.endpoint }}
         - --trace-endpoint={{ . }}
@@ -104,15 +113,18 @@ spec:
         env:
         - name: POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
+        {{- /* As by default, the client library must not log every failed request during an outage. */}}
+        {{- include "scalws.env" (list 8 (and .Values.controller.logLevel (print .Values.controller.logLevel ",kube_client::client::builder=off")) .Values.controller.extraEnv) }}
         ports:
         - {name: enrollment, containerPort: 9443}
         - {name: push, containerPort: 9444}
         - {name: metrics, containerPort: 9445}
-        # A replica is ready to take over once it has listed every kind.
-        readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 5}
-        livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
+        {{- if .Values.webhook.enabled }}
+        - {name: webhook, containerPort: {{ .Values.webhook.port }}}
+        {{- end }}
+        {{- include "scalws.fields" (list 8 (pick .Values.controller "livenessProbe" "readinessProbe" "startupProbe")) }}
         resources: {{- toYaml .Values.controller.resources | nindent 10 }}
-        securityContext: {{- include "scalws.containerSecurity" . | nindent 10 }}
+        securityContext: {{- toYaml .Values.controller.containerSecurityContext | nindent 10 }}
         volumeMounts:
         - {name: state, mountPath: /var/lib/scalws}
         - {name: run, mountPath: /run/scalws}
@@ -122,6 +134,8 @@ spec:
         {{- if $acme.externalAccount.secretName }}
         - {name: acme-eab, mountPath: /etc/scalws/acme-eab, readOnly: true}
         {{- end }}
+        {{- include "scalws.items" (list 8 .Values.controller.extraVolumeMounts) }}
+      {{- include "scalws.items" (list 6 .Values.controller.extraContainers) }}
       volumes:
       # Local state. It never holds keys, and the epoch is stored on the Lease.
       - {name: state, emptyDir: {sizeLimit: 256Mi}}
@@ -133,30 +147,18 @@ spec:
       - name: acme-eab
         secret: {secretName: {{ quote . }}, items: [{key: {{ quote $acme.externalAccount.secretKey }}, path: key}]}
       {{- end }}
-      topologySpreadConstraints:
-      {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-      - maxSkew: 1
-        topologyKey: {{ . }}
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels: {{- include "scalws.controllerSelector" $ | nindent 12 }}
-      {{- end }}
-      {{- with .Values.controller.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.controller.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "scalws.items" (list 6 .Values.controller.extraVolumes) }}
+{{- if .Values.controller.podDisruptionBudget.enabled }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "scalws.name" . }}-controller
   labels: {{- include "scalws.labels" . | nindent 4 }}
-spec:
-  maxUnavailable: 1
+spec: {{- include "scalws.budget" .Values.controller.podDisruptionBudget | nindent 2 }}
   selector:
     matchLabels: {{- include "scalws.controllerSelector" . | nindent 6 }}
+{{- end }}
 ---
 # Agents discover replicas through this headless Service. Unready replicas are included because they redirect agents to the leader.
 apiVersion: v1

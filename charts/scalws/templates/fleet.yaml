@@ -1,4 +1,10 @@
 {{- $name := include "scalws.proxies" . -}}
+{{- if and (hasKey .Values "enabled") (not .Values.enabled) -}}
+{{- fail "enabled is false, but only a parent chart can act on it; add `condition: scalws.enabled` to the dependency" -}}
+{{- end -}}
+{{- if and .Values.fleet.hostNetwork .Values.fleet.hostPort.enabled -}}
+{{- fail "fleet.hostPort.enabled has no effect with fleet.hostNetwork; set fleet.ports instead" -}}
+{{- end -}}
 {{- if and .Values.fleet.autoscaling.enabled (ne .Values.fleet.kind "Deployment") -}}
 {{- fail "fleet.autoscaling.enabled requires fleet.kind Deployment; a DaemonSet has one proxy on each node" -}}
 {{- end -}}
@@ -25,6 +31,9 @@ kind: ProxyFleet
 metadata:
   name: {{ .Values.fleet.name }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
+    {{- with .Values.controller.name }}
+    scalws.io/controller: {{ quote . }}
+    {{- end }}
 spec:
   workload: {kind: {{ .Values.fleet.kind }}, name: {{ $name }}}
   serviceName: {{ $name }}
@@ -35,7 +44,8 @@ spec:
   - {name: http, port: {{ .Values.fleet.ports.http }}, protocol: HTTP}
   - {name: https, port: {{ .Values.fleet.ports.https }}, protocol: HTTPS}
   {{- with .Values.fleet.extraPorts }}
-  extraPorts: {{- toYaml . | nindent 2 }}
+  extraPorts:
+  {{- range . }}{{ omit . "nodePort" | list | toYaml | nindent 2 }}{{ end }}
   {{- end }}
   ingress: {{- toYaml $ingress | nindent 4 }}
 {{- with include "scalws.gatewayClass" . }}
@@ -46,7 +56,7 @@ metadata:
   name: {{ . }}
   labels: {{- include "scalws.labels" $ | nindent 4 }}
 spec:
-  controllerName: scalws.io/gateway-controller
+  controllerName: {{ include "scalws.gatewayController" $ }}
   parametersRef: {group: scalws.io, kind: ProxyFleet, namespace: {{ $.Release.Namespace }}, name: {{ $.Values.fleet.name }}}
 {{- end }}
 {{- if .Values.controller.ingress }}
@@ -61,7 +71,7 @@ metadata:
   annotations: {ingressclass.kubernetes.io/is-default-class: "true"}
   {{- end }}
 spec:
-  controller: scalws.io/ingress-controller
+  controller: {{ include "scalws.ingressController" . }}
   parameters: {apiGroup: scalws.io, kind: ProxyFleet, scope: Namespace, namespace: {{ .Release.Namespace }}, name: {{ .Values.fleet.name }}}
 {{- end }}
 ---
@@ -71,54 +81,33 @@ metadata:
   name: {{ $name }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
     app.kubernetes.io/component: proxy
+  {{- include "scalws.fields" (list 2 (pick .Values.fleet "annotations")) }}
 spec:
+  {{- include "scalws.fields" (list 2 (pick .Values.fleet "minReadySeconds")) }}
   selector:
     matchLabels: {{- include "scalws.proxySelector" . | nindent 6 }}
   {{- if eq .Values.fleet.kind "Deployment" }}
   {{- if not .Values.fleet.autoscaling.enabled }}
   replicas: {{ .Values.fleet.replicas }}
   {{- end }}
-  strategy:
-    # A new proxy is ready before an old one terminates.
-    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  {{- /* A new proxy is ready before an old one terminates, unless it may have to wait for that one's ports. */}}
+  {{- $surge := or .Values.fleet.hostNetwork .Values.fleet.hostPort.enabled | ternary 0 1 }}
+  strategy: {{- .Values.fleet.updateStrategy | default (dict "rollingUpdate" (dict "maxSurge" $surge "maxUnavailable" (sub 1 $surge))) | toYaml | nindent 4 }}
   {{- else }}
-  updateStrategy:
-    rollingUpdate: {maxUnavailable: 1}
+  updateStrategy: {{- .Values.fleet.updateStrategy | default (dict "rollingUpdate" (dict "maxUnavailable" 1)) | toYaml | nindent 4 }}
   {{- end }}
   template: {{- include "scalws.pod" (dict "root" . "shared" true) | nindent 4 }}
----
-apiVersion: v1
-kind: Service
-metadata:
-  name: {{ $name }}
-  labels: {{- include "scalws.labels" . | nindent 4 }}
-    app.kubernetes.io/component: proxy
-  {{- with .Values.fleet.service.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
-  {{- end }}
-spec:
-  type: {{ .Values.fleet.service.type }}
-  {{- if ne .Values.fleet.service.type "ClusterIP" }}
-  externalTrafficPolicy: {{ .Values.fleet.service.externalTrafficPolicy }}
-  {{- end }}
-  selector: {{- include "scalws.proxySelector" . | nindent 4 }}
-  ports:
-  - {name: http, port: {{ .Values.fleet.service.ports.http }}, targetPort: http}
-  - {name: https, port: {{ .Values.fleet.service.ports.https }}, targetPort: https}
-  {{- /* By number: a named port would be part of the pod template, so a change would replace the pods. */}}
-  {{- range .Values.fleet.extraPorts }}
-  - {name: {{ lower .protocol }}-{{ .port }}, port: {{ .port }}, targetPort: {{ .containerPort | default .port }}{{ if eq .protocol "UDP" }}, protocol: UDP{{ end }}}
-  {{- end }}
+{{- if .Values.fleet.podDisruptionBudget.enabled }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
-spec:
-  maxUnavailable: 1
+spec: {{- include "scalws.budget" .Values.fleet.podDisruptionBudget | nindent 2 }}
   selector:
     matchLabels: {{- include "scalws.proxySelector" . | nindent 6 }}
+{{- end }}
 {{- if .Values.fleet.autoscaling.enabled }}
 ---
 apiVersion: autoscaling/v2
@@ -130,9 +119,17 @@ spec:
   scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ $name }}}
   minReplicas: {{ .Values.fleet.autoscaling.minReplicas }}
   maxReplicas: {{ .Values.fleet.autoscaling.maxReplicas }}
+  {{- with .Values.fleet.autoscaling }}
   metrics:
+  {{- range $resource, $percentage := dict "cpu" .targetCPUUtilizationPercentage "memory" .targetMemoryUtilizationPercentage }}
+  {{- if $percentage }}
   - type: Resource
     resource:
-      name: cpu
-      target: {type: Utilization, averageUtilization: {{ .Values.fleet.autoscaling.targetCPUUtilizationPercentage }}}
+      name: {{ $resource }}
+      target: {type: Utilization, averageUtilization: {{ $percentage }}}
+  {{- end }}
+  {{- end }}
+  {{- include "scalws.items" (list 2 .metrics) }}
+  {{- include "scalws.fields" (list 2 (pick . "behavior")) }}
+  {{- end }}
 {{- end }}

@@ -9,6 +9,12 @@
 {{- fail (printf "gatewayFleets.namespaces has %s, which is not watched; add it to controller.watchNamespaces" .) -}}
 {{- end -}}
 {{- end -}}
+{{- $pod := include "scalws.pod" (dict "root" . "shared" false) -}}
+{{- range $key := list "podSecurityContext" "containerSecurityContext" -}}
+{{- if and (not (hasKey $values.pod $key)) (get $.Values.fleet $key | default dict | dig "runAsUser" 1 | int | eq 0) -}}
+{{- fail (printf "the proxies of Gateways would inherit the root user from fleet.%s; set gatewayFleets.pod.%s" $key $key) -}}
+{{- end -}}
+{{- end -}}
 apiVersion: scalws.io/v1alpha1
 kind: ProxyFleetTemplate
 metadata:
@@ -18,12 +24,16 @@ spec:
   {{- if hasKey $values "replicas" }}
   replicas: {{ $values.replicas }}
   {{- end }}
+  {{- include "scalws.fields" (list 2 (dict "strategy" $values.updateStrategy)) }}
+  {{- with $values.podDisruptionBudget }}
+  podDisruptionBudget: {{- include "scalws.budget" . | nindent 4 }}
+  {{- end }}
   service: {{- toYaml $values.service | nindent 4 }}
   limits: {{- merge (dict "namespaces" $values.namespaces) $values.limits | toYaml | nindent 4 }}
   {{- with $values.ingress }}
   ingress: {{- toYaml . | nindent 4 }}
   {{- end }}
-  pod: {{- include "scalws.pod" (dict "root" . "shared" false) | nindent 4 }}
+  pod: {{- $pod | nindent 4 }}
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
@@ -31,7 +41,7 @@ metadata:
   name: {{ $values.className | default $name }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec:
-  controllerName: scalws.io/gateway-controller
+  controllerName: {{ include "scalws.gatewayController" . }}
   parametersRef: {group: scalws.io, kind: ProxyFleetTemplate, namespace: {{ .Release.Namespace }}, name: {{ $name }}}
 ---
 # Without admission-policy.yaml, this role could run any pod as any service account.
@@ -44,7 +54,7 @@ rules:
 - {apiGroups: [""], resources: [configmaps, serviceaccounts, services], verbs: [get, create, patch]}
 - {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch, delete]}
 - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch]}
-{{- range $values.namespaces | default (list "") }}
+{{- range coalesce $values.namespaces (include "scalws.watchedNamespaces" . | fromJsonArray) (list "") }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ if . }}RoleBinding{{ else }}ClusterRoleBinding{{ end }}

@@ -10,7 +10,9 @@ spec:
   selector:
     matchLabels: {{- include "scalws.controllerSelector" . | nindent 6 }}
   endpoints:
-  - {port: metrics, interval: {{ .Values.serviceMonitor.interval }}}
+  - port: metrics
+    interval: {{ .Values.serviceMonitor.interval }}
+    {{- include "scalws.fields" (list 4 (pick .Values.serviceMonitor "metricRelabelings" "relabelings" "scrapeTimeout")) }}
 ---
 {{ end -}}
 apiVersion: monitoring.coreos.com/v1
@@ -29,6 +31,8 @@ spec:
     relabelings:
     - {action: replace, targetLabel: fleet, replacement: {{ .Release.Namespace }}/{{ .Values.fleet.name }}}
     - {action: replace, targetLabel: node, sourceLabels: [__meta_kubernetes_pod_node_name]}
+    {{- include "scalws.items" (list 4 .Values.serviceMonitor.relabelings) }}
+    {{- include "scalws.fields" (list 4 (pick .Values.serviceMonitor "metricRelabelings" "scrapeTimeout")) }}
 {{- if .Values.gatewayFleets.enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -42,7 +46,7 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: scalws
-      app.kubernetes.io/instance: {{ .Release.Name }}
+      app.kubernetes.io/instance: {{ include "scalws.instance" . }}
       app.kubernetes.io/component: gateway-proxy
   podMetricsEndpoints:
   - port: metrics
@@ -58,5 +62,7 @@ spec:
       regex: (.+);(.+);.*-(.+)
       replacement: ${1}/gateway_${2}_${3}
     - {action: replace, targetLabel: node, sourceLabels: [__meta_kubernetes_pod_node_name]}
+    {{- include "scalws.items" (list 4 .Values.serviceMonitor.relabelings) }}
+    {{- include "scalws.fields" (list 4 (pick .Values.serviceMonitor "metricRelabelings" "scrapeTimeout")) }}
 {{- end }}
 {{- end }}

@@ -1,7 +1,7 @@
 {{- if .Values.networkPolicies.enabled -}}
 {{- if .Values.controller.enabled -}}
-# Controllers accept probes, scrapes and agents from anywhere; agents authenticate themselves. Egress is unrestricted because a
-# NetworkPolicy cannot select the API server.
+# Controllers accept agents, which authenticate themselves, probes and scrapes. Egress is unrestricted because a NetworkPolicy
+# cannot select the API server.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -12,7 +12,19 @@ spec:
     matchLabels: {{- include "scalws.controllerSelector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: enrollment}, {port: push}, {port: metrics}]
+  - ports: [{port: enrollment}, {port: push}]
+    {{- include "scalws.fields" (list 4 (dict "from" .Values.networkPolicies.agentsFrom)) }}
+  - ports: [{port: metrics}]
+    {{- with .Values.networkPolicies.metricsFrom }}
+    from: {{- toYaml . | nindent 4 }}
+    # Followers probe the leader.
+    - podSelector:
+        matchLabels: {{- include "scalws.controllerSelector" $ | nindent 10 }}
+    {{- end }}
+  {{- if .Values.webhook.enabled }}
+  - ports: [{port: webhook}]
+    {{- include "scalws.fields" (list 4 (dict "from" .Values.webhook.from)) }}
+  {{- end }}
 ---
 {{ end -}}
 # Proxies accept requests, probes and scrapes. Egress is unrestricted because backends can be anywhere.
@@ -26,6 +38,9 @@ spec:
     matchLabels: {{- include "scalws.proxySelector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: http}, {port: https}, {port: metrics}, {port: 9447}
+  - ports: [{port: http}, {port: https}
     {{- range .Values.fleet.extraPorts }}, {port: {{ .containerPort | default .port }}{{ if eq .protocol "UDP" }}, protocol: UDP{{ end }}}{{ end }}]
+    {{- include "scalws.fields" (list 4 (dict "from" .Values.networkPolicies.clientsFrom)) }}
+  - ports: [{port: metrics}, {port: 9447}]
+    {{- include "scalws.fields" (list 4 (dict "from" .Values.networkPolicies.metricsFrom)) }}
 {{- end }}

@@ -83,16 +83,48 @@ rules:
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, list]
+{{- $role := printf "%s-%s-controller" .Release.Namespace (include "scalws.name" .) }}
+{{- $watched := include "scalws.watchedNamespaces" . | fromJsonArray }}
+{{- range $watched }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $role }}
+  namespace: {{ quote . }}
+  labels: {{- include "scalws.labels" $ | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $role }}}
+subjects:
+- {kind: ServiceAccount, name: {{ include "scalws.name" $ }}-controller, namespace: {{ $.Release.Namespace }}}
+{{- end }}
+{{- if $watched }}
+{{- /* roleRef is immutable, so the binding changes its name with its role. */}}
+{{- $role = print $role "-cluster-scoped" }}
+---
+# The rules above that a RoleBinding cannot grant.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $role }}
+  labels: {{- include "scalws.labels" . | nindent 4 }}
+rules:
+- {apiGroups: [""], resources: [namespaces], verbs: [list, watch]}
+- {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
+{{- if .Values.controller.ingress }}
+- {apiGroups: [networking.k8s.io], resources: [ingressclasses], verbs: [list, watch]}
+{{- end }}
+{{- if .Values.controller.gatewayApi }}
+- {apiGroups: [gateway.networking.k8s.io], resources: [gatewayclasses], verbs: [list, watch]}
+- {apiGroups: [gateway.networking.k8s.io], resources: [gatewayclasses/status], verbs: [patch]}
+{{- end }}
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
-  name: {{ .Release.Namespace }}-{{ include "scalws.name" . }}-controller
+  name: {{ $role }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: {{ .Release.Namespace }}-{{ include "scalws.name" . }}-controller
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $role }}}
 subjects:
 - {kind: ServiceAccount, name: {{ include "scalws.name" . }}-controller, namespace: {{ .Release.Namespace }}}
 ---

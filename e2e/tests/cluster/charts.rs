@@ -108,6 +108,14 @@ fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
         ("prometheusRule.enabled=true,prometheusRule.without={Typo}", "prometheusRule.without"),
         ("prometheusRule.enabled=true,controller.enabled=false", "prometheusRule.enabled"),
         ("grafanaDashboard.enabled=true,controller.enabled=false", "grafanaDashboard.enabled"),
+        ("controller.image.tag=sha256:abc", "controller.image.tag"),
+        ("fleet.image.repository=example.com/proxy:1", "fleet.image.repository"),
+        ("fleet.hostNetwork=true,fleet.hostPort.enabled=true", "fleet.hostPort.enabled"),
+        ("fleet.service.internal.enabled=true", "fleet.service.internal"),
+        ("fleet.service.type=NodePort,fleet.service.loadBalancerSourceRanges={::/0}", "loadBalancerSourceRanges"),
+        (r"fleet.podLabels.app\.kubernetes\.io/component=x", "component"),
+        ("gatewayFleets.enabled=true,fleet.podSecurityContext.runAsUser=0", "gatewayFleets.pod.podSecurityContext"),
+        ("enabled=false", "condition"),
         ("controler.replicas=1", "controler"),
         ("fleet.replicas=two", "fleet.replicas"),
     ] {
@@ -151,6 +159,39 @@ fn only_enabled_inputs_get_a_class_and_rbac_rules() -> Result<()> {
             ensure!(text.contains(flag) == is_off, "{arguments:?}: {flag}");
             ensure!(rules.iter().any(|rule| rule.contains(resource)) != is_off, "{arguments:?}: {rules:#?}");
         }
+    }
+    Ok(())
+}
+
+#[test]
+fn the_proxies_of_gateways_never_use_the_ports_of_the_node() -> Result<()> {
+    for (value, field) in [("fleet.hostNetwork", "hostNetwork"), ("fleet.hostPort.enabled", "hostPort")] {
+        let values = format!("--set=gatewayFleets.enabled=true,{value}=true");
+        let Some(mut objects) = release(&[&values]).transpose()? else { return Ok(()) };
+        objects.retain(|object| object.to_string().contains(field));
+        let [workload] = &objects[..] else { anyhow::bail!("{value}: {objects:#?}") };
+        ensure!(workload["metadata"]["name"] == "scalws-default", "{value}: {workload:#}");
+        // A new pod would wait forever for the ports of the old one.
+        ensure!(workload["spec"]["strategy"]["rollingUpdate"]["maxSurge"] == 0, "{value}: {workload:#}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_subchart_follows_its_condition_and_takes_its_own_name() -> Result<()> {
+    let Some(expected) = release(&[]).transpose()? else { return Ok(()) };
+    let parent = tempfile::tempdir()?;
+    let dependency = "{name: scalws, version: '*', condition: scalws.enabled}";
+    let manifest = format!("{{apiVersion: v2, name: parent, version: 1.0.0, dependencies: [{dependency}]}}");
+    fs::write(parent.path().join("Chart.yaml"), manifest)?;
+    fs::create_dir(parent.path().join("charts"))?;
+    std::os::unix::fs::symlink(chart(), parent.path().join("charts/scalws"))?;
+    for (is_enabled, expected) in [(true, expected), (false, Vec::new())] {
+        let values = format!("--set=global.other=1,scalws.fullnameOverride=scalws,scalws.enabled={is_enabled}");
+        let path = parent.path().display().to_string();
+        let rendered = helm(&[&["template", "platform", &path, &values], &NAMES[1..], &VERSION].concat())?;
+        let objects = objects(&rendered.map_err(anyhow::Error::msg)?)?;
+        ensure!(objects == expected, "enabled={is_enabled}: {objects:#?}");
     }
     Ok(())
 }

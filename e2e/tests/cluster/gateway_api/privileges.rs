@@ -60,6 +60,9 @@ const ATTACKS: &str = r#"
 - [Deployment, limits.labels, {META/labels/app: database}]
 - [Deployment, limits.labels, {META/labels/app.kubernetes.io~1component: proxy}]
 - [Deployment, limits.annotations, {META/annotations: {container.apparmor.security.beta.kubernetes.io/agent: unconfined}}]
+- [Deployment, limits.annotations, {META/annotations/example.com~1scrape: "false"}]
+- [Deployment, command, {POD/containers/2/command: [sh]}]
+- [Deployment, volumes, {POD/volumes/5/secret/secretName: db}]
 - [Deployment, finalizers, {META/finalizers: [example.com/forever]}]
 - [Deployment, selector, {/spec/selector/matchLabels: {app.kubernetes.io/name: scalws}}]
 - [Deployment, owner, {/metadata/ownerReferences: null}]
@@ -71,6 +74,9 @@ const ATTACKS: &str = r#"
 - [Service, type or class, {/spec: {type: NodePort, ports: [{port: 80}], selector: {scalws.io/gateway-fleet: NAME}}}]
 - [Service, type or class, {/spec: {type: ExternalName, externalName: evil.example.com, selector: {scalws.io/gateway-fleet: NAME}}}]
 - [Service, limits.annotations, {/metadata/annotations/example.com~1scheme: public}]
+- [Service, limits.labels, {/metadata/labels/exposure: public}]
+- [Service, source ranges, {/spec/loadBalancerSourceRanges: null}]
+- [Service, source ranges, {/spec/loadBalancerSourceRanges/-: 0.0.0.0/0}]
 - [Service, finalizers, {/metadata/finalizers: [example.com/forever]}]
 - [ServiceAccount, limits.annotations, {/metadata/annotations/eks.amazonaws.com~1role-arn: admin}]
 - [ServiceAccount, must not mount, {/automountServiceAccountToken: null}]
@@ -120,7 +126,8 @@ fn install(plane: &ControlPlane, release: &str) -> Result<()> {
     for object in objects.iter_mut().filter(|object| object["metadata"]["namespace"].is_null()) {
         object["metadata"]["namespace"] = "scalws-system".into();
     }
-    plane.apply(&json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string())
+    plane.apply(&json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string())?;
+    plane.delete_webhook()
 }
 
 /// Returns whether RBAC lets the controller create or patch any of the kinds in a namespace.
@@ -288,7 +295,7 @@ fn check_reports_missing_permissions_in_the_acme_store(plane: &ControlPlane) -> 
     let admin = Operator::new(Some(plane.kubeconfig()))?;
     admin.run("check", 1, &["ok       rbac"])?;
     plane.kubectl(&["delete", "rolebindings", "--all", "--namespace=certificates"])?;
-    let missing = "not allowed to get, create, update, delete secrets in namespace certificates";
+    let missing = "not allowed to get, list, watch, create, update, delete secrets in namespace certificates";
     until(TIMEOUT, missing, || Ok(admin.run("check", 1, &[])?.contains(missing)))
 }
 
@@ -379,6 +386,9 @@ fn neither_a_gateway_nor_the_controller_can_choose_what_runs() -> Result<()> {
         "--fleet=scalws-system/edge",
         "--lease=scalws-system/scalws-controller",
         "--ca-configmap=scalws-system/scalws-ca-bundle",
+        "--namespace=scalws-system",
+        "--namespace=shop",
+        "--namespace=blog",
         "--ca-secret",
         "scalws-system/scalws-ca",
     ];

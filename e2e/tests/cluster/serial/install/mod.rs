@@ -162,7 +162,7 @@ fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     phase("tokens are signed with another key");
     rotate_token_key(release)?;
     phase("upgrade of the controllers, while the proxies are of the release before");
-    upgrade(release, "controller.imageTag=0.2.0")?;
+    upgrade(release, "controller.image.tag=0.2.0")?;
     release.is_current(3, 1)?;
     phase("upgrade of the proxies");
     upgrade(release, "image.tag=0.2.0")?;
@@ -175,7 +175,7 @@ fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     release.is_rolled_out()?;
     release.is_current(3, 0)?;
     phase("upgrade of the proxies, while the controllers are of the release before");
-    upgrade(release, "fleet.imageTag=0.2.0")?;
+    upgrade(release, "fleet.image.tag=0.2.0")?;
     release.is_current(3, 0)?;
     phase("the proxies are of the release before again");
     upgrade(release, "")?;

@@ -1,6 +1,6 @@
 //! This fixture installs the charts with a fleet per Gateway on one node.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::process::Command;
 use std::time::Duration;
 
@@ -10,6 +10,9 @@ use e2e::cluster::{ControlPlane, Settings, gateway_api_crds};
 use serde_json::{Value, json};
 use testkit::until;
 use tokio::runtime::Runtime;
+
+/// The address of `node-1`, which pods can reach.
+pub(super) const NODE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 10);
 
 /// The only backend. Routes in any namespace may use it.
 const BACKEND: &str = "
@@ -113,6 +116,16 @@ pub(super) fn serves(address: IpAddr, port: u16, host: &str) -> Result<bool> {
 fn object(kind: &str, namespace: &str, name: &str, spec: &Value) -> Value {
     let metadata = json!({ "name": name, "namespace": namespace });
     json!({ "apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": metadata, "spec": spec })
+}
+
+/// Returns an Ingress in `default` that is named like its host.
+pub(super) fn ingress(class: &str, host: &str) -> Value {
+    let backend = json!({ "service": { "name": "web", "port": { "number": 80 } } });
+    let rule =
+        json!({ "host": host, "http": { "paths": [{ "path": "/", "pathType": "Prefix", "backend": backend }] } });
+    let metadata = json!({ "name": host, "namespace": "default" });
+    let spec = json!({ "ingressClassName": class, "rules": [rule] });
+    json!({ "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata, "spec": spec })
 }
 
 /// Returns a Gateway and its route for `host`. The listener on port 443 uses the Secret named like the host.

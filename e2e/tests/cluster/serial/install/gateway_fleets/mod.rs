@@ -1,7 +1,8 @@
 //! Each Gateway gets its own pods, which outlive changes to listeners and controllers and receive only its configuration.
-//! The ACME test continues on the same cluster, which saves starting another.
+//! The tests of the example values and of ACME continue on the same cluster, which saves starting another.
 
 mod acme;
+mod examples;
 mod fixture;
 mod nightly;
 
@@ -108,6 +109,15 @@ fn pods_stop_when_their_gateway_leaves(fixture: &Fixture, secrets: &mut Secrets)
     fixture.until("the Gateway is served at its old address", || serves(address, 443, moving[2]))
 }
 
+/// The API server reaches the webhook through its Service, after all controllers have been replaced.
+fn the_webhook_denies_a_typo(fixture: &Fixture) -> Result<()> {
+    let line = "create ingress typo --dry-run=server --class=scalws --rule=typo.test/*=web:80 \
+        --annotation=nginx.ingress.kubernetes.io/allowlist-source-range=10.0.0.0/33";
+    fixture.until("the webhook denies a typo", || {
+        Ok(fixture.kubectl(line).is_err_and(|error| error.to_string().contains("is not a valid CIDR")))
+    })
+}
+
 #[test]
 fn each_gateway_has_its_own_pods_and_configuration_and_acme_issues_certificates() -> Result<()> {
     let what = "a fleet per Gateway on a cluster with a node";
@@ -118,6 +128,7 @@ fn each_gateway_has_its_own_pods_and_configuration_and_acme_issues_certificates(
     let addresses = addresses.collect::<Result<BTreeSet<_>>>()?;
     ensure!(addresses.len() == GATEWAYS.len(), "Gateways share an address: {addresses:?}");
     no_pod_is_replaced(&fixture)?;
+    the_webhook_denies_a_typo(&fixture)?;
     for gateway in GATEWAYS {
         let uids = pods(&fixture, gateway, "metadata.uid")?;
         ensure!(uids.len() == 1, "{gateway:?} has the pods {uids:?}");
@@ -131,5 +142,7 @@ fn each_gateway_has_its_own_pods_and_configuration_and_acme_issues_certificates(
         let kinds = "deployments,pods,services,serviceaccounts,configmaps,poddisruptionbudgets";
         Ok(fixture.kubectl(&format!("get {kinds} -n shop -l scalws.io/gateway-fleet -o name"))?.is_empty())
     })?;
+    examples::the_api_server_accepts_each(&fixture)?;
+    examples::a_namespaced_installation_on_the_host_network_serves_beside_the_first(&fixture)?;
     acme::three_values_lead_to_certificates_that_outlive_the_release(&fixture)
 }

@@ -2,7 +2,7 @@
 
 mod nightly;
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -14,10 +14,8 @@ use e2e::operator::Operator;
 use e2e::secrets::Secrets;
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, gateway, serves};
+use super::fixture::{Fixture, NODE, gateway, ingress, serves};
 
-/// The address of `node-1`, which pods can reach.
-const NODE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 10);
 const STORE: &str = "scalws-system-acme";
 
 /// A release with ACME, and its CA.
@@ -57,13 +55,8 @@ impl<'a> Acme<'a> {
 
     /// Creates an Ingress in `default` whose Secret, if `tls` names one, does not exist. Returns its address.
     fn ingress(&self, host: &str, annotations: &Value, mut tls: Value) -> Result<IpAddr> {
-        let backend = json!({ "service": { "name": "web", "port": { "number": 80 } } });
-        let rule =
-            json!({ "host": host, "http": { "paths": [{ "path": "/", "pathType": "Prefix", "backend": backend }] } });
-        let metadata = json!({ "name": host, "namespace": "default", "annotations": annotations });
-        let spec = json!({ "ingressClassName": "scalws", "rules": [rule] });
-        let mut ingress =
-            json!({ "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata, "spec": spec });
+        let mut ingress = ingress("scalws", host);
+        ingress["metadata"]["annotations"] = annotations.clone();
         self.fixture.apply(std::slice::from_ref(&ingress))?;
         let mut address = String::new();
         self.fixture.until(&format!("Ingress {host} has an address"), || {
@@ -127,12 +120,21 @@ fn no_key_is_in_a_dump(admin: &Operator, stored: &[Value]) -> Result<()> {
     secrets.search()?.none_in(&dump).map(drop)
 }
 
-/// Switches ACME on, and finally uninstalls the release.
+/// Switches ACME on, limits the controllers to two namespaces, and finally uninstalls the release.
 pub(super) fn three_values_lead_to_certificates_that_outlive_the_release(fixture: &Fixture) -> Result<()> {
     let began = Instant::now();
-    let Some(acme) = Acme::enable(fixture, "ACME through the chart", PebbleOptions::default(), &[])? else {
+    let values = ["--set=controller.watchNamespaces={default,shop}"];
+    let generation = || {
+        let text =
+            fixture.kubectl("get validatingwebhookconfigurations -o jsonpath={.items[0].metadata.generation}")?;
+        anyhow::Ok(text.parse::<u32>()?)
+    };
+    let before = generation()?;
+    let Some(acme) = Acme::enable(fixture, "ACME through the chart", PebbleOptions::default(), &values)? else {
         return Ok(());
     };
+    // Helm adds the namespaceSelector. Had it reset caBundle too, the leader would have written again.
+    ensure!(generation()? == before + 1, "helm upgrade and the controller both changed the webhook");
     let shared = acme.ingress("ingress.test", &json!({}), json!({}))?;
     let own = acme.gateway("shop", "gateway.test", &json!({}), &json!({ "options": { "scalws.io/acme": "true" } }))?;
     acme.wait_until_verified(shared, "ingress.test")?;

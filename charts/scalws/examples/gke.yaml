@@ -1,0 +1,13 @@
+# Google Kubernetes Engine: an external passthrough Network Load Balancer with a backend service.
+fleet:
+  service:
+    annotations:
+      cloud.google.com/l4-rbs: enabled
+    # A reserved regional address:
+    # loadBalancerIP: 203.0.113.10
+    internal:
+      enabled: false
+      annotations:
+        networking.gke.io/load-balancer-type: Internal
+  drain: {delaySeconds: 30}
+  autoscaling: {enabled: true}
