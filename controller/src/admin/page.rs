@@ -17,6 +17,7 @@ pub(super) fn router() -> Router {
         ("/icon.svg", "image/svg+xml", include_str!("page/icon.svg")),
         ("/page.js", SCRIPT, include_str!("page/page.js")),
         ("/views.js", SCRIPT, include_str!("page/views.js")),
+        ("/plot.js", SCRIPT, include_str!("page/plot.js")),
         ("/dom.js", SCRIPT, include_str!("page/dom.js")),
     ];
     files.into_iter().fold(Router::new(), |router, (path, kind, body)| {

@@ -58,6 +58,7 @@ pub(super) fn router(api: Api, access: Access) -> Router {
         .route("/v1/overview", get(overview))
         .route(OBJECTS, get(object))
         .route("/v1/objects/{*object}", get(object))
+        .route("/v1/search", get(search))
         .route(HOSTS, get(host))
         .route("/v1/hosts/{*name}", get(host))
         .route("/v1/wait", post(wait))
@@ -116,15 +117,32 @@ async fn object(State(api): State<Api>, uri: Uri) -> Response {
     }
     match shared.read(|report| report.leads().then(|| report.why(&object, error, fleets, shared.now_us()))) {
         None => api.not_leading(),
-        Some(None) => failure(
-            StatusCode::NOT_FOUND,
-            format!(
-                "the controller has no status for {object}: it does not exist, its namespace is not watched, or its kind \
-                 has no status; run `scalwsctl status -o wide` to list all objects"
-            ),
-        ),
+        Some(None) => blocking(move || not_found(&object, &api.status.similar(&object))).await,
         Some(Some(why)) => json(StatusCode::OK, &why),
     }
+}
+
+fn not_found(object: &ObjectId, similar: &[String]) -> Response {
+    let hint = match similar {
+        [] => "run `scalwsctl status -o wide` to list all objects".to_owned(),
+        _ => format!("did you mean {}?", similar.join(" or ")),
+    };
+    let causes = "it does not exist, its namespace is not watched, or its kind has no status";
+    failure(StatusCode::NOT_FOUND, format!("the controller has no status for {object}: {causes}; {hint}"))
+}
+
+async fn search(State(api): State<Api>, uri: Uri) -> Response {
+    let query = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()).find(|(key, _)| key == "q");
+    let Some(text) = query.map(|(_, text)| text.to_ascii_lowercase()) else {
+        return failure(StatusCode::BAD_REQUEST, "expected ?q=TEXT, with a host or part of a name");
+    };
+    if !api.status.report.read(Report::leads) {
+        return api.not_leading();
+    }
+    if !api.status.fleets.is_published() {
+        return failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING);
+    }
+    blocking(move || json(StatusCode::OK, &api.status.search(&text))).await
 }
 
 async fn host(State(api): State<Api>, uri: Uri) -> Response {

@@ -127,6 +127,7 @@ async fn scan_objects<T: Send + 'static>(
 
 fn is_selected(request: &WaitRequest, object: &ObjectId) -> bool {
     request.namespace.as_deref().is_none_or(|namespace| *namespace == *object.key().namespace)
+        && request.name.as_deref().is_none_or(|name| *name == *object.key().name)
         && (request.kinds.is_empty() || request.kinds.iter().any(|kind| kind == object.kind()))
 }
 

@@ -171,6 +171,7 @@ impl Worker {
         let source = source.into();
         publisher.report.update(|report| {
             report.is_local = settings.opens_ports;
+            report.classes = Some(ClusterState::new(settings.clone()));
             report.acme.namespace.clone_from(&settings.acme_namespace);
         });
         let worker = Worker {

@@ -314,6 +314,9 @@ impl Report {
                         .reached(version.generation)
                         .map(|at| now_us.saturating_sub(at.max(agent.connected_us)));
                     agent.lag_us = lag.or(agent.lag_us);
+                    if let Some(lag_us) = lag {
+                        self.lag_history.record(now_us, lag_us);
+                    }
                     agent.generation_pending_since_us = None;
                     if agent.applied.is_some_and(|old| old.epoch != version.epoch) {
                         agent.history = VersionTimes::default();

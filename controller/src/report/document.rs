@@ -40,7 +40,15 @@ impl Report {
             others.extend(failed.into_iter().flat_map(|resource| self.users_of(name, resource)).cloned());
         }
         others.extend(self.users_of_expired().chain(self.acme.troubled()).cloned());
-        let warned = || self.warned.union(&others);
+        let (mut refused, mut partly, mut warned) = (Vec::new(), Vec::new(), Vec::new());
+        for object in self.warned.union(&others) {
+            match self.served(object) {
+                Served::Refused => refused.push(object),
+                Served::Partly => partly.push(object),
+                Served::Full | Served::NotOurs => warned.push(object),
+            }
+        }
+        let unserved = refused.len() + partly.len();
         let overview = Overview {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             leading: self.leads(),
@@ -49,10 +57,13 @@ impl Report {
             fleets: self.fleet_statuses(now_us),
             stale_reason: None,
             objects: self.drafts.len(),
-            troubled: warned().count() + self.unreadable_files().count(),
+            troubled: unserved + warned.len() + self.unreadable_files().count(),
+            unserved,
+            push_lag_us: self.lag_history.recent(now_us),
             troubles: self.unreadable_files().take(MAX_LISTED).collect(),
         };
-        let first = warned().take(MAX_LISTED - overview.troubles.len()).cloned().collect();
+        let worst_first = refused.into_iter().chain(partly).chain(warned);
+        let first = worst_first.take(MAX_LISTED - overview.troubles.len()).cloned().collect();
         (overview, first)
     }
 

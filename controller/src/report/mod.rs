@@ -11,6 +11,7 @@ mod document;
 pub(crate) mod events;
 pub(crate) mod gateway_status;
 mod health;
+mod lag_history;
 mod liveness;
 pub(crate) mod metrics;
 mod object_log;
@@ -18,6 +19,7 @@ pub(crate) mod provisioning;
 mod proxy_fleets;
 mod rejections;
 mod root_history;
+mod search;
 mod shared;
 pub(crate) mod status_targets;
 mod unclaimed;
@@ -120,8 +122,11 @@ pub struct Report {
     /// Generations of objects whose translation is not published yet.
     unpublished: Vec<(ObjectId, i64)>,
     objects_by_kind: BTreeMap<String, usize>,
-    /// The active Gateway API objects, to explain why one has no draft.
-    pub(crate) gateway_objects: HashMap<ObjectId, Arc<Object>>,
+    /// The active Ingresses and Gateway API objects, to search their hosts and to explain why one has no draft.
+    pub(crate) objects: HashMap<ObjectId, Arc<Object>>,
+    /// The settings and the IngressClasses, without any other object.
+    pub(crate) classes: Option<translate::ClusterState>,
+    lag_history: lag_history::LagHistory,
     /// Whether the proxies run on this machine, so that Gateways have the loopback address.
     pub(crate) is_local: bool,
     /// Objects whose last change made the translation panic.
@@ -247,6 +252,9 @@ impl Report {
             self.faults.remove(&id);
             self.status_targets.changes(&id);
             self.acme.object_changed(&id, change);
+            if let ("IngressClass", Some(classes)) = (id.kind(), &mut self.classes) {
+                classes.apply(change);
+            }
             if !self.objects_by_kind.contains_key(id.kind()) {
                 self.objects_by_kind.insert(id.kind().to_owned(), 0);
             }
@@ -255,8 +263,8 @@ impl Report {
                 if id.kind() == "ProxyFleet" {
                     self.proxy_fleets.insert(id.clone());
                 }
-                if matches!(**object, Object::Gateway(_)) {
-                    self.gateway_objects.insert(id.clone(), Arc::clone(object));
+                if matches!(**object, Object::Ingress(_) | Object::Gateway(_)) {
+                    self.objects.insert(id.clone(), Arc::clone(object));
                 }
                 self.unpublished.push((id.clone(), object.metadata().generation));
                 self.active.entry(id).or_insert_with(|| {
@@ -265,7 +273,7 @@ impl Report {
                 });
             } else {
                 self.proxy_fleets.remove(&id);
-                self.gateway_objects.remove(&id);
+                self.objects.remove(&id);
                 *count -= usize::from(self.active.remove(&id).is_some());
             }
             self.revision += 1;

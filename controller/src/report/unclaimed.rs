@@ -1,9 +1,9 @@
-//! Explains why a Gateway API object does not belong to this controller, by following its references to a class.
+//! Explains why an object does not belong to this controller, by following its references to a class.
 //! Also finds the routes that were meant for a host name but are not served.
 
 use gateway_types::GROUP;
 use translate::objects::GatewayObjectSpec;
-use translate::{GatewayDraft, GatewayStatus, NamespacedName, Object, ObjectId, Served};
+use translate::{ForeignClass, GatewayDraft, GatewayStatus, NamespacedName, Object, ObjectId, Served};
 
 use super::Report;
 
@@ -13,7 +13,7 @@ const MAX_REFUSED_ROUTES: usize = 20;
 impl Report {
     /// Returns the first routes that are served nowhere although their hostnames admit a lowercase name.
     pub(crate) fn refused_routes(&self, name: &str) -> Vec<String> {
-        let admits = |id: &&ObjectId| match self.gateway_objects.get(id).map(|object| &**object) {
+        let admits = |id: &&ObjectId| match self.objects.get(id).map(|object| &**object) {
             Some(Object::Gateway(object)) => object.hostnames().is_some_and(|all| status::hostnames_admit(all, name)),
             _ => false,
         };
@@ -21,9 +21,15 @@ impl Report {
         self.warned.iter().filter(is_refused).filter(admits).take(MAX_REFUSED_ROUTES).map(ToString::to_string).collect()
     }
 
-    /// Returns why a Gateway API object is not this controller's, or `None` if it is or is of another API.
+    /// Returns why an Ingress or a Gateway API object is not this controller's, or `None` if it is.
     pub(super) fn unclaimed_reason(&self, id: &ObjectId) -> Option<String> {
-        let Object::Gateway(object) = &**self.gateway_objects.get(id)? else { return None };
+        let object = match &**self.objects.get(id)? {
+            Object::Ingress(ingress) if !self.drafts.contains_key(id) => {
+                return ForeignClass::of(self.classes.as_ref()?, ingress).map(|class| class.to_string());
+            }
+            Object::Gateway(object) => object,
+            _ => return None,
+        };
         // In a manifest directory, a route or policy has a draft even without a parent.
         let is_orphan = |it: &GatewayDraft| matches!(&it.status, GatewayStatus::Route(parents) | GatewayStatus::Policy(parents) if parents.is_empty());
         if self.drafts.get(id).is_some_and(|draft| !draft.gateway.as_deref().is_some_and(is_orphan)) {

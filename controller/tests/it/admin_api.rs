@@ -317,6 +317,16 @@ async fn every_ingress_and_route_is_in_the_status_served_or_not() {
     controller.until("the first publication", || controller.generation() == 1).await;
     let other = controller.object("Ingress/default/other").await;
     assert_eq!(other["served"], "not ours", "{other}");
+    assert_eq!(other["not_ours"], r#"its class "traefik" does not exist; this controller's classes: nginx"#);
+    let class = |name: &str, controller: &str| {
+        let head = "apiVersion: networking.k8s.io/v1\nkind: IngressClass";
+        format!("{head}\nmetadata: {{name: {name}}}\nspec: {{controller: {controller}}}\n---\n")
+    };
+    let classes = class("traefik", "traefik.io/ingress") + &class("edge", translate::INGRESS_CONTROLLER);
+    controller.write_manifest("classes.yaml", &classes);
+    controller.worker.rescan().await.unwrap();
+    let reason = r#"its class "traefik" belongs to traefik.io/ingress; this controller's classes: edge, nginx"#;
+    assert_eq!(controller.object("Ingress/default/other").await["not_ours"], reason);
     let route = controller.object("HTTPRoute/default/r").await;
     assert_eq!(events(&route), [("Warning".to_owned(), "Rejected".to_owned())], "{route}");
 }
@@ -625,6 +635,42 @@ async fn a_rejection_without_an_object_still_counts_as_not_live() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_overview_and_searches_are_bounded_and_start_with_what_matters() {
+    let apps = testkit::scaled(200, 10_000);
+    let app = |at| ingress(&format!("app-{at}"), &format!("host-{at}.example")).replace("name: web", "name: gone");
+    let denied = "annotations: {nginx.ingress.kubernetes.io/whitelist-source-range: office}, name: zebra";
+    let controller = served(&[
+        ("web.yaml", SERVICE.to_owned()),
+        ("apps.yaml", (0..apps).map(app).collect::<Vec<_>>().join("---\n")),
+        ("wild.yaml", ingress("wild", "'*.example'")),
+        ("zebra.yaml", ingress("zebra", "z.test").replace("name: zebra", denied)),
+        ("other.yaml", ingress("other", "z.test").replace("nginx", "traefik")),
+    ])
+    .await;
+    for agent in (0..498).map(|at| format!("proxy-{at}")) {
+        controller.connect(&agent);
+        controller.apply(&agent, Vec::new());
+    }
+    let get = async |path: &str| controller.call("GET", path, Value::Null).await.1;
+    let overview: status::Overview = serde_json::from_value(get("/v1/overview").await).unwrap();
+    assert_eq!((overview.unserved, overview.troubles.len()), (apps + 1, 100));
+    assert_eq!(overview.troubles[0].reference, "Ingress/default/zebra", "refused objects come first");
+    assert!(overview.push_lag_us.iter().any(Option::is_some));
+    for (text, total, first) in [
+        ("HOST-7.example", 2, &["app-7", "wild"][..]),
+        ("z.test", 2, &["other", "zebra"]),
+        ("ebr", 1, &["zebra"]),
+        ("default%2Fapp", apps, &["app-0", "app-1"]),
+        ("nothing", 0, &[]),
+    ] {
+        let found: status::SearchResults = serde_json::from_value(get(&format!("/v1/search?q={text}")).await).unwrap();
+        let names: Vec<_> = found.results.iter().filter_map(|it| it.object.reference.rsplit('/').next()).collect();
+        assert_eq!((found.total, names.len()), (total, total.min(50)), "{text}");
+        assert!(names.starts_with(first), "{text}: {names:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn access_rules_cover_the_api_the_page_and_unknown_paths() {
     let controller = served(&two_ingresses()).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -634,6 +680,7 @@ async fn access_rules_cover_the_api_the_page_and_unknown_paths() {
         ("GET /healthz", "200", "200"),
         ("GET /", "200", "403"),
         ("GET /v1/overview", "200", "403"),
+        ("GET /v1/search?q=a", "200", "403"),
         ("GET /v1/hosts/a.example", "403", "403"),
         ("GET /%64ebug/config", "404", "403"),
         ("POST /v1/confirm", "403", "403"),
@@ -653,7 +700,7 @@ async fn a_starting_controller_does_not_report_objects_as_missing() {
     let status = Publisher::new([fleet()], 1, &mut Default::default()).status();
     controller.socket = controller.dir.path().join("starting.sock");
     tokio::spawn(admin::serve(admin::bind(&controller.socket).unwrap(), Api { status, ..controller.api.clone() }));
-    for path in ["/v1/overview", "/v1/objects/Ingress/default/a", "/v1/hosts/a.example"] {
+    for path in ["/v1/overview", "/v1/search?q=a", "/v1/objects/Ingress/default/a", "/v1/hosts/a.example"] {
         assert_eq!(controller.call("GET", path, Value::Null).await.0, 503, "{path}");
     }
 }

@@ -5,10 +5,11 @@
 //! | `GET /v1/status` | [`Document`]: the full status, which grows with the cluster |
 //! | `GET /v1/overview` | [`Overview`]: fleets, agents and the first objects with warnings |
 //! | `GET /v1/objects/KIND/NAMESPACE/NAME` | [`Why`], or 404 with a [`Failure`] |
+//! | `GET /v1/search?q=TEXT` | [`SearchResults`] |
 //! | `GET /v1/hosts/NAME` | [`Excerpts`], or 503 when they changed while they were read |
 //! | `POST /v1/wait` with a [`WaitRequest`] | [`WaitResponse`]: 200 live, 408 timeout, 409 updates paused |
 //!
-//! A follower responds to the last three with 421 and a [`Failure`]. In responses, missing keys take their default and
+//! A follower responds to the last four with 421 and a [`Failure`]. In responses, missing keys take their default and
 //! unknown keys are ignored, so that adjacent releases are compatible.
 
 mod certificate;
@@ -74,8 +75,32 @@ pub struct Overview {
     pub objects: usize,
     /// The number of objects with a warning.
     pub troubled: usize,
-    /// The first 100 of those, by name.
+    /// How many of those are refused or only partly served.
+    pub unserved: usize,
+    /// The first 100 objects with a warning: unreadable files, refused objects, partly served ones, then the rest.
     pub troubles: Vec<ObjectStatus>,
+    /// The longest [`AgentStatus::lag_us`] in each of the last 60 intervals of 10 s, oldest first; `None` without an ACK.
+    pub push_lag_us: Vec<Option<u64>>,
+}
+
+/// The response to `GET /v1/search?q=TEXT`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SearchResults {
+    /// The number of objects whose `Kind/namespace/name` or host contains the text, or whose wildcard host matches it.
+    pub total: usize,
+    /// The first 50 of those. Exact matches come first, then wildcard matches.
+    pub results: Vec<SearchResult>,
+}
+
+/// An object that a search found.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SearchResult {
+    /// The object's status.
+    pub object: ObjectStatus,
+    /// Up to five of its hosts, best match first.
+    pub hosts: Vec<String>,
 }
 
 /// The body of an error response.

@@ -24,7 +24,7 @@ pub struct ObjectStatus {
     /// How much of the object is served; `None` for a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub served: Option<Served>,
-    /// Why a Gateway API object does not belong to this controller, such as a parent that does not exist.
+    /// Why the object does not belong to this controller, such as a class or parent that does not exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_ours: Option<String>,
     /// On how many agents it is live; `None` on a follower and for another controller's object.

@@ -22,6 +22,9 @@ pub struct WaitRequest {
     /// Check only objects in this namespace. The wait still covers all fleets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
+    /// Check only objects with this name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// Also wait for proxies that are neither connected nor ready, such as pods that are starting.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict: bool,

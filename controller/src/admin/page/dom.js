@@ -1,8 +1,10 @@
 // Creates DOM elements and updates them in place. No string is ever parsed as markup.
 
+const SVG_TAGS = ["svg", "line", "rect", "text", "title"];
+
 /** Creates an element. Strings and numbers among the children become text; false, null, undefined and "" are left out. */
 export function element(tag, attributes, ...children) {
-  const made = document.createElement(tag);
+  const made = SVG_TAGS.includes(tag) ? document.createElementNS("http://www.w3.org/2000/svg", tag) : document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) made.setAttribute(name, value);
   made.append(...children.flat().filter((child) => child || child === 0));
   return made;

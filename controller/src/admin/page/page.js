@@ -1,7 +1,7 @@
 // Polls the status API for the view in the URL, renders it and flags stale data.
 
 import { element as el, update } from "./dom.js";
-import { encode, follower, overview, why } from "./views.js";
+import { encode, follower, overview, search, why } from "./views.js";
 
 const INTERVAL_MS = 1000;
 /** The request timeout, after which the page is marked stale. */
@@ -14,22 +14,25 @@ let paused = false;
 /** Cancels the current polling loop. */
 let polling = new AbortController();
 
-/** Returns the object in the URL fragment, or "" for the overview. */
-function reference() {
-  const named = location.hash.slice("#/".length);
+function decode(text) {
   try {
-    return decodeURIComponent(named);
+    return decodeURIComponent(text);
   } catch {
-    return named;
+    return text;
   }
 }
 
-async function fetchView(object) {
-  const response = await fetch(object ? `v1/objects/${encode(object)}` : "v1/overview", {
-    cache: "no-store",
-    signal: AbortSignal.timeout(TIMEOUT_MS),
-  });
-  if (response.ok) return (object ? why : overview)(await response.json());
+/** Returns the view that the URL fragment selects: `#/Kind/namespace/name`, `#?TEXT`, or else the overview. */
+function route() {
+  const text = decode(location.hash.slice(2));
+  if (!text) return { url: "v1/overview", render: overview };
+  if (location.hash[1] === "?") return { title: `Search for ${text}`, url: `v1/search?q=${encodeURIComponent(text)}`, render: search };
+  return { title: text, url: `v1/objects/${encode(text)}`, render: why };
+}
+
+async function fetchView({ url, render }) {
+  const response = await fetch(url, { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
+  if (response.ok) return render(await response.json());
   if (response.status === 421) return follower((await response.json()).error);
   if (response.status !== 404) throw new Error(`HTTP ${response.status}`);
   return { banner: { tone: "warn", title: "Not found", detail: (await response.json()).error }, sections: [] };
@@ -40,7 +43,7 @@ function show({ banner, sections }) {
   const focused = document.activeElement;
   part("banner").className = banner.tone;
   update(part("banner"), [el("strong", {}, banner.title), el("p", {}, banner.detail)]);
-  document.title = `${banner.title} · ${reference() || "ScalWS"}`;
+  document.title = `${banner.title} · ${route().title ?? "ScalWS"}`;
   part("view").classList.toggle("old", !sections);
   if (!sections) return;
   updatedAt = new Date().toLocaleTimeString("en-GB");
@@ -62,7 +65,7 @@ async function poll() {
   if (paused || document.hidden) return show(old("", "Updates are paused"));
   while (!signal.aborted) {
     const stale = (error) => old("bad", "Stale: the controller is not responding", `Trying again (${error.message}).`);
-    const view = await fetchView(reference()).catch(stale);
+    const view = await fetchView(route()).catch(stale);
     if (!signal.aborted) show(view);
     await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS));
   }
@@ -70,8 +73,8 @@ async function poll() {
 
 function enter() {
   [updatedAt, paused] = ["", false];
-  part("title").textContent = reference() || "Status";
-  part("back").hidden = !reference();
+  part("title").textContent = route().title ?? "Status";
+  part("back").hidden = !route().title;
   part("view").replaceChildren();
   show(old("", "Loading"));
   poll();
@@ -88,6 +91,8 @@ part("pause").addEventListener("click", () => {
 });
 part("find").addEventListener("submit", (event) => {
   event.preventDefault();
-  location.hash = `#/${encode(part("reference").value.trim())}`;
+  const text = part("query").value.trim();
+  const host = /^https?:\/\/([^/:?#]+)/.exec(text)?.[1];
+  location.hash = /^[A-Z]\w+\/[^/]*\/[^/]+$/.test(text) ? `#/${encode(text)}` : `#?${encodeURIComponent(host ?? text)}`;
 });
 enter();

@@ -1,14 +1,15 @@
 // Renders status API responses (crate `status`) as a banner and a list of sections.
 
 import { element as el } from "./dom.js";
+import { plot } from "./plot.js";
 
-/** With more proxies than this, the healthy ones are collapsed. */
+/** The number of proxies, objects or fleets that a list shows before it collapses the rest. */
 const UNFOLDED = 5;
-/** The maximum number of proxies named in the banner. */
+/** The maximum number of names in the banner, and of warnings per object in a list. */
 const NAMED = 3;
 const TONES = { current: "good", lagging: "warn", not_live: "warn" };
 const ACME_TONES = { issued: "good", waiting: "warn", ordering: "warn" };
-const SERVED = { partly: "Not served as written", refused: "Rejected", "not ours": "Belongs to another controller" };
+const SERVED = { partly: "Not served as written", refused: "Rejected", "not ours": "Not served by this controller" };
 
 /** `Kind/namespace/name` as part of a URL. */
 export const encode = (reference) => reference.split("/").map(encodeURIComponent).join("/");
@@ -19,6 +20,7 @@ const note = (...text) => el("p", { class: "note" }, ...text);
 const link = (reference) => el("a", { href: `#/${encode(reference)}`, "data-key": reference }, reference);
 const section = (title, ...body) => el("section", { "data-key": title, "aria-label": title }, el("h2", {}, title), ...body);
 const reason = (word, message) => el("p", {}, el("code", {}, word), " ", message);
+const folded = (key, summary, ...body) => el("details", { "data-key": key }, el("summary", {}, summary), ...body);
 const NEGATIVE = ["Conflicted", "PartiallyInvalid"];
 const POSITIVE = ["Accepted", "ResolvedRefs", "Programmed"];
 const isFailing = ({ type, status }) => (status === "True" ? NEGATIVE : POSITIVE).includes(type);
@@ -45,15 +47,24 @@ function table(label, columns, rows) {
     el("tbody", {}, rows.map(({ key, cells }) => el("tr", { role: "row", "data-key": key }, cells.map(cell)))));
 }
 
-/** Lists unhealthy proxies first and never collapses them. */
+/** Renders the first few items, and collapses the rest. */
+function firstFew(items, one, many, render) {
+  const rest = items.slice(UNFOLDED);
+  return [
+    items.length > 0 && render(items.slice(0, UNFOLDED)),
+    rest.length > 0 && folded(many, count(rest.length, `more ${one}`, `more ${many}`), render(rest)),
+  ].flat();
+}
+
+/** Lists unhealthy proxies first. */
 function proxies(label, columns, rows) {
   const [healthy, unhealthy] = [rows.filter((row) => row.healthy), rows.filter((row) => !row.healthy)];
   if (rows.length === 0) return note("No proxies.");
   if (rows.length <= UNFOLDED) return table(label, columns, [...unhealthy, ...healthy]);
   const summary = `${count(healthy.length, "proxy", "proxies")} without trouble`;
   return [
-    unhealthy.length > 0 && table(label, columns, unhealthy),
-    el("details", {}, el("summary", {}, summary), healthy.length > 0 && table(summary, columns, healthy)),
+    ...firstFew(unhealthy, "proxy with trouble", "proxies with trouble", (some) => table(label, columns, some)),
+    healthy.length > 0 && folded("healthy", summary, table(summary, columns, healthy)),
   ];
 }
 
@@ -63,7 +74,8 @@ function agentRow(agent) {
   const state = [
     badge(TONES[agent.state] ?? "bad", agent.state.replace("_", " ")),
     agent.why && note(agent.why),
-    ...[...objects].map((reference) => el("p", { "data-key": reference }, link(reference))),
+    ...[...objects].slice(0, NAMED).map((reference) => el("p", { "data-key": reference }, link(reference))),
+    objects.size > NAMED && note("and more objects"),
   ];
   let lag = "–";
   if (healthy && agent.lag_us !== undefined) lag = duration(agent.lag_us / 1000);
@@ -85,34 +97,60 @@ function fleetSection(fleet) {
     fallbackNote(fleet.agents));
 }
 
-function troubleSection({ troubles, troubled }) {
-  const item = (object) => el("li", { "data-key": object.ref },
-    // Files have no detail view.
-    object.served ? link(object.ref) : object.ref,
-    warnings(object).map((event) => reason(event.reason, event.message)));
-  return section("Objects with warnings",
-    troubled > troubles.length && note(`The first ${troubles.length} of ${troubled}; scalwsctl status lists all.`),
-    troubles.length > 0 ? el("ul", {}, troubles.map(item)) : note("None."));
+function objectBadge({ served, liveness }) {
+  if (served !== "full") return served && badge(served === "not ours" ? "warn" : "bad", SERVED[served] ?? served);
+  return liveness && badge(liveness.live > 0 && liveness.live === liveness.of ? "good" : "bad", `live on ${liveness.live} of ${liveness.of}`);
 }
 
+function objectItem(object, hosts = []) {
+  const found = warnings(object);
+  return el("li", { "data-key": object.ref },
+    // Files have no detail view.
+    object.served ? link(object.ref) : object.ref,
+    objectBadge(object),
+    hosts.length > 0 && note(hosts.join(", ")),
+    found.slice(0, NAMED).map((event) => reason(event.reason, event.message)),
+    found.length > NAMED && note(`and ${found.length - NAMED} more`),
+    object.not_ours && reason("NotOurs", object.not_ours));
+}
+
+function troubleSection({ troubles, troubled }) {
+  return troubled > 0 && section("Objects with warnings",
+    troubled > troubles.length && note(`The ${troubles.length} most severe of ${count(troubled, "object", "objects")}. Search for others, or run scalwsctl status.`),
+    firstFew(troubles, "object", "objects", (some) => el("ul", {}, some.map((object) => objectItem(object)))));
+}
+
+function lagSection({ push_lag_us }) {
+  const values = push_lag_us.map((us) => (us === null ? null : us / 1000));
+  if (values.every((ms) => ms === null)) return section("Push lag", note("No configuration change was acknowledged in the last 10 minutes."));
+  const summary = `Longest in the last 10 minutes: ${duration(Math.max(...values))}.`;
+  return section("Push lag",
+    note(`The longest time from a configuration change to a proxy's ACK, per 10 s. ${summary}`),
+    plot(values, duration, `Plot of push lag. ${summary}`));
+}
+
+const named = (names, total = names.length) => names.slice(0, NAMED).join(", ") + (total > NAMED ? ` and ${(total - NAMED).toLocaleString("en")} more` : "");
+
 /** Screen readers announce every change, so the banner omits times and counts that change in normal operation. */
-function overallBanner({ fleets, paused, stale_reason, troubled }) {
-  const agents = fleets.flatMap((fleet) => fleet.agents);
-  const stuck = agents.filter((agent) => agent.state !== "current");
-  const empty = fleets.filter((fleet) => fleet.agents.length === 0).map((fleet) => fleet.name);
+function overallBanner({ fleets, paused, stale_reason, troubles, troubled, unserved }) {
   if (paused) return { tone: "bad", title: "Mass deletion paused", detail: paused };
   if (stale_reason) return { tone: "bad", title: "A watch is failing", detail: stale_reason };
-  if (stuck.length > 0) {
-    const names = stuck.slice(0, NAMED).map(({ name, node }) => (node ? `${name} on ${node}` : name)).join(", ");
-    const more = stuck.length > NAMED ? ` and ${stuck.length - NAMED} more` : "";
-    return { tone: "bad", title: `${count(stuck.length, "proxy is", "proxies are")} not current`, detail: names + more };
+  const stuck = fleets.flatMap((fleet) => fleet.agents).filter((agent) => agent.state !== "current");
+  const empty = fleets.filter((fleet) => fleet.agents.length === 0).map((fleet) => fleet.name);
+  const objects = (served) => troubles.filter((object) => ["refused", "partly"].includes(object.served) === !served).map((object) => object.ref);
+  // Each problem has a tone, a count, a title in the singular and the plural, and names.
+  const problems = [
+    ["bad", unserved, "object is not fully served", "objects are not fully served", objects(false)],
+    ["bad", stuck.length, "proxy is not current", "proxies are not current", stuck.map(({ name, node }) => (node ? `${name} on ${node}` : name))],
+    ["warn", empty.length, "fleet has no proxy", "fleets have no proxy", empty],
+    ["warn", unserved > 0 ? 0 : troubled, "object has a warning", "objects have a warning", objects(true)],
+  ].filter(([, total]) => total > 0);
+  if (problems.length > 0) {
+    const title = problems.map(([, total, one, many]) => count(total, one, many)).join("; ");
+    return { tone: problems[0][0], title, detail: problems.map(([, total, , , names]) => named(names, total)).join("; ") };
   }
-  if (agents.length === 0) return { tone: "warn", title: "No proxies", detail: "Nothing is known to be served." };
-  const remarks = [
-    ...(troubled > 0 ? [`${count(troubled, "object has", "objects have")} a warning.`] : []),
-    ...(empty.length > 0 ? [`No proxy in ${empty.join(", ")}.`] : []),
-  ];
-  return { tone: remarks.length > 0 ? "warn" : "good", title: "Every proxy is current", detail: remarks.join(" ") || "No object has a warning." };
+  if (fleets.length === 0) return { tone: "warn", title: "No proxies", detail: "Nothing is known to be served." };
+  return { tone: "good", title: "Every proxy is current", detail: "No object has a warning." };
 }
 
 /** Renders the notice for a follower. */
@@ -126,7 +164,21 @@ export function overview(response) {
     return follower(`Only the leader knows what is live. ${response.leader ? `Open the page of ${response.leader}.` : "A leader election is in progress."}`);
   }
   const about = note(`${count(response.objects, "object", "objects")} · controller ${response.version}`);
-  return { banner: overallBanner(response), sections: [...response.fleets.map(fleetSection), troubleSection(response), about] };
+  const isHealthy = ({ agents }) => agents.length > 0 && agents.every((agent) => agent.state === "current");
+  const fleets = response.fleets.toSorted((a, b) => isHealthy(a) - isHealthy(b));
+  const [lag, ofFleets] = [lagSection(response), firstFew(fleets, "fleet", "fleets", (some) => some.map(fleetSection))];
+  const sections = [troubleSection(response), ...(fleets.every(isHealthy) ? [lag, ...ofFleets] : [...ofFleets, lag]), about];
+  return { banner: overallBanner(response), sections: sections.filter(Boolean) };
+}
+
+/** Renders `GET /v1/search?q=TEXT`. */
+export function search({ total, results }) {
+  if (total === 0) return { banner: { tone: "warn", title: "No object matches", detail: "Enter a host or part of a name." }, sections: [] };
+  const detail = total > results.length ? `Showing the first ${results.length}.` : "";
+  return {
+    banner: { tone: "", title: count(total, "object matches", "objects match"), detail },
+    sections: [section("Results", el("ul", {}, results.map(({ object, hosts }) => objectItem(object, hosts))))],
+  };
 }
 
 function objectBanner({ object, agents, live, stale_reason }) {

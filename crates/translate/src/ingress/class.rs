@@ -1,8 +1,11 @@
 //! The class of an Ingress decides whether this controller serves it, and in which fleet.
 
+use std::collections::BTreeSet;
+use std::fmt;
+
 use super::rules::FleetView;
 use crate::cluster::{BUILTIN_CLASS, ClusterState, FleetName, Settings};
-use crate::objects::{FLEET_GROUP, Ingress, IngressClass, NamespacedName};
+use crate::objects::{FLEET_GROUP, Ingress, IngressClass, NamespacedName, Object};
 
 /// The deprecated predecessor of `spec.ingressClassName`.
 const LEGACY: &str = "kubernetes.io/ingress.class";
@@ -63,6 +66,54 @@ pub(crate) fn fleet_name(cluster: &ClusterState, ingress: &Ingress) -> Option<Fl
         ClassChoice::Default => cluster.default_class(),
     };
     select_fleet(cluster.settings(), &choice, class)?.ok()
+}
+
+/// Why an Ingress does not belong to this controller. `Display` names its class and this controller's classes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ForeignClass {
+    /// The class that the Ingress names, or else the default class, if there is one.
+    pub name: Option<String>,
+    /// The `spec.controller` of that class, if it exists.
+    pub controller: Option<String>,
+    /// The names of this controller's IngressClasses.
+    pub ours: BTreeSet<String>,
+}
+
+impl ForeignClass {
+    /// Returns `None` if the Ingress belongs to this controller. Reads only the settings and classes of `cluster`.
+    pub fn of(cluster: &ClusterState, ingress: &Ingress) -> Option<ForeignClass> {
+        let is_ours =
+            |name: &&str| select_fleet(cluster.settings(), &ClassChoice::Named(name), cluster.class(name)).is_some();
+        let name = match choice(ingress) {
+            ClassChoice::Named(name) => Some(name),
+            ClassChoice::Default => cluster.default_class().map(|class| class.metadata.name()),
+        };
+        if name.as_ref().is_some_and(is_ours) {
+            return None;
+        }
+        let defined = cluster.classes().filter(|class| matches!(class, Object::IngressClass(_)));
+        let names = defined.map(|class| class.metadata().name()).chain([BUILTIN_CLASS]);
+        Some(ForeignClass {
+            name: name.map(str::to_owned),
+            controller: name.and_then(|name| cluster.class(name)).map(|class| class.spec.controller.clone()),
+            ours: names.filter(is_ours).map(str::to_owned).collect(),
+        })
+    }
+}
+
+impl fmt::Display for ForeignClass {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The legacy annotation can hold any text.
+        match (self.name.as_deref().map(|name| config::text::sanitize(name, 253)), &self.controller) {
+            (Some(name), Some(controller)) => write!(f, "its class \"{name}\" belongs to {controller}")?,
+            (Some(name), None) => write!(f, "its class \"{name}\" does not exist")?,
+            (None, _) => f.write_str("it names no class, and no IngressClass is the default")?,
+        }
+        match self.ours.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+            [] => f.write_str("; this controller has no IngressClass"),
+            ref ours => write!(f, "; this controller's classes: {}", ours.join(", ")),
+        }
+    }
 }
 
 /// Finds the fleet of an Ingress.

@@ -64,6 +64,11 @@ const KINDS: [KnownKind; 19] = [
     ("BackendTLSPolicy", GATEWAY_VERSIONS, true),
 ];
 
+/// Returns every supported kind with its preferred `apiVersion`.
+pub fn supported_kinds() -> impl Iterator<Item = (&'static str, &'static str)> {
+    KINDS.into_iter().map(|(kind, versions, _)| (kind, versions[0]))
+}
+
 /// Returns the name of a kind, interned if the kind is supported.
 pub(super) fn shared_kind(name: &str) -> Arc<str> {
     static TEXTS: LazyLock<[Arc<str>; KINDS.len()]> = LazyLock::new(|| KINDS.map(|(kind, _, _)| kind.into()));

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use config::ObjectRef;
 
 pub use crd::{fleet_definition, fleet_template_definition, settings_schema};
-pub use decode::DecodeError;
+pub use decode::{DecodeError, supported_kinds};
 pub use fleet_template::{
     FleetTemplate, FleetTemplateSpec, Quantities, Resources, ServiceSettings, ServiceType, TemplateLimits,
     TrafficPolicy,

@@ -9,6 +9,7 @@ use e2e::process::{Options, send};
 use e2e::shop::{Shop, ingress, ingress_tls};
 use rustix::process::Signal;
 use serde_json::json;
+use status::{AgentState, AgentStatus, Event, EventType, FleetStatus, ObjectStatus, Overview, Served};
 
 use crate::monitoring::browser::Browser;
 use crate::monitoring::fixture::{MonitoringFixture, STATUS};
@@ -40,7 +41,7 @@ fn is_usable(browser: &mut Browser, name: &str, nodes: &[&str]) -> Result<()> {
         for node in nodes.iter().chain(&["main: ", "status: "]) {
             ensure!(has(node), "{name} at {width} px has no {node:?}: {tree:#?}");
         }
-        for nameless in ["link: ", "button: ", "textbox: ", "table: ", "image: "] {
+        for nameless in ["link: ", "button: ", "searchbox: ", "table: ", "image: "] {
             ensure!(!has(nameless), "{name} has a {nameless:?} without a name: {tree:#?}");
         }
     }
@@ -72,7 +73,8 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
     browser.tab_to("summary")?;
     browser.press("Enter")?;
     shop.write("shop/cart.yaml", &ingress("shop", "cart", "cart.example.com", "basket", 80))?;
-    browser.shows("#view", "Ingress/shop/cart")?;
+    browser.shows("#banner strong", "1 object is not fully served")?;
+    browser.shows("#view section", "Ingress/shop/cart")?;
     ensure!(browser.is_at("details[open] > summary")?, "an update took the focus, or folded the proxies");
     browser.press("Enter")?;
     let link = "a[href='#/Ingress/shop/cart']";
@@ -100,15 +102,58 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
         browser.shows("#banner", expected)?;
     }
 
+    a_large_installation_fits(&mut browser)?;
+
     ensure!(browser.value("window.neverReloaded")? == true, "the page was loaded again");
     ensure!(browser.faults.is_empty(), "{:#?}", browser.faults);
     ensure!(browser.value("document.body.innerHTML = '<b>'").is_err(), "the policy lets text become markup");
     up.stop()
 }
 
+fn search(browser: &mut Browser, text: &str) -> Result<()> {
+    browser.tab_to("input")?;
+    browser.call("Input.insertText", json!({ "text": text }))?;
+    browser.press("Enter")
+}
+
+/// Replaces the controller's response with that for 10,000 objects and 500 proxies, many of them with problems.
+fn a_large_installation_fits(browser: &mut Browser) -> Result<()> {
+    let agent = |at: usize| {
+        let state = if at < 200 { AgentState::Absent } else { AgentState::Current };
+        AgentStatus { name: format!("proxy-{at}"), state, ..AgentStatus::default() }
+    };
+    let object = |at| {
+        let event =
+            |_| Event { kind: EventType::Warning, reason: "Rejected".to_owned(), message: "invalid".to_owned() };
+        let (reference, events) = (format!("Ingress/shop/app-{at}"), (0..100).map(event).collect());
+        ObjectStatus { reference, events, served: Some(Served::Refused), ..ObjectStatus::default() }
+    };
+    let agents = (0..500).map(agent).collect();
+    let overview = Overview {
+        leading: true,
+        fleets: vec![FleetStatus { name: "scalws/default".to_owned(), agents, ..FleetStatus::default() }],
+        objects: 10_000,
+        troubled: 3_000,
+        unserved: 3_000,
+        troubles: (0..100).map(object).collect(),
+        push_lag_us: (0..60).map(|at| (at % 7 != 0).then_some(300 << (at % 15))).collect(),
+        ..Overview::default()
+    };
+    browser.value(&format!("fetch = async () => Response.json({}); location.hash = ''", json!(overview)))?;
+    browser.shows("#banner", "3,000 objects are not fully served; 200 proxies are not current")?;
+    is_usable(browser, "large", &["rowheader: proxy-0", "link: Ingress/shop/app-0"])?;
+    let height = browser.value("document.documentElement.scrollHeight")?;
+    ensure!(height.as_u64() < Some(2_500), "the page is {height} px high");
+    browser.tab_to("[data-key='proxies with trouble'] summary")?;
+    browser.press("Enter")?;
+    browser.shows("#view", "proxy-199").map(drop)
+}
+
 fn while_one_is_stopped(browser: &mut Browser, shop: &Shop, link: &str) -> Result<()> {
     browser.shows("tbody tr", "proxy-4")?;
-    is_usable(browser, "overview", &["rowheader: proxy-4", "columnheader: Push lag", "link: Ingress/shop/cart"])?;
+    let nodes = ["rowheader: proxy-4", "columnheader: Push lag", "link: Ingress/shop/cart", "region: Push lag"];
+    is_usable(browser, "overview", &nodes)?;
+    ensure!(browser.value("document.querySelector('svg rect').getBBox().height > 0")? == true, "the plot is empty");
 
     let hostile = ingress("shop", &"a".repeat(200), &format!("'{MARKUP}'"), "web", 80);
     shop.write("shop/a.yaml", &hostile)?;
@@ -122,10 +167,18 @@ fn while_one_is_stopped(browser: &mut Browser, shop: &Shop, link: &str) -> Resul
     ensure!(browser.is_at("h1")?, "the focus did not follow the link");
     is_usable(browser, "reason", &["heading: Ingress/shop/cart", "region: Reasons"])?;
 
-    for (object, expected) in [("Ingress/shop/none", "Not found"), ("Ingress/shop/news", "live on 19 of 20 proxies")] {
-        browser.tab_to("input")?;
-        browser.call("Input.insertText", json!({ "text": object }))?;
-        browser.press("Enter")?;
+    for (text, found) in [("https://cart.example.com/a", "Ingress/shop/cart"), ("new", "news.example.com")] {
+        search(browser, text)?;
+        browser.shows("[aria-label=Results]", found)?;
+        browser.shows("#banner", "1 object matches")?;
+    }
+    is_usable(browser, "search", &["link: Ingress/shop/news"])?;
+    for (text, expected) in [
+        ("nothing", "No object matches"),
+        ("Ingress/shop/nwes", "did you mean Ingress/shop/news?"),
+        ("Ingress/shop/news", "live on 19 of 20 proxies"),
+    ] {
+        search(browser, text)?;
         browser.shows("#banner", expected)?;
     }
     browser.shows("[aria-label='Automatic certificates']", "<img>")?;
