@@ -34,7 +34,11 @@ fn unserved_objects_are_reported_and_never_live() -> Result<()> {
     operator.run("wait --strict", 0, &["# local `up` on .scalws", "live: "])?;
     operator.run("why ing first -n shop", 0, &["is live on 2 of 2", "proxy-1", "shop/web:80"])?;
     operator.run("check", 0, &["All checks passed."])?;
-    operator.run("why ingress/first", 1, &["Ingress/default/first"])?;
+    operator.run("why ingress/first", 1, &["Ingress/default/first", "did you mean Ingress/shop/first?"])?;
+    operator.run("why ingress/frist -n shop", 1, &["did you mean Ingress/shop/first?"])?;
+    operator.run("wait ingress/frist -n shop", 1, &["did you mean Ingress/shop/first?"])?;
+    operator.run("wait ingress/first gateway", 2, &["cannot be combined"])?;
+    operator.run(&format!("lint {} --echo --strict", shop.manifests().display()), 0, &["0 warnings"])?;
     operator.run("wait ingres", 2, &["unknown kind"])?;
     operator.run("wait -n shpo --strict", 1, &["no matching object"])?;
 
@@ -44,6 +48,20 @@ fn unserved_objects_are_reported_and_never_live() -> Result<()> {
     ensure!(!text.contains("live: "), "{text}");
     operator.run("wait ingress -n shop --strict", 1, &["Ingress/shop/second"])?;
     operator.run("wait ingress -n blog --strict", 0, &["live: "])?;
+    operator.run("wait ingress/first -n shop --strict", 0, &["live: 1 object"])?;
+    operator.run("wait Ingress/shop/second --strict", 1, &["NOT SERVED IN FULL: 1 of 1"])?;
+    shop.write("shop/alien.yaml", &ingress("shop", "alien", "a.test", "web", 80).replace("nginx", "ngnix"))?;
+    let not_ours = [r#"its class "ngnix" does not exist; this controller's classes: nginx"#];
+    operator.run("wait Ingress/shop/alien", 1, &not_ours)?;
+    operator.run("why Ingress/shop/alien", 1, &not_ours)?;
+    let typo = "warning: shop/alien.yaml: Ingress/shop/alien: IngressClass";
+    operator.run(&format!("lint {} --echo", shop.manifests().display()), 1, &[typo])?;
+    let denied = "annotations: {nginx.ingress.kubernetes.io/whitelist-source-range: 10.0.0.0/33}, name: denied";
+    shop.write("shop/denied.yaml", &ingress("shop", "denied", "b.test", "web", 80).replace("name: denied", denied))?;
+    operator.run("wait Ingress/shop/denied", 0, &["NOT SERVED IN FULL: 1 of 1"])?;
+    let refused = ["gets 503", "Ingress/shop/denied is NOT LIVE: it is refused", "This is how 2 of 2 proxies respond"];
+    let text = operator.run("explain b.test", 1, &refused)?;
+    ensure!(!text.contains("is live"), "{text}");
     operator.run("why Ingress/shop/second", 1, &["PathConflict", "shop/first"])?;
     operator.run("status -o wide", 0, &["Ingress/shop/evil", "SCALWSD"])?;
     ensure!(!operator.run("status -n blog", 0, &["Ingress/blog/"])?.contains("/shop/"), "-n leaves others in");

@@ -62,11 +62,13 @@ Exit codes: 0 success, 1 the controller is unreachable.")]
 
 Examples:
   kubectl apply -f shop.yaml && scalwsctl wait -n shop --strict
+  scalwsctl wait ingress/web -n shop --strict
   scalwsctl wait ingress -A --timeout 2m
   cp new.yaml DIR/ && scalwsctl wait --state STATEDIR
 
 Exit codes: 0 nothing is pending (with --strict: and everything is live),
-1 timed out (lists lagging agents) or --strict failed, 3 updates are paused.")]
+1 timed out (lists lagging agents), --strict failed, or the named object
+is missing or not ours, 3 updates are paused.")]
     Wait(WaitArguments),
     /// Show where an object is live, and the reason wherever it is not.
     #[command(after_help = "Examples:
@@ -137,7 +139,7 @@ Exit codes: 0 written (missing.txt lists what could not be collected), 1 failed 
     Dump(DumpArguments),
     /// Report objects in DIR that would be refused or partially served.
     #[command(
-        after_help = "Examples:\n  scalwsctl lint manifests/\n  scalwsctl lint examples/shop --echo -o json\n\nExit codes: 0 nothing would be refused, 1 an object would be refused or has an invalid field, or a file is invalid or unreadable."
+        after_help = "Examples:\n  scalwsctl lint manifests/\n  scalwsctl lint examples/shop --echo --strict -o json\n\nExit codes: 0 nothing would be refused, 1 an object would be refused or has an invalid field, a file is invalid or unreadable, or --strict failed."
     )]
     Lint(LintArguments),
     /// Report what would work the same, differ or be refused after migrating from ingress-nginx.
@@ -256,6 +258,9 @@ pub struct LintArguments {
     /// Assume that the controller orders certificates with ACME and has none yet.
     #[arg(long)]
     pub acme: bool,
+    /// Also fail on warnings: an unknown field, kind or class, or a degraded object.
+    #[arg(long)]
+    pub strict: bool,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     pub output: Format,

@@ -74,9 +74,10 @@ pub struct StatusArguments {
 /// Arguments of `scalwsctl wait`.
 #[derive(Debug, Default, Args)]
 pub struct WaitArguments {
-    /// Wait only for these kinds, such as `ingress` [default: all].
-    #[arg(value_name = "KIND", value_delimiter = ',', value_parser = reference::kind)]
-    pub kinds: Vec<String>,
+    /// Wait only for these kinds, such as `ingress`, or for one object, as KIND/NAME or KIND/NAMESPACE/NAME
+    /// [default: all].
+    #[arg(value_name = "KIND|OBJECT", value_delimiter = ',')]
+    pub selection: Vec<String>,
     /// The namespaces to wait for.
     #[command(flatten)]
     pub namespaces: Namespaces,

@@ -21,6 +21,11 @@ pub enum Target {
 }
 
 impl Target {
+    /// Returns the namespace of an object that is named without one.
+    pub fn default_namespace(&self) -> &str {
+        if let Target::Cluster(cluster) = self { cluster.namespace() } else { "default" }
+    }
+
     /// Resolves the arguments to a target without connecting.
     ///
     /// # Errors

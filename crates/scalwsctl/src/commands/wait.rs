@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use status::{AcmeState, WaitRequest, WaitResponse};
+use status::{AcmeState, Served, WaitRequest, WaitResponse};
 use tokio::time::Instant;
 
-use super::paused_message;
-use crate::cli::{Format, WaitArguments};
+use super::{paused_message, why};
+use crate::cli::{Format, WaitArguments, reference};
 use crate::client::{ClientError, Controller, Target};
-use crate::exit_code::{FAILED, PAUSED, SUCCESS};
+use crate::exit_code::{FAILED, PAUSED, SUCCESS, USAGE};
 use crate::output::{Paint, columns, count, objects, print_error, sanitize, show};
 
 /// The minimum time left for a retry. A shorter attempt would replace a useful response with "still reading".
@@ -18,7 +18,15 @@ const MIN_RETRY_TIME: Duration = Duration::from_millis(250);
 const GRACE: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8> {
-    let response = final_response(target, arguments).await?;
+    let (request, object) = match request(arguments, target.default_namespace()) {
+        Ok(selected) => selected,
+        Err(error) => {
+            print_error(&error);
+            return Ok(USAGE);
+        }
+    };
+    let mut controller = Controller::announced(target.clone());
+    let response = final_response(&mut controller, request, arguments).await?;
     if response.live || matches!(arguments.output, Format::Json | Format::Yaml) {
         show(arguments.output, &response, |wide, paint| render_result(&response, wide, paint))?;
     }
@@ -31,21 +39,49 @@ pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8
         print_error(&format!("not live after {:?}:\n{}", arguments.timeout, who.trim_end()));
         return Ok(FAILED);
     }
+    // Otherwise a wait for a misspelled name would succeed.
+    if let Some(object) = object.filter(|_| response.objects == response.unserved) {
+        let Some(why) = why::fetch(&mut controller, &object).await? else { return Ok(FAILED) };
+        if why.object.served == Some(Served::NotOurs) {
+            let reason = why.object.not_ours.unwrap_or_default();
+            print_error(&sanitize(&format!("{object} does not belong to this controller: {reason}")));
+            return Ok(FAILED);
+        }
+    }
     Ok(if arguments.strict && (response.unserved > 0 || response.objects == 0) { FAILED } else { SUCCESS })
 }
 
-/// Retries until a final response or the timeout. A retry waits for a newer state, which includes the original one.
-async fn final_response(target: &Target, arguments: &WaitArguments) -> Result<WaitResponse> {
-    let end = Instant::now() + arguments.timeout;
-    let mut controller = Controller::announced(target.clone());
-    let request = WaitRequest {
+/// Builds the request. Also returns `Kind/namespace/name` if the arguments name an object.
+fn request(arguments: &WaitArguments, default_namespace: &str) -> Result<(WaitRequest, Option<String>), String> {
+    let mut request = WaitRequest {
         replicas: arguments.replicas.unwrap_or_default(),
-        kinds: arguments.kinds.clone(),
         namespace: arguments.namespaces.namespace.clone(),
         strict: arguments.strict,
         certificates: arguments.certificates,
         ..WaitRequest::default()
     };
+    let selection = &arguments.selection;
+    let Some(object) = selection.iter().find(|text| text.contains('/')) else {
+        request.kinds = selection.iter().map(|kind| reference::kind(kind)).collect::<Result<_, _>>()?;
+        return Ok((request, None));
+    };
+    if selection.len() > 1 || arguments.namespaces.all_namespaces {
+        return Err(format!("the object {object:?} cannot be combined with -A, a kind or another object"));
+    }
+    let object = reference::object(object, request.namespace.as_deref(), default_namespace)?;
+    let mut parts = object.split('/').map(str::to_owned);
+    request.kinds.extend(parts.next());
+    (request.namespace, request.name) = (parts.next(), parts.next());
+    Ok((request, Some(object)))
+}
+
+/// Retries until a final response or the timeout. A retry waits for a newer state, which includes the original one.
+async fn final_response(
+    controller: &mut Controller,
+    request: WaitRequest,
+    arguments: &WaitArguments,
+) -> Result<WaitResponse> {
+    let end = Instant::now() + arguments.timeout;
     loop {
         let result = tokio::time::timeout_at(end + GRACE, controller.wait(request.clone(), end)).await;
         match result.unwrap_or_else(|_| Err(ClientError::Transient("timed out waiting for a response".to_owned()))) {

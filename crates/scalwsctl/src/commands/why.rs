@@ -15,27 +15,34 @@ use crate::output::health::StatusExt as _;
 use crate::output::{Paint, certificates, count, format_duration, print_error, sanitize, show};
 
 pub(super) async fn run(target: &Target, arguments: &WhyArguments) -> Result<u8> {
-    let namespace = if let Target::Cluster(cluster) = target { cluster.namespace() } else { "default" };
-    let path = match reference::object(&arguments.object.join("/"), arguments.namespace.as_deref(), namespace) {
-        Ok(object) => format!("/v1/objects/{object}"),
+    let namespace = target.default_namespace();
+    let object = match reference::object(&arguments.object.join("/"), arguments.namespace.as_deref(), namespace) {
+        Ok(object) => object,
         Err(error) => {
             print_error(&error);
             return Ok(USAGE);
         }
     };
-    let mut controller = Controller::announced(target.clone());
-    let reply = controller.with_retries(async |at| at.send(Method::GET, &path, Vec::new()).await).await?;
-    if let (StatusCode::NOT_FOUND, Ok(Failure { error })) = (reply.status, reply.read()) {
-        print_error(&sanitize(&error));
-        return Ok(FAILED);
-    }
-    let why: Why = reply.success()?.read()?;
+    let why = fetch(&mut Controller::announced(target.clone()), &object).await?;
+    let Some(why) = why else { return Ok(FAILED) };
     show(arguments.output, &why, |wide, paint| render(&why, wide, paint))?;
     Ok(match (&why.stale_reason, why.live) {
         (Some(_), _) => UNKNOWN,
         (None, true) => SUCCESS,
         (None, false) => FAILED,
     })
+}
+
+/// Returns the status of `Kind/namespace/name`. If there is none, prints the controller's error, which suggests
+/// similar names.
+pub(super) async fn fetch(controller: &mut Controller, object: &str) -> Result<Option<Why>> {
+    let path = format!("/v1/objects/{object}");
+    let reply = controller.with_retries(async |at| at.send(Method::GET, &path, Vec::new()).await).await?;
+    if let (StatusCode::NOT_FOUND, Ok(Failure { error })) = (reply.status, reply.read()) {
+        print_error(&sanitize(&error));
+        return Ok(None);
+    }
+    Ok(Some(reply.success()?.read()?))
 }
 
 /// Renders the one-line summary.

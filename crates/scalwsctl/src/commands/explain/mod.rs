@@ -17,7 +17,7 @@ use crate::cli::{ACME_NAMESPACE, ExplainArguments};
 use crate::client::{Controller, Target};
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
 use crate::explain::{Explanation, Request, Resources, Stage, explain};
-use crate::output::health::StatusExt as _;
+use crate::output::health::{Health, StatusExt as _};
 use crate::output::{print_error, sanitize, show};
 use crate::state::UpFile;
 
@@ -29,7 +29,9 @@ struct Report {
     explanation: Explanation,
     /// Warnings on the matched route's object or, without a match, on the host's objects and refused routes.
     warnings: Vec<Warning>,
-    /// Liveness per proxy; `None` with `--dir`.
+    /// Those of the same objects that are refused.
+    refused: Vec<String>,
+    /// Whether each proxy has the configuration that is explained, which may refuse objects; `None` with `--dir`.
     #[serde(skip_serializing_if = "Option::is_none")]
     agents: Option<Vec<AgentLiveness>>,
     /// Why the input may be stale or incomplete.
@@ -153,7 +155,8 @@ impl Report {
             return Ok(None);
         }
         let explanation = explain(&resources, &request);
-        Ok(Some(Report { fleet, explanation, warnings: Vec::new(), agents: None, stale_reason: None }))
+        let (warnings, refused) = (Vec::new(), Vec::new());
+        Ok(Some(Report { fleet, explanation, warnings, refused, agents: None, stale_reason: None }))
     }
 
     /// Returns the objects whose warnings may explain the outcome.
@@ -169,6 +172,9 @@ impl Report {
 
     fn add_warnings(&mut self, status: ObjectStatus) {
         let object = status.reference.clone();
+        if status.served == Some(status::Served::Refused) || status.health() == Health::Refused {
+            self.refused.push(object.clone());
+        }
         // The report has its own list of lagging proxies.
         let reasons = ObjectStatus { liveness: None, ..status }.reasons().into_iter();
         self.warnings.extend(reasons.map(|(reason, message)| Warning { object: object.clone(), reason, message }));

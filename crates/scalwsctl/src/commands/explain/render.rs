@@ -23,7 +23,10 @@ pub(super) fn render(report: &Report, request_line: &str, wide: bool, paint: Pai
     out += &format!("\n{}\n", steps(&explanation.steps, wide, paint));
     let warnings = report.warnings.iter().map(|it| format!("{} of {}: {}", it.reason, it.object, it.message));
     out.extend(truncate(warnings, wide).iter().map(|line| paint.warn(&sanitize(line)) + "\n"));
-    out.extend(report.agents.as_ref().map(|agents| liveness(agents, wide, paint)));
+    let refused = report.refused.iter().map(|object| format!("{object} is NOT LIVE: it is refused"));
+    out.extend(truncate(refused, wide).iter().map(|line| paint.bad(&sanitize(line)) + "\n"));
+    let is_served = report.refused.is_empty() && !explanation.outcomes.iter().any(|branch| branch.outcome.is_error());
+    out.extend(report.agents.as_ref().map(|agents| liveness(agents, is_served, wide, paint)));
     out.extend(
         report
             .stale_reason
@@ -96,10 +99,11 @@ fn steps(steps: &[Step], wide: bool, paint: Paint) -> String {
     columns::render(["STEP", "NAME", "FROM", "DETAIL"], &rows, paint)
 }
 
-fn liveness(agents: &[AgentLiveness], wide: bool, paint: Paint) -> String {
+fn liveness(agents: &[AgentLiveness], is_served: bool, wide: bool, paint: Paint) -> String {
     let others = agents.iter().filter(|agent| !agent.live);
     let summary = match (others.clone().count(), agents.len()) {
         (_, 0) => paint.bad("NOT LIVE: the fleet has no proxy"),
+        (0, all) if !is_served => format!("how {all} of {all} proxies respond"),
         (0, all) => paint.good(&format!("live on {all} of {all} proxies")),
         (without, all) => paint.bad(&format!("NOT LIVE on {without} of {all} proxies, which may respond differently")),
     };
@@ -130,12 +134,12 @@ mod tests {
         let warnings = vec![Warning { object: x(), reason: x(), message: x() }];
         let agents = Some(vec![AgentLiveness { agent: x(), why: x(), ..AgentLiveness::default() }]);
         let text = render(
-            &Report { fleet: x(), explanation, warnings, agents, stale_reason: Some(x()) },
+            &Report { fleet: x(), explanation, warnings, refused: vec![x()], agents, stale_reason: Some(x()) },
             &x(),
             false,
             Paint::plain(),
         );
-        assert_eq!(text.matches(&sanitize(&x())).count(), 16, "{text:?}");
+        assert_eq!(text.matches(&sanitize(&x())).count(), 17, "{text:?}");
         assert!(!text.contains('\x1b') && text.contains("NOT LIVE on 1 of 1 proxies"), "{text:?}");
     }
 }

@@ -1,18 +1,22 @@
 //! `scalwsctl lint` translates a manifest directory offline and reports the result for each object.
 
+mod typos;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use config::ObjectRef;
-use manifests::{FileFinding, Index, display_path};
+use manifests::{FileFinding, FilePath, Index, display_path};
 use serde::Serialize;
+use serde_json::Value;
 use status::{
     AcmeState, AcmeStatus, ConditionStatus, Event, EventType, FileFindingStatus, FileStatus, ListenerStatus,
     ObjectStatus,
 };
 use translate::{
-    Change, ClusterState, Condition, Draft, GatewayStatus, Served, Settings, Severity, reasons, translate,
+    Change, ClusterState, Condition, Draft, ForeignClass, GatewayStatus, Object, Served, Settings, Severity, reasons,
+    translate,
 };
 
 use crate::cli::{ACME_NAMESPACE, LintArguments};
@@ -30,6 +34,8 @@ struct Report {
     files: Vec<FileStatus>,
     /// Every object with a status, and every Ingress, Gateway and route of another controller.
     objects: Vec<ObjectStatus>,
+    /// Unknown fields, kinds and classes.
+    warnings: Vec<typos::Typo>,
     /// Ignored kinds and the files that contain them.
     unused: BTreeMap<String, BTreeSet<String>>,
 }
@@ -37,7 +43,8 @@ struct Report {
 /// Runs the command and returns its exit code.
 pub(super) fn run(arguments: &LintArguments) -> u8 {
     let directory = &arguments.manifests;
-    let mut read = match manifests::read(directory) {
+    let read = manifests::read(directory).and_then(|read| Ok((read, manifests::read_values(directory)?)));
+    let (mut read, values) = match read {
         Ok(read) => read,
         Err(error) => {
             print_error(&format!("failed to read the manifest directory {}: {error}", directory.display()));
@@ -50,15 +57,23 @@ pub(super) fn run(arguments: &LintArguments) -> u8 {
         acme_namespace: arguments.acme.then(|| ACME_NAMESPACE.to_owned()),
         ..Settings::local(PORTS.0, PORTS.1)
     };
-    let report = examine(&mut read, settings);
+    let report = examine(&mut read, values, settings);
     if let Err(error) = show(arguments.output, &report, |_, paint| render(&report, read.files(), paint)) {
         print_error(&format!("failed to serialize the report: {error}"));
+        return FAILED;
+    }
+    if report.is_good() && arguments.strict && report.has_warnings() {
+        print_error("--strict does not allow warnings or degraded objects");
         return FAILED;
     }
     if report.is_good() { SUCCESS } else { FAILED }
 }
 
 impl Report {
+    fn has_warnings(&self) -> bool {
+        !self.warnings.is_empty() || self.objects.iter().any(|object| object.health() <= Health::Degraded)
+    }
+
     fn is_good(&self) -> bool {
         let is_refused = |object: &ObjectStatus| object.health() == Health::Refused && !lacks_only_certificates(object);
         self.files.is_empty() && !self.objects.iter().any(|object| is_refused(object) || has_invalid_field(object))
@@ -89,21 +104,28 @@ pub(super) fn cluster_state(directory: &Index, settings: Settings) -> ClusterSta
     cluster_state
 }
 
-fn examine(directory: &mut Index, settings: Settings) -> Report {
+/// `values` are the undecoded objects of the same directory.
+fn examine(directory: &mut Index, values: Vec<(FilePath, Result<Value, String>)>, settings: Settings) -> Report {
     let cluster_state = cluster_state(directory, settings);
     let drafts = translate(&cluster_state).drafts;
     let mut objects: Vec<ObjectStatus> = drafts.iter().map(|(id, draft)| status_of(&id.reference(), draft)).collect();
-    let foreign = cluster_state.iter().map(|object| object.id());
-    let foreign = foreign.filter(|id| !drafts.contains_key(id));
+    let foreign = cluster_state.iter().filter(|object| !drafts.contains_key(&object.id()));
     let foreign =
-        foreign.filter(|id| matches!(id.kind(), "Ingress" | "Gateway" | "ListenerSet") || id.kind().ends_with("Route"));
-    objects.extend(foreign.map(|id| ObjectStatus {
-        reference: id.to_string(),
+        foreign.filter(|it| matches!(it.kind(), "Ingress" | "Gateway" | "ListenerSet") || it.kind().ends_with("Route"));
+    objects.extend(foreign.map(|object| ObjectStatus {
+        reference: object.id().to_string(),
         served: Some(status::Served::NotOurs),
+        not_ours: match &**object {
+            Object::Ingress(ingress) => ForeignClass::of(&cluster_state, ingress).map(|class| class.to_string()),
+            _ => None,
+        },
         ..ObjectStatus::default()
     }));
     let files = directory.take_findings().into_iter().filter(|(_, findings)| !findings.is_empty()).map(file_status);
-    Report { files: files.collect(), objects, unused: directory.ignored() }
+    // Unparsable documents are among the file findings.
+    let values = values.into_iter().filter_map(|(path, value)| Some((display_path(&path), value.ok()?)));
+    let warnings = values.flat_map(|(path, value)| typos::find(&path, value, &cluster_state)).collect();
+    Report { files: files.collect(), objects, warnings, unused: directory.ignored() }
 }
 
 fn file_status((path, findings): (PathBuf, Vec<FileFinding>)) -> FileStatus {
@@ -188,7 +210,11 @@ fn render(report: &Report, files: usize, paint: Paint) -> String {
             out.push_str(&format!("{path}{place}: {}{} {reason}\n", sanitize(&object), sanitize(&finding.message)));
         }
     }
-    if !report.files.is_empty() {
+    for typos::Typo { path, object, reason, message } in &report.warnings {
+        let (text, reason) = (sanitize(&format!("{path}: {object}: {message}")), paint.faint(&format!("({reason})")));
+        out.push_str(&format!("{} {text} {reason}\n", paint.warn("warning:")));
+    }
+    if !report.files.is_empty() || !report.warnings.is_empty() {
         out.push('\n');
     }
     out.push_str(&objects::render(&report.objects, true, paint));
@@ -205,12 +231,13 @@ fn render(report: &Report, files: usize, paint: Paint) -> String {
     }
     let count = |wanted: Health| report.objects.iter().filter(|o| o.health() == wanted && !o.is_not_ours()).count();
     out.push_str(&format!(
-        "\nobjects in {files} files: {} accepted, {} not ours, {} degraded, {} refused; {} file errors\n",
+        "\nobjects in {files} files: {} accepted, {} not ours, {} degraded, {} refused; {} file errors, {} warnings\n",
         count(Health::Accepted),
         report.objects.iter().filter(|o| o.is_not_ours()).count(),
         count(Health::Degraded),
         count(Health::Refused),
-        report.files.iter().map(|file| file.findings.len()).sum::<usize>()
+        report.files.iter().map(|file| file.findings.len()).sum::<usize>(),
+        report.warnings.len()
     ));
     out
 }
@@ -234,7 +261,7 @@ mod tests {
         let files = texts.iter().enumerate().map(|(i, text)| (PathBuf::from(format!("{i}.yaml")), content(text)));
         let mut directory = Index::default();
         directory.replace_all(files.collect(), BTreeMap::new());
-        examine(&mut directory, settings)
+        examine(&mut directory, Vec::new(), settings)
     }
 
     #[test]
@@ -255,7 +282,8 @@ mod tests {
         assert!(lines[0].starts_with("0.yaml, document 1 at line 1: not valid YAML at line 1"), "{text}");
         assert!(lines[0].ends_with(" (ManifestInvalid)"), "{text}");
         assert!(lines[1].starts_with("1.yaml, document 2 at line 5: Ingress/a/bad: spec.rules: 7: "), "{text}");
-        let summary = "\nobjects in 2 files: 1 accepted, 0 not ours, 0 degraded, 0 refused; 2 file errors\n";
+        let summary =
+            "\nobjects in 2 files: 1 accepted, 0 not ours, 0 degraded, 0 refused; 2 file errors, 0 warnings\n";
         assert!(text.ends_with(summary), "{text}");
         let json = &serde_json::json!(report)["files"][1]["findings"][0];
         assert!(json["object"] == "Ingress/a/bad" && json["document"] == 2 && json["line"] == 5, "{json}");
@@ -269,10 +297,8 @@ mod tests {
             examine_texts(&[SERVICE, &other, "apiVersion: networking.k8s.io/v1\nkind: Ingres\nmetadata: {name: p}\n"]);
         let text = render(&report, 3, Paint::plain());
         assert!(report.is_good(), "{text}");
-        assert!(
-            text.contains("Ingress/a/web  not ours  NotOurs: its class does not belong to this controller"),
-            "{text}"
-        );
+        let row = r#"not ours  NotOurs: its class "another" does not exist; this controller's classes: nginx"#;
+        assert!(text.contains(row), "{text}");
         assert!(text.contains("\nIGNORED KINDS\n  Ingres: 2.yaml\n"), "{text}");
         assert!(text.contains(" 0 accepted, 1 not ours, "), "{text}");
     }
@@ -288,12 +314,34 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_file_fails_the_command() {
-        let directory = tempfile::tempdir().unwrap();
-        std::fs::write(directory.path().join("a.yaml"), "kind: [").unwrap();
-        let (manifests, output) = (directory.path().to_owned(), crate::cli::Format::Json);
-        let arguments = LintArguments { manifests, echo: false, cross_namespace_paths: false, acme: false, output };
-        assert_eq!(run(&arguments), FAILED);
+    fn errors_fail_the_command_and_warnings_fail_it_if_it_is_strict() {
+        let valid = format!("{SERVICE}---\n{INGRESS}");
+        let class = "apiVersion: networking.k8s.io/v1\nkind: IngressClass\nmetadata: {name: nginx}\n\
+            spec: {controller: example.com/other}";
+        for (text, codes) in [
+            ("kind: [".to_owned(), [FAILED, FAILED]),
+            (valid.clone(), [SUCCESS, SUCCESS]),
+            (format!("{valid}---\n{class}"), [SUCCESS, SUCCESS]),
+            (INGRESS.to_owned(), [SUCCESS, FAILED]),
+            (valid.replace("host:", "hots:"), [SUCCESS, FAILED]),
+            (valid.replace("kind: Ingress", "kind: Ingres"), [SUCCESS, FAILED]),
+            (valid.replace("nginx", "ngnix"), [SUCCESS, FAILED]),
+        ] {
+            let directory = tempfile::tempdir().unwrap();
+            std::fs::write(directory.path().join("a.yaml"), &text).unwrap();
+            let lint = |strict| {
+                let (manifests, output) = (directory.path().to_owned(), crate::cli::Format::Json);
+                run(&LintArguments {
+                    manifests,
+                    echo: false,
+                    cross_namespace_paths: false,
+                    acme: false,
+                    strict,
+                    output,
+                })
+            };
+            assert_eq!([false, true].map(lint), codes, "{text}");
+        }
     }
 
     #[test]
