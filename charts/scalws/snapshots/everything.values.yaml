@@ -89,7 +89,7 @@ gatewayFleets:
   enabled: true
   className: dedicated
   namespaces: [shop, blog]
-  pod: {priorityClassName: tenant, nodeSelector: {node-role.kubernetes.io/tenant: ""}}
+  pod: {priorityClassName: system-cluster-critical, nodeSelector: {node-role.kubernetes.io/tenant: ""}}
   updateStrategy: {rollingUpdate: {maxSurge: 2}}
   podDisruptionBudget: {minAvailable: 1}
   service:

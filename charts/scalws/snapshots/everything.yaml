@@ -1529,7 +1529,7 @@ spec:
         name: wait
       nodeSelector:
         node-role.kubernetes.io/tenant: ""
-      priorityClassName: tenant
+      priorityClassName: system-cluster-critical
       securityContext:
         runAsNonRoot: true
         seccompProfile:
@@ -1828,7 +1828,7 @@ spec:
       "imagePullSecrets": dyn([dyn({"name": dyn("pull")})]),
       "initContainers": dyn([dyn({"image": dyn("prepare:1"), "imagePullPolicy": dyn("IfNotPresent"), "name": dyn("prepare"), "resources": dyn({"limits": dyn({"cpu": dyn("1")}), "requests": dyn({"cpu": dyn("500m"), "memory": dyn("1Gi")})}), "terminationMessagePath": dyn("/dev/termination-log"), "terminationMessagePolicy": dyn("File")}), dyn({"image": dyn("wait:latest"), "imagePullPolicy": dyn("Always"), "name": dyn("wait"), "resources": dyn({}), "terminationMessagePath": dyn("/dev/termination-log"), "terminationMessagePolicy": dyn("File")})]),
       "nodeSelector": dyn({"node-role.kubernetes.io/tenant": dyn("")}),
-      "priorityClassName": dyn("tenant"),
+      "priorityClassName": dyn("system-cluster-critical"),
       "restartPolicy": dyn("Always"),
       "schedulerName": dyn("default-scheduler"),
       "securityContext": dyn({"runAsNonRoot": dyn(true), "seccompProfile": dyn({"type": dyn("RuntimeDefault")}), "sysctls": dyn([dyn({"name": dyn("net.ipv4.ip_unprivileged_port_start"), "value": dyn("0")})])}),

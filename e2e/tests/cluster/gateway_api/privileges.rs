@@ -372,6 +372,8 @@ fn neither_a_gateway_nor_the_controller_can_choose_what_runs() -> Result<()> {
     let runtime = plane.enter()?;
     ensure!(!can_write(&plane, "shop"), "the controller can write workloads by default");
     install(&plane, ENABLED)?;
+    // Helm would delete it, because this release watches only some namespaces.
+    plane.kubectl(&["delete", "clusterrolebinding", "scalws-system-scalws-controller"])?;
     let metadata = json!({ "name": "NAME", "namespace": "shop" });
     let probe = json!({ "apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata });
     until(TIMEOUT, "the policy is enforced", || Ok(is_denied(&create_copy(&plane, &probe, "probe"), "")))?;
