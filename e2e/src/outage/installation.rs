@@ -113,7 +113,7 @@ impl Drop for Undo<'_> {
     }
 }
 
-/// The running installation. Only the type of the proxies' Service differs from the chart's defaults.
+/// The running installation. It has the chart's defaults, except for a ClusterIP Service and no webhook.
 pub struct Installation {
     /// The cluster IP of the proxies' Service.
     pub service: IpAddr,
