@@ -33,6 +33,10 @@ use tokio_stream::{Stream, StreamExt as _};
 
 /// Maximum concurrent connections. Further ones wait.
 const CONNECTIONS: usize = 64;
+/// The maximum number of concurrent scrapes. Clients that do not read theirs then leave connections for the probes.
+const RELAYS: usize = 8;
+/// After this time a connection takes no further request, and after twice this time it is closed.
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(60);
 /// Timeout for reading request headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for the response head of the metrics of `scalwsd`, so that a hang does not hide the agent's own.
@@ -146,10 +150,11 @@ impl Status {
 
 /// Returns the routes. With `admin`, `/metrics` also includes the metrics of `scalwsd`.
 fn router(status: Arc<Status>, admin: Option<Arc<Path>>) -> Router {
+    let relays = Arc::new(Semaphore::new(RELAYS));
     Router::new()
         .route("/healthz", any(healthz))
         .route("/readyz", any(readyz))
-        .route("/metrics", any(move |State(status): State<Arc<Status>>| metrics(status, admin)))
+        .route("/metrics", any(move |State(status): State<Arc<Status>>| metrics(status, admin, relays)))
         .fallback((StatusCode::NOT_FOUND, "not found; try /healthz, /readyz or /metrics\n"))
         .with_state(status)
 }
@@ -162,9 +167,12 @@ async fn readyz(State(status): State<Arc<Status>>) -> impl IntoResponse {
     if status.is_ready() { (StatusCode::OK, "ready\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "not ready\n") }
 }
 
-async fn metrics(status: Arc<Status>, admin: Option<Arc<Path>>) -> impl IntoResponse {
+async fn metrics(status: Arc<Status>, admin: Option<Arc<Path>>, relays: Arc<Semaphore>) -> impl IntoResponse {
     let Some(text) = status.metrics() else {
         return Err((StatusCode::INTERNAL_SERVER_ERROR, "failed to encode metrics\n"));
+    };
+    let Ok(permit) = relays.try_acquire_owned() else {
+        return Err((StatusCode::SERVICE_UNAVAILABLE, "too many concurrent scrapes\n"));
     };
     let body = if let Some(admin) = admin
         && let Some(own) = text.strip_suffix("# EOF\n")
@@ -172,7 +180,10 @@ async fn metrics(status: Arc<Status>, admin: Option<Arc<Path>>) -> impl IntoResp
     {
         // Not buffered: this can be tens of megabytes, for each of many unauthenticated connections.
         let own = tokio_stream::once(Ok(Bytes::from(own.to_owned())));
-        Body::from_stream(own.chain(proxy.into_data_stream()))
+        Body::from_stream(own.chain(proxy.into_data_stream()).map(move |chunk| {
+            let _held = &permit;
+            chunk
+        }))
     } else {
         Body::from(text)
     };
@@ -210,7 +221,12 @@ where
                 let connection =
                     builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router.clone()));
                 tokio::spawn(async move {
-                    let _ = connection.await;
+                    let mut connection = std::pin::pin!(connection);
+                    // A client that stops reading must not keep its permits.
+                    if tokio::time::timeout(CONNECTION_LIFETIME, &mut connection).await.is_err() {
+                        connection.as_mut().graceful_shutdown();
+                        let _ = tokio::time::timeout(CONNECTION_LIFETIME, connection).await;
+                    }
                     drop(permit);
                 });
             }
@@ -246,7 +262,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_metrics_of_scalwsd_are_relayed_as_they_arrive() {
+    async fn the_metrics_of_scalwsd_are_relayed_as_they_arrive_to_a_limited_number_of_clients() {
         let directory = tempfile::tempdir().unwrap();
         let admin = directory.path().join("admin.sock");
         let listener = UnixListener::bind(&admin).unwrap();
@@ -256,7 +272,10 @@ mod tests {
             stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\na 1\n").await.unwrap();
             stream
         };
-        let (response, mut scalwsd) = tokio::join!(metrics(Arc::default(), Some(admin.as_path().into())), scalwsd);
+        let relays = Arc::new(Semaphore::new(1));
+        let scrape = |admin| metrics(Arc::default(), admin, Arc::clone(&relays));
+        let (response, mut scalwsd) = tokio::join!(scrape(Some(admin.as_path().into())), scalwsd);
+        assert_eq!(scrape(None).await.into_response().status(), StatusCode::SERVICE_UNAVAILABLE);
         let mut chunks = response.into_response().into_body().into_data_stream();
         let mut next = async || chunks.next().await.map(|chunk| String::from_utf8(chunk.unwrap().into()).unwrap());
         let own = next().await.unwrap();
@@ -264,6 +283,8 @@ mod tests {
         assert_eq!(next().await.unwrap(), "a 1\n");
         scalwsd.write_all(b"# EOF\n").await.unwrap();
         assert_eq!([next().await, next().await], [Some("# EOF\n".to_owned()), None]);
+        drop(chunks);
+        assert_eq!(scrape(None).await.into_response().status(), StatusCode::OK);
     }
 
     #[tokio::test]
