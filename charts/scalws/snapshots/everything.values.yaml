@@ -53,7 +53,7 @@ fleet:
     loadBalancerClass: example.com/balancer
     loadBalancerIP: 198.51.100.1
     loadBalancerSourceRanges: [192.0.2.0/24]
-    internal: {enabled: true, annotations: {example.com/scheme: internal}, ports: {http: 81}}
+    internal: {enabled: true, annotations: {example.com/scheme: internal}, ports: {http: 81}, loadBalancerSourceRanges: [10.0.0.0/8]}
   minReadySeconds: 5
   podDisruptionBudget: {maxUnavailable: 25%, unhealthyPodEvictionPolicy: AlwaysAllow}
   logLevel: warn

@@ -617,6 +617,8 @@ spec:
   ipFamilies:
   - IPv4
   ipFamilyPolicy: PreferDualStack
+  loadBalancerSourceRanges:
+  - 10.0.0.0/8
   selector:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws

@@ -10,10 +10,15 @@
 {{- end -}}
 {{- end -}}
 {{- $pod := include "scalws.pod" (dict "root" . "shared" false) -}}
-{{- range $key := list "podSecurityContext" "containerSecurityContext" -}}
-{{- if and (not (hasKey $values.pod $key)) (get $.Values.fleet $key | default dict | dig "runAsUser" 1 | int | eq 0) -}}
-{{- fail (printf "the proxies of Gateways would inherit the root user from fleet.%s; set gatewayFleets.pod.%s" $key $key) -}}
+{{- /* Whoever can exec into pods in a Gateway's namespace gets their privileges. */ -}}
+{{- $privileges := `"(privileged|allowPrivilegeEscalation)":true|"runAsNonRoot":false|"runAsUser":0|"(add|hostPath|hostPort|seLinuxOptions|Unconfined|Unmasked)"` -}}
+{{- range $key := list "podSecurityContext" "containerSecurityContext" "extraContainers" "extraInitContainers" "extraVolumes" -}}
+{{- with and (not (hasKey $values.pod $key)) (get $.Values.fleet $key | toJson | regexFind $privileges) -}}
+{{- fail (printf "the proxies of Gateways would inherit %s from fleet.%s; set gatewayFleets.pod.%s" . $key $key) -}}
 {{- end -}}
+{{- end -}}
+{{- if and $values.service.loadBalancerSourceRanges (eq $values.service.type "NodePort") -}}
+{{- fail "gatewayFleets.service.loadBalancerSourceRanges has no effect on the type NodePort; remove it" -}}
 {{- end -}}
 apiVersion: scalws.io/v1alpha1
 kind: ProxyFleetTemplate

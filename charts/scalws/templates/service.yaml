@@ -7,6 +7,9 @@
   {{- if and (eq $internal.type "LoadBalancer") (not (or $internal.annotations $internal.loadBalancerClass)) -}}
     {{- fail "fleet.service.internal would be a public load balancer; set its annotations or loadBalancerClass" -}}
   {{- end -}}
+  {{- if and $main.loadBalancerSourceRanges (ne $internal.type "ClusterIP") (not $internal.loadBalancerSourceRanges) -}}
+    {{- fail "fleet.service.internal would bypass fleet.service.loadBalancerSourceRanges; set its own loadBalancerSourceRanges" -}}
+  {{- end -}}
   {{- $_ := set $services (printf "%s-internal" (trunc 54 $name | trimSuffix "-")) $internal -}}
 {{- end -}}
 {{- range $serviceName, $service := $services }}

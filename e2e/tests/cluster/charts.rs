@@ -178,6 +178,25 @@ fn the_proxies_of_gateways_never_use_the_ports_of_the_node() -> Result<()> {
 }
 
 #[test]
+fn the_proxies_of_gateways_inherit_no_privilege_and_no_service_bypasses_source_ranges() -> Result<()> {
+    let ranges = r#""loadBalancerSourceRanges":["10.0.0.0/8"]"#;
+    for (wrong, named) in [
+        (r#"fleet.containerSecurityContext={"privileged":true}"#, "gatewayFleets.pod.containerSecurityContext"),
+        (r#"fleet.containerSecurityContext={"capabilities":{"add":["NET_ADMIN"]}}"#, "pod.containerSecurityContext"),
+        (r#"fleet.extraVolumes=[{"name":"a","hostPath":{"path":"/"}}]"#, "pod.extraVolumes"),
+        (r#"fleet.extraContainers=[{"name":"a","image":"a","ports":[{"hostPort":1}]}]"#, "pod.extraContainers"),
+        (r#"fleet.extraInitContainers=[{"name":"a","image":"a","securityContext":{"runAsUser":0}}]"#, "pod.extraInit"),
+        (&format!(r#"fleet.service={{{ranges},"internal":{{"enabled":true,"type":"NodePort"}}}}"#), "would bypass"),
+        (&format!(r#"gatewayFleets.service={{{ranges},"type":"NodePort"}}"#), "no effect"),
+    ] {
+        let Some(rendered) = release(&["--set=gatewayFleets.enabled=true", "--set-json", wrong]) else { return Ok(()) };
+        let error = rendered.err().with_context(|| format!("{wrong} was accepted"))?;
+        ensure!(error.to_string().contains(named), "{wrong}: {error}");
+    }
+    Ok(())
+}
+
+#[test]
 fn a_subchart_follows_its_condition_and_takes_its_own_name() -> Result<()> {
     let Some(expected) = release(&[]).transpose()? else { return Ok(()) };
     let parent = tempfile::tempdir()?;
