@@ -304,7 +304,9 @@ networkPolicies:
   # The peers (NetworkPolicyPeer) that may reach the proxies' listeners, all metrics ports, and the controllers' ports for agents.
   # Empty means any. Proxies with hostNetwork connect from the addresses of their nodes.
   clientsFrom: []
-  metricsFrom: []
+  # Metrics name the routes of all namespaces. Set this to the namespace of your Prometheus.
+  metricsFrom:
+  - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
   agentsFrom: []
 
 # ServiceMonitor and PodMonitor. Requires the Prometheus Operator CRDs.

@@ -20,6 +20,10 @@ spec:
   ingress:
   - ports: [{port: http}, {port: https}]
   - ports: [{port: metrics}, {port: 9447}]
+    from:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: monitoring
 ---
 # Source: scalws/templates/fleet.yaml
 apiVersion: policy/v1

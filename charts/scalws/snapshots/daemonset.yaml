@@ -370,6 +370,8 @@ spec:
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
         - name: SCALWS_ZONE
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+        - name: SCALWS_ROUTE_METRICS_LIMIT
+          value: "0"
         ports:
         - {name: http, containerPort: 80, hostPort: 80}
         - {name: https, containerPort: 443, hostPort: 443}

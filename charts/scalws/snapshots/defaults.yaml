@@ -21,6 +21,16 @@ spec:
   ingress:
   - ports: [{port: enrollment}, {port: push}]
   - ports: [{port: metrics}]
+    from:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: monitoring
+    # Followers probe the leader.
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/name: scalws
+          app.kubernetes.io/instance: scalws
+          app.kubernetes.io/component: controller
   - ports: [{port: webhook}]
 ---
 # Source: scalws/templates/network.yaml
@@ -44,6 +54,10 @@ spec:
   ingress:
   - ports: [{port: http}, {port: https}]
   - ports: [{port: metrics}, {port: 9447}]
+    from:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: monitoring
 ---
 # Source: scalws/templates/controller.yaml
 apiVersion: policy/v1

@@ -114,7 +114,7 @@ acme:
   namespace: certificates
 networkPolicies:
   clientsFrom: [{ipBlock: {cidr: 192.0.2.0/24}}]
-  metricsFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
+  metricsFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: prometheus}}}]
   agentsFrom: [{namespaceSelector: {}, podSelector: {matchLabels: {app.kubernetes.io/name: scalws}}}]
 serviceMonitor:
   enabled: true

@@ -44,7 +44,7 @@ spec:
     from:
     - namespaceSelector:
         matchLabels:
-          kubernetes.io/metadata.name: monitoring
+          kubernetes.io/metadata.name: prometheus
     # Followers probe the leader.
     - podSelector:
         matchLabels:
@@ -81,7 +81,7 @@ spec:
     from:
     - namespaceSelector:
         matchLabels:
-          kubernetes.io/metadata.name: monitoring
+          kubernetes.io/metadata.name: prometheus
 ---
 # Source: scalws/templates/controller.yaml
 apiVersion: policy/v1
@@ -1587,6 +1587,8 @@ spec:
               key: key
               name: settings
               optional: false
+        - name: SCALWS_ROUTE_METRICS_LIMIT
+          value: "0"
         livenessProbe:
           failureThreshold: 4
           httpGet:
@@ -1846,7 +1848,7 @@ spec:
       "scalwsd": {
         "args": dyn([dyn("run"), dyn("--volume=/run/scalws"), dyn("--admin=/run/scalws/admin.sock"), dyn("--drain-timeout=30s"), dyn("--buffer-dir=/var/cache/scalws"), dyn("--buffer-size-mib=4096"), dyn("--service-fallback"), dyn("--probe-port=9447"), dyn("--access-log=stdout"), dyn("--log=json"), dyn("--route-metrics-limit=1000")]),
         "command": dyn([dyn("/usr/local/bin/scalwsd")]),
-        "env": dyn([dyn({"name": dyn("SCALWS_NODE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("spec.nodeName")})})}), dyn({"name": dyn("SCALWS_ZONE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.labels['topology.kubernetes.io/zone']")})})}), dyn({"name": dyn("SCALWS_LOG"), "value": dyn("warn")}), dyn({"name": dyn("EMPTY")}), dyn({"name": dyn("CPUS"), "valueFrom": dyn({"resourceFieldRef": dyn({"divisor": dyn("0"), "resource": dyn("limits.cpu")})})}), dyn({"name": dyn("KEY"), "valueFrom": dyn({"secretKeyRef": dyn({"key": dyn("key"), "name": dyn("settings"), "optional": dyn(false)})})})]),
+        "env": dyn([dyn({"name": dyn("SCALWS_NODE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("spec.nodeName")})})}), dyn({"name": dyn("SCALWS_ZONE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.labels['topology.kubernetes.io/zone']")})})}), dyn({"name": dyn("SCALWS_LOG"), "value": dyn("warn")}), dyn({"name": dyn("EMPTY")}), dyn({"name": dyn("CPUS"), "valueFrom": dyn({"resourceFieldRef": dyn({"divisor": dyn("0"), "resource": dyn("limits.cpu")})})}), dyn({"name": dyn("KEY"), "valueFrom": dyn({"secretKeyRef": dyn({"key": dyn("key"), "name": dyn("settings"), "optional": dyn(false)})})}), dyn({"name": dyn("SCALWS_ROUTE_METRICS_LIMIT"), "value": dyn("0")})]),
         "image": dyn("registry.example.com/scalws/scalws-proxy:0.1.0"),
         "imagePullPolicy": dyn("IfNotPresent"),
         "lifecycle": dyn({"preStop": dyn({"sleep": dyn({"seconds": dyn(10)})})}),

@@ -22,6 +22,11 @@ account, the name of the CA bundle and the selectors. admission-policy.yaml requ
   {{- end -}}
   {{- $_ := set $fleet "podSecurityContext" $security -}}
 {{- end -}}
+{{- /* Route metrics name tenants' objects, so they are opt-in where no NetworkPolicy covers the metrics port. */ -}}
+{{- $isCovered := and $shared .Values.networkPolicies.enabled (not $fleet.hostNetwork) -}}
+{{- if not (or $isCovered (toJson $fleet.extraEnv | contains `"name":"SCALWS_ROUTE_METRICS_LIMIT"`)) -}}
+  {{- $_ := set $fleet "extraEnv" (append ($fleet.extraEnv | default list) (dict "name" "SCALWS_ROUTE_METRICS_LIMIT" "value" "0")) -}}
+{{- end -}}
 {{- $image := include "scalws.image" (list . "scalws-proxy" $fleet.image) -}}
 metadata:
   labels: {{- include "scalws.labels" . | nindent 4 }}

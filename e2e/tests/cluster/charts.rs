@@ -197,6 +197,31 @@ fn the_proxies_of_gateways_inherit_no_privilege_and_no_service_bypasses_source_r
 }
 
 #[test]
+fn route_metrics_are_restricted_by_a_network_policy_or_disabled() -> Result<()> {
+    const LIMIT: &str = "SCALWS_ROUTE_METRICS_LIMIT";
+    let Some(objects) = release(&[]).transpose()? else { return Ok(()) };
+    let rules = objects.iter().filter_map(|object| object["spec"]["ingress"].as_array()).flatten();
+    let rules: Vec<_> = rules.filter(|rule| rule["ports"][0]["port"] == "metrics").collect();
+    ensure!(rules.len() == 2 && rules.iter().all(|rule| rule["from"][0].is_object()), "{rules:#?}");
+
+    let opt_in = format!(r#"networkPolicies.enabled=false,fleet.extraEnv=[{{"name":"{LIMIT}","value":"9"}}]"#);
+    for (values, expected) in [
+        ("networkPolicies.enabled=true", &[][..]),
+        ("networkPolicies.enabled=false", &["0"]),
+        ("fleet.hostNetwork=true", &["0"]),
+        ("gatewayFleets.enabled=true", &["0"]),
+        (&opt_in, &["9"]),
+    ] {
+        let objects = release(&["--set-json", values]).context("no helm")??;
+        let pods = objects.iter().flat_map(|object| [&object["spec"]["template"], &object["spec"]["pod"]]);
+        let env = pods.filter_map(|pod| pod["spec"]["containers"][0]["env"].as_array()).flatten();
+        let limits: Vec<_> = env.filter(|variable| variable["name"] == LIMIT).map(|limit| &limit["value"]).collect();
+        ensure!(limits == expected, "{values}: {limits:?}");
+    }
+    Ok(())
+}
+
+#[test]
 fn a_subchart_follows_its_condition_and_takes_its_own_name() -> Result<()> {
     let Some(expected) = release(&[]).transpose()? else { return Ok(()) };
     let parent = tempfile::tempdir()?;
