@@ -10,7 +10,7 @@
 {{- end -}}
 {{- end -}}
 {{- $pod := include "scalws.pod" (dict "root" . "shared" false) -}}
-{{- /* Whoever can exec into pods in a Gateway's namespace gets their privileges. */ -}}
+{{- /* Users with pods/exec in a Gateway's namespace gain the privileges of its pods. */ -}}
 {{- $privileges := `"(privileged|allowPrivilegeEscalation)":true|"runAsNonRoot":false|"runAsUser":0|"(add|hostPath|hostPort|seLinuxOptions|Unconfined|Unmasked)"` -}}
 {{- range $key := list "podSecurityContext" "containerSecurityContext" "extraContainers" "extraInitContainers" "extraVolumes" -}}
 {{- with and (not (hasKey $values.pod $key)) (get $.Values.fleet $key | toJson | regexFind $privileges) -}}
