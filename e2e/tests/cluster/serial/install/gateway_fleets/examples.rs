@@ -36,7 +36,9 @@ pub(super) fn a_namespaced_installation_on_the_host_network_serves_beside_the_fi
     })?;
     ensure!(!serves(NODE.into(), 80, "first.test")?, "the second installation serves the class of the first");
 
-    let statuses = || fixture.kubectl("get ingresses -o jsonpath={..resourceVersion},{..ip}");
+    // Explicit paths: recursive descent (`..`) visits the fields of an object in random order.
+    let fields = "{.items[*].metadata.resourceVersion},{.items[*].status.loadBalancer.ingress[*].ip}";
+    let statuses = || fixture.kubectl(&format!("get ingresses -o jsonpath={fields}"));
     let mut before = String::new();
     fixture.until("both Ingresses have an address", || {
         before = statuses()?;
