@@ -238,8 +238,17 @@ gatewayFleets:
   className: ""
   # The namespaces in which the controllers may create workloads. They must exist. Empty means all watched namespaces.
   namespaces: []
-  # Proxies per Gateway. With null, a Deployment starts with one and an autoscaler may change that.
+  # Proxies per Gateway, unless autoscaling is enabled. With null, a Deployment starts with one and others may change that.
   replicas: 2
+  # Like fleet.autoscaling, which is not inherited. A Gateway whose parameters set `replicas` gets that number and no autoscaler.
+  autoscaling:
+    enabled: false
+    minReplicas: 2
+    maxReplicas: 10
+    targetCPUUtilizationPercentage: 70
+    targetMemoryUtilizationPercentage: 0
+    metrics: []
+    behavior: {}
   # Replaces pod values of `fleet` key by key, without merging. For example, `extraVolumes: []` removes the volumes.
   pod: {}
   # Like those of `fleet`, which are not inherited. Each Gateway always has a budget.
@@ -250,6 +259,10 @@ gatewayFleets:
     type: LoadBalancer
     externalTrafficPolicy: Local
     annotations: {}
+    # A second Service for each Gateway, like fleet.service.internal. It takes the keys of the first, and nothing from the Gateway but its ports.
+    internal:
+      enabled: false
+      annotations: {}
   # What the owner of a Gateway may ask for. `gateways` and `gatewaysPerNamespace` limit the number of Gateways.
   limits:
     replicas: 10

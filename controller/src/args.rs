@@ -64,8 +64,8 @@ pub struct Args {
     /// Serve the GatewayClasses with this spec.controllerName. Each installation in a cluster needs its own.
     #[arg(long, value_name = "DOMAIN/PATH", default_value = gateway_types::GATEWAY_CONTROLLER, value_parser = controller_name)]
     pub gateway_controller: String,
-    /// Create a Deployment, Service, ServiceAccount, PodDisruptionBudget and ConfigMap for each Gateway whose class
-    /// names a ProxyFleetTemplate. Requires --source cluster and --agent-auth pod-token.
+    /// Create a Deployment, a Service and related objects for each Gateway whose class names a ProxyFleetTemplate.
+    /// Requires --source cluster and --agent-auth pod-token.
     #[arg(long)]
     pub provision_gateways: bool,
     /// Report this agent of the default fleet as absent until it connects; repeatable. For agents that do not run in

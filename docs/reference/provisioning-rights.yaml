@@ -6,6 +6,7 @@ metadata: {name: scalws-controller-watch-gateway-fleets}
 rules: # detects changes to the objects of Gateways; Services and ConfigMaps are watched already
 - {apiGroups: [""], resources: [serviceaccounts], verbs: [list, watch]}
 - {apiGroups: [apps], resources: [deployments], verbs: [list, watch]}
+- {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list, watch]}
 - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [list, watch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -23,7 +24,9 @@ subjects:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: scalws-controller-write-gateway-fleets}
-rules: # server-side apply; `delete` stops the pods of a Gateway that has left its class
-- {apiGroups: [""], resources: [configmaps, serviceaccounts, services], verbs: [get, create, patch]}
+rules: # server-side apply; `delete` stops the pods of a Gateway that has left its class, and removes optional objects
+- {apiGroups: [""], resources: [configmaps, serviceaccounts], verbs: [get, create, patch]}
+- {apiGroups: [""], resources: [services], verbs: [get, create, patch, delete]}
 - {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch, delete]}
+- {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [get, create, patch, delete]}
 - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch]}

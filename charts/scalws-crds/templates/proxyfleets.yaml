@@ -697,36 +697,6 @@ spec:
                         minItems: 1
                         type: array
                     type: object
-                  tracing:
-                    description: The OpenTelemetry collector for request spans.
-                    properties:
-                      host:
-                        description: >-
-                          The DNS name or IPv4 address of the collector; tracing is disabled if unset
-                          (`otlp-collector-host`).
-                        maxLength: 253
-                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
-                        type: string
-                      port:
-                        description: The collector's port for OTLP over plain HTTP, not gRPC.
-                        format: int32
-                        maximum: 65535
-                        minimum: 1
-                        type: integer
-                      sampledPerMillion:
-                        description: >-
-                          The sampling rate of new traces, in parts per million (`otel-sampler`,
-                          `otel-sampler-ratio`).
-                        format: int32
-                        maximum: 1000000
-                        minimum: 0
-                        type: integer
-                      serviceName:
-                        description: The service.name of the spans (`otel-service-name`).
-                        maxLength: 253
-                        minLength: 1
-                        type: string
-                    type: object
                 type: object
               listeners:
                 description: "The ports that the proxies listen on: one HTTP and one HTTPS. Defaults to 80 and 443."
@@ -957,6 +927,12 @@ spec:
               The proxies of each Gateway of a class. As the parameters of one Gateway, it
               may set only replicas, resources, service.type and service.externalTrafficPolicy.
             properties:
+              autoscaling:
+                description: >-
+                  The spec of a HorizontalPodAutoscaler (autoscaling/v2), without its
+                  scaleTargetRef. If unset, there is none.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               ingress:
                 description: >-
                   Settings of the proxies, as in a ProxyFleet. Those that concern only Ingresses
@@ -1545,36 +1521,56 @@ spec:
                         minItems: 1
                         type: array
                     type: object
-                  tracing:
-                    description: The OpenTelemetry collector for request spans.
-                    properties:
-                      host:
-                        description: >-
-                          The DNS name or IPv4 address of the collector; tracing is disabled if unset
-                          (`otlp-collector-host`).
-                        maxLength: 253
-                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
-                        type: string
-                      port:
-                        description: The collector's port for OTLP over plain HTTP, not gRPC.
-                        format: int32
-                        maximum: 65535
-                        minimum: 1
-                        type: integer
-                      sampledPerMillion:
-                        description: >-
-                          The sampling rate of new traces, in parts per million (`otel-sampler`,
-                          `otel-sampler-ratio`).
-                        format: int32
-                        maximum: 1000000
-                        minimum: 0
-                        type: integer
-                      serviceName:
-                        description: The service.name of the spans (`otel-service-name`).
-                        maxLength: 253
-                        minLength: 1
-                        type: string
+                type: object
+              internalService:
+                description: >-
+                  A second Service for the same proxies, whose address is not published. It
+                  inherits nothing from the first or from the Gateway. A load balancer is private only
+                  if its annotations or class make it so.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: Annotations of the Service only.
                     type: object
+                  externalTrafficPolicy:
+                    description: >-
+                      Local, the default, preserves the client IP address. It has no effect on a
+                      Service of type ClusterIP.
+                    enum:
+                    - Local
+                    - Cluster
+                    type: string
+                  ipFamilies:
+                    description: IPv4, IPv6 or both, with the primary family first.
+                    items:
+                      type: string
+                    type: array
+                  ipFamilyPolicy:
+                    description: SingleStack, PreferDualStack or RequireDualStack.
+                    type: string
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Labels of the Service only.
+                    type: object
+                  loadBalancerClass:
+                    description: The implementation of the load balancer.
+                    type: string
+                  loadBalancerSourceRanges:
+                    description: >-
+                      The client networks that the load balancer accepts, in CIDR notation. Empty
+                      means all.
+                    items:
+                      type: string
+                    type: array
+                  type:
+                    description: The type of the Service. Defaults to LoadBalancer.
+                    enum:
+                    - LoadBalancer
+                    - NodePort
+                    - ClusterIP
+                    type: string
                 type: object
               limits:
                 description: What the owners of Gateways may ask for.
@@ -1652,7 +1648,8 @@ spec:
               replicas:
                 description: >-
                   The number of proxies. If unset, the Deployment starts with one and may be
-                  scaled by others.
+                  scaled by others. In the template of a class, autoscaling overrides it. In the
+                  parameters of a Gateway, it turns autoscaling off for that Gateway.
                 format: int32
                 minimum: 0
                 type: integer

@@ -92,12 +92,23 @@ gatewayFleets:
   pod: {priorityClassName: system-cluster-critical, nodeSelector: {node-role.kubernetes.io/tenant: ""}}
   updateStrategy: {rollingUpdate: {maxSurge: 2}}
   podDisruptionBudget: {minAvailable: 1}
+  autoscaling:
+    enabled: true
+    maxReplicas: 6
+    metrics: [{type: Pods, pods: {metric: {name: requests}, target: {type: AverageValue, averageValue: 1000}}}]
+    behavior: {scaleDown: {stabilizationWindowSeconds: 600}}
   service:
     loadBalancerClass: example.com/balancer
     annotations: {example.com/scheme: internal}
     labels: {exposure: internal}
     loadBalancerSourceRanges: [10.0.0.0/8]
     ipFamilyPolicy: PreferDualStack
+    internal:
+      enabled: true
+      loadBalancerClass: example.com/private
+      annotations: {example.com/network: private, note: private}
+      labels: {pool: private}
+      loadBalancerSourceRanges: [10.1.0.0/16]
   limits: {gateways: 50, serviceTypes: [ClusterIP], addresses: [198.51.100.0/24], labels: [team, example.com/*], annotations: [note]}
   ingress: {forwarded: {trustedProxies: [10.0.0.0/24]}}
 acme:

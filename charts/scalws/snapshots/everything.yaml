@@ -180,7 +180,7 @@ data:
   scalws-traffic.json: "{\"annotations\":{\"list\":[]},\"description\":\"Requests, errors and latency by Ingress, route and backend Service, and the proxies' CPU and memory.\",\"editable\":true,\"graphTooltip\":1,\"panels\":[{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":0},\"id\":1,\"panels\":[],\"title\":\"Selected Ingresses and routes\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"By status code, including the proxy's own responses. 499 means that the client disconnected.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":1},\"id\":2,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{code}}\",\"refId\":\"A\"}],\"title\":\"Requests\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the request headers to the end of the response. The highest bucket is 10 s.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":1},\"id\":3,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.9, sum by (le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p90\",\"refId\":\"B\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50\",\"refId\":\"C\"}],\"title\":\"Request duration\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the first attempt to the response headers or a failure, including retries.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":1},\"id\":4,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.9, sum by (le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p90\",\"refId\":\"B\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50\",\"refId\":\"C\"}],\"title\":\"Upstream duration\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":9},\"id\":5,\"panels\":[],\"title\":\"By object (top 20)\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"_overflow stands for the series beyond --route-metrics-limit.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":10},\"id\":6,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{route_kind}} {{route_namespace}}/{{route_name}}\",\"refId\":\"A\"}],\"title\":\"Requests by object\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The fraction of 5xx responses. Objects without any are not shown.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":10},\"id\":7,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", code=~\\\"5..\\\"}[$__rate_interval])) / sum by (route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{route_kind}} {{route_namespace}}/{{route_name}}\",\"refId\":\"A\"}],\"title\":\"Errors by object\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the request headers to the end of the response.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":10},\"id\":8,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, histogram_quantile(0.99, sum by (route_kind, route_namespace, route_name, le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))))\",\"legendFormat\":\"{{route_kind}} {{route_namespace}}/{{route_name}}\",\"refId\":\"A\"}],\"title\":\"Request duration by object, p99\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":18},\"id\":9,\"panels\":[],\"title\":\"By backend Service (top 20)\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Select one route to compare a canary with its main Service.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":19},\"id\":10,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (backend) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{backend}}\",\"refId\":\"A\"}],\"title\":\"Requests by backend\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The fraction of 5xx responses, including 503 for a Service without endpoints.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":19},\"id\":11,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (backend) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\", code=~\\\"5..\\\"}[$__rate_interval])) / sum by (backend) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{backend}}\",\"refId\":\"A\"}],\"title\":\"Errors by backend\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the first attempt to the response headers or a failure.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":19},\"id\":12,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, histogram_quantile(0.99, sum by (backend, le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\"}[$__rate_interval]))))\",\"legendFormat\":\"{{backend}}\",\"refId\":\"A\"}],\"title\":\"Upstream duration by backend, p99\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":27},\"id\":13,\"panels\":[],\"title\":\"Throughput and refused objects\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Body bytes, counted when a request ends.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"Bps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":28},\"id\":14,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalwsd_route_response_bytes_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))\",\"legendFormat\":\"responses\",\"refId\":\"A\"},{\"expr\":\"sum(rate(scalwsd_route_request_bytes_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))\",\"legendFormat\":\"requests\",\"refId\":\"B\"}],\"title\":\"Throughput\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Objects that the controller refuses to serve, in every fleet and namespace. Run scalwsctl why.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":28},\"id\":15,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (object_kind, object_namespace, object_name) (scalws_controller_object_refused)\",\"legendFormat\":\"{{object_kind}} {{object_namespace}}/{{object_name}}\",\"refId\":\"A\"}],\"title\":\"Refused objects\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":36},\"id\":16,\"panels\":[],\"title\":\"Proxies\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The scalwsd worker of each pod, for all routes. 100% is one core.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":37},\"id\":17,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(scalwsd_process_cpu_seconds_total{fleet=~\\\"$fleet\\\"}[$__rate_interval])\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Proxy CPU\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resident memory of the scalwsd worker of each pod.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":37},\"id\":18,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"scalwsd_process_resident_memory_bytes{fleet=~\\\"$fleet\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Proxy memory\",\"type\":\"timeseries\"}],\"refresh\":\"30s\",\"schemaVersion\":39,\"tags\":[\"scalws\",\"ingress\"],\"templating\":{\"list\":[{\"label\":\"Data source\",\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Fleet\",\"multi\":true,\"name\":\"fleet\",\"query\":\"label_values(scalwsd_resources, fleet)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Namespace\",\"multi\":true,\"name\":\"namespace\",\"query\":\"label_values(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\"}, route_namespace)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Ingress or route\",\"multi\":true,\"name\":\"route\",\"query\":\"label_values(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\"}, route_name)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"ScalWS traffic\",\"uid\":\"scalws-traffic\"}"
 ---
 # Source: scalws/templates/gateway-fleets.yaml
-# Without admission-policy.yaml, this role could run any pod as any service account.
+# Without admission-policy.yaml, this role could run any pod as any service account and delete any Service.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -192,8 +192,10 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 rules:
-- {apiGroups: [""], resources: [configmaps, serviceaccounts, services], verbs: [get, create, patch]}
+- {apiGroups: [""], resources: [configmaps, serviceaccounts], verbs: [get, create, patch]}
+- {apiGroups: [""], resources: [services], verbs: [get, create, patch, delete]}
 - {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch, delete]}
+- {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [get, create, patch, delete]}
 - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch]}
 ---
 # Source: scalws/templates/rbac.yaml
@@ -261,6 +263,7 @@ rules:
 # Detects changes to the objects of Gateways. The permission to write them is in gateway-fleets.yaml.
 - {apiGroups: [""], resources: [serviceaccounts], verbs: [list, watch]}
 - {apiGroups: [apps], resources: [deployments], verbs: [list, watch]}
+- {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list, watch]}
 - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [list, watch]}
 # A new leader lists existing Events once to avoid duplicates.
 - apiGroups: [events.k8s.io]
@@ -1457,6 +1460,24 @@ spec:
       maxSurge: 2
   podDisruptionBudget:
     minAvailable: 1
+  autoscaling:
+    minReplicas: 2
+    maxReplicas: 6
+    metrics:
+    - type: Resource
+      resource:
+        name: cpu
+        target: {type: Utilization, averageUtilization: 70}
+    - pods:
+        metric:
+          name: requests
+        target:
+          averageValue: 1000
+          type: AverageValue
+      type: Pods
+    behavior:
+      scaleDown:
+        stabilizationWindowSeconds: 600
   service:
     annotations:
       example.com/scheme: internal
@@ -1467,6 +1488,18 @@ spec:
     loadBalancerClass: example.com/balancer
     loadBalancerSourceRanges:
     - 10.0.0.0/8
+    type: LoadBalancer
+  internalService:
+    annotations:
+      example.com/network: private
+      note: private
+    externalTrafficPolicy: Local
+    ipFamilyPolicy: PreferDualStack
+    labels:
+      pool: private
+    loadBalancerClass: example.com/private
+    loadBalancerSourceRanges:
+    - 10.1.0.0/16
     type: LoadBalancer
   limits:
     addresses:
@@ -1787,8 +1820,10 @@ spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
-    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [configmaps, secrets, serviceaccounts, services]}
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [configmaps, secrets, serviceaccounts]}
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [services]}
     - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [deployments]}
+    - {apiGroups: [autoscaling], apiVersions: [v2], operations: [CREATE, UPDATE, DELETE], resources: [horizontalpodautoscalers]}
     - {apiGroups: [policy], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [poddisruptionbudgets]}
   matchConditions:
   - name: controller
@@ -1801,7 +1836,12 @@ spec:
   # A deletion is checked like an update that changes nothing.
   - {name: new, expression: 'request.operation == "DELETE" ? dyn(oldObject) : dyn(object)'}
   - {name: old, expression: 'request.operation == "CREATE" ? dyn({}) : dyn(oldObject)'}
-  - {name: name, expression: string(variables.new.metadata.name)}
+  - name: isInternal
+    expression: variables.kind == "Service" && variables.new.metadata.name.endsWith("-internal")
+  # Without that suffix.
+  - name: name
+    expression: >-
+      string(variables.new.metadata.name).substring(0, size(variables.new.metadata.name) - (variables.isInternal ? 9 : 0))
   - {name: selector, expression: '{"scalws.io/gateway-fleet": variables.name}'}
   - name: isBundle
     expression: variables.kind == "ConfigMap" && variables.name == "scalws-ca-bundle"
@@ -1815,10 +1855,16 @@ spec:
       {"app.kubernetes.io/component": dyn("gateway-proxy"), "app.kubernetes.io/instance": dyn("scalws"), "app.kubernetes.io/managed-by": dyn("scalws-controller"), "app.kubernetes.io/name": dyn("scalws"), "app.kubernetes.io/version": dyn("0.1.0"), "example.com/owner": dyn("platform"), "scalws.io/gateway-fleet": dyn(variables.name), "tier": dyn("edge")}
   - name: serviceAnnotations
     expression: >-
-      {"example.com/scheme": dyn("internal")}
+      variables.isInternal ? dyn({"example.com/network": dyn("private"), "note": dyn("private")}) :
+        dyn({"example.com/scheme": dyn("internal")})
   - name: serviceLabels
     expression: >-
-      {"exposure": dyn("internal")}
+      variables.isInternal ? dyn({"pool": dyn("private")}) :
+        dyn({"exposure": dyn("internal")})
+  - name: sourceRanges
+    expression: >-
+      variables.isInternal ? dyn(["10.1.0.0/16"]) :
+        dyn(["10.0.0.0/8"])
   - name: podAnnotations
     expression: >-
       {"example.com/scrape": dyn("true")}
@@ -1916,6 +1962,8 @@ spec:
           variables.old.metadata.?labels[?"app.kubernetes.io/managed-by"].orValue("") == "scalws-controller" :
         variables.old.metadata.?labels[?"scalws.io/gateway-fleet"].orValue("") == variables.name ||
           "scalws.io/applied-digest" in variables.old.metadata.?annotations.orValue({}))
+  - message: the only Service that the controller may delete is the internal one
+    expression: request.operation != "DELETE" || variables.kind != "Service" || variables.isInternal
   - message: finalizers and owners must not be added or changed
     expression: >-
       variables.metadata.all(pair, pair[0].?finalizers == pair[1].?finalizers) && (request.operation == "CREATE" ?
@@ -1927,14 +1975,14 @@ spec:
         pair[0].labels[?key] == pair[1].?labels[?key] || pair[0].labels[?key] == variables.labels[?key] ||
         variables.kind == "Service" && pair[0].labels[?key] == variables.serviceLabels[?key] ||
         key in ["gateway.networking.k8s.io/gateway-name", "gateway.networking.k8s.io/gateway-class-name"] ||
-        !(key in variables.labels) && (key == "team" || key.startsWith("example.com/"))))
+        !variables.isInternal && !(key in variables.labels) && (key == "team" || key.startsWith("example.com/"))))
   - message: an annotation is not allowed by gatewayFleets.limits.annotations
     expression: >-
       variables.metadata.all(pair, pair[0].?annotations.orValue({}).all(key,
         pair[0].annotations[?key] == pair[1].?annotations[?key] || key.startsWith("scalws.io/") ||
         variables.kind == "Service" && pair[0].annotations[?key] == variables.serviceAnnotations[?key] ||
         variables.kind == "Deployment" && pair[0].annotations[?key] == variables.podAnnotations[?key] ||
-        key == "note"))
+        !variables.isInternal && (key == "note")))
   - messageExpression: '"these fields of the pod differ from the chart: " + variables.forbiddenFields.join(" ")'
     expression: variables.kind != "Deployment" || size(variables.forbiddenFields) == 0
   - message: the selector must match only the pods of this Gateway
@@ -1944,14 +1992,24 @@ spec:
       request.operation != "CREATE" && variables.new.spec.?selector == variables.old.spec.?selector
   - message: the type or class of the Service is not allowed by gatewayFleets
     expression: >-
-      variables.kind != "Service" ||
+      variables.kind != "Service" || variables.isInternal ||
       variables.new.spec.type in [string(variables.old.?spec.?type.orValue(""))] + ["ClusterIP","LoadBalancer"] &&
       variables.new.spec.?loadBalancerClass.orValue("") in
         ["", "example.com/balancer", string(variables.old.?spec.?loadBalancerClass.orValue(""))]
-  - message: the source ranges differ from gatewayFleets.service.loadBalancerSourceRanges
+  # Omitting an annotation, a label or the class could make the load balancer public.
+  - message: the internal Service differs from gatewayFleets.service.internal
     expression: >-
-      variables.kind != "Service" || variables.new.spec.type != "LoadBalancer" ||
-      variables.new.spec.?loadBalancerSourceRanges.orValue([]) == ["10.0.0.0/8"] ||
+      !variables.isInternal || request.operation != "CREATE" &&
+        ["annotations", "labels"].all(key, variables.new.metadata[?key] == variables.old.metadata[?key]) &&
+        ["type", "loadBalancerClass", "loadBalancerSourceRanges"].all(key, variables.new.spec[?key] == variables.old.spec[?key]) ||
+      variables.new.spec.type == "LoadBalancer" &&
+        variables.new.spec.?loadBalancerClass.orValue("") == "example.com/private" &&
+        variables.serviceAnnotations.all(key, variables.new.metadata.?annotations[?key] == variables.serviceAnnotations[?key]) &&
+        variables.serviceLabels.all(key, key in variables.labels || variables.new.metadata.?labels[?key] == variables.serviceLabels[?key])
+  - message: the source ranges differ from those in gatewayFleets.service
+    expression: >-
+      variables.kind != "Service" || variables.new.spec.type != "LoadBalancer" || size(variables.sourceRanges) == 0 ||
+      variables.new.spec.?loadBalancerSourceRanges.orValue([]) == variables.sourceRanges ||
       variables.old.?spec.?type.orValue("") == "LoadBalancer" &&
         variables.new.spec.?loadBalancerSourceRanges == variables.old.spec.?loadBalancerSourceRanges
   # With externalIPs, a Service intercepts the cluster's traffic to any address (CVE-2020-8554).
@@ -1959,7 +2017,12 @@ spec:
     expression: >-
       variables.kind != "Service" || variables.new.spec.?externalIPs == variables.old.?spec.?externalIPs && (
         variables.new.spec.?loadBalancerIP.orValue("") in ["", string(variables.old.?spec.?loadBalancerIP.orValue(""))] ||
-        cidr("198.51.100.0/24").containsIP(string(variables.new.spec.loadBalancerIP)))
+        !variables.isInternal && cidr("198.51.100.0/24").containsIP(string(variables.new.spec.loadBalancerIP)))
+  - message: the autoscaler must target the Deployment of this Gateway, within the replicas of gatewayFleets.autoscaling
+    expression: >-
+      variables.kind != "HorizontalPodAutoscaler" || request.operation != "CREATE" && variables.new.spec == variables.old.spec ||
+      variables.new.spec.scaleTargetRef == dyn({"apiVersion": "apps/v1", "kind": "Deployment", "name": variables.name}) &&
+        variables.new.spec.minReplicas >= 2 && variables.new.spec.maxReplicas <= 6
   - message: the ServiceAccount must not mount tokens or name Secrets
     expression: >-
       variables.kind != "ServiceAccount" || !variables.new.?automountServiceAccountToken.orValue(true) &&

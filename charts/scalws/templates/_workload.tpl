@@ -36,3 +36,41 @@ topology spread constraints that have none.
 {{- if not (or (hasKey . "minAvailable") (hasKey . "maxUnavailable")) }}{{ $_ := set $spec "maxUnavailable" 1 }}{{ end -}}
 {{- toYaml $spec -}}
 {{- end -}}
+
+{{/* The spec of a HorizontalPodAutoscaler without its target. Takes an autoscaling value. */}}
+{{- define "scalws.autoscaler" -}}
+minReplicas: {{ .minReplicas }}
+maxReplicas: {{ .maxReplicas }}
+metrics:
+{{- range $resource, $percentage := dict "cpu" .targetCPUUtilizationPercentage "memory" .targetMemoryUtilizationPercentage }}
+{{- if $percentage }}
+- type: Resource
+  resource:
+    name: {{ $resource }}
+    target: {type: Utilization, averageUtilization: {{ $percentage }}}
+{{- end }}
+{{- end }}
+{{- include "scalws.items" (list 0 .metrics) }}
+{{- include "scalws.fields" (list 0 (pick . "behavior")) }}
+{{- end -}}
+
+{{/* The values of an internal Service with those that it inherits, in JSON; empty if it is disabled. Takes (list PATH SERVICE_VALUE). */}}
+{{- define "scalws.internalService" -}}
+{{- $path := first . -}}
+{{- $main := last . -}}
+{{- $internal := dict -}}
+{{- if ($main.internal).enabled -}}
+  {{- $internal = pick $main "type" "externalTrafficPolicy" "ipFamilyPolicy" "ipFamilies" "ports" "targetPorts" | deepCopy -}}
+  {{- $internal = omit $main.internal "enabled" | deepCopy | mergeOverwrite $internal -}}
+  {{- if and (eq $internal.type "LoadBalancer") (not (or $internal.annotations $internal.loadBalancerClass)) -}}
+    {{- fail (printf "%s.internal would be a public load balancer; set its annotations or loadBalancerClass" $path) -}}
+  {{- end -}}
+  {{- if and $main.loadBalancerSourceRanges (ne $internal.type "ClusterIP") (not $internal.loadBalancerSourceRanges) -}}
+    {{- fail (printf "%s.internal would bypass %s.loadBalancerSourceRanges; set its own loadBalancerSourceRanges" $path $path) -}}
+  {{- end -}}
+  {{- if and $internal.loadBalancerSourceRanges (ne $internal.type "LoadBalancer") -}}
+    {{- fail (printf "%s.internal.loadBalancerSourceRanges has no effect on the type %s; remove it" $path $internal.type) -}}
+  {{- end -}}
+{{- end -}}
+{{- toJson $internal -}}
+{{- end -}}

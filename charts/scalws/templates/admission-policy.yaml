@@ -2,6 +2,7 @@
 {{- $values := .Values.gatewayFleets -}}
 {{- $name := printf "%s-%s" .Release.Namespace (include "scalws.perGateway" .) -}}
 {{- $pod := include "scalws.admittedPod" . | fromJson -}}
+{{- $internal := include "scalws.internalService" (list "gatewayFleets.service" $values.service) | fromJson -}}
 # Restricts the controllers to the objects that they create for Gateways, even if their token is stolen. In general, a field must have
 # the value from this chart or stay unchanged, so that the controllers can still update an object that others have edited.
 # The policy has no paramKind: if that CRD were missing, the API server would deny these writes to every user.
@@ -14,8 +15,10 @@ spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
-    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [configmaps, secrets, serviceaccounts, services]}
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [configmaps, secrets, serviceaccounts]}
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [services]}
     - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [deployments]}
+    - {apiGroups: [autoscaling], apiVersions: [v2], operations: [CREATE, UPDATE, DELETE], resources: [horizontalpodautoscalers]}
     - {apiGroups: [policy], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [poddisruptionbudgets]}
   matchConditions:
   - name: controller
@@ -30,7 +33,12 @@ spec:
   # A deletion is checked like an update that changes nothing.
   - {name: new, expression: 'request.operation == "DELETE" ? dyn(oldObject) : dyn(object)'}
   - {name: old, expression: 'request.operation == "CREATE" ? dyn({}) : dyn(oldObject)'}
-  - {name: name, expression: string(variables.new.metadata.name)}
+  - name: isInternal
+    expression: variables.kind == "Service" && variables.new.metadata.name.endsWith("-internal")
+  # Without that suffix.
+  - name: name
+    expression: >-
+      string(variables.new.metadata.name).substring(0, size(variables.new.metadata.name) - (variables.isInternal ? 9 : 0))
   - {name: selector, expression: '{"scalws.io/gateway-fleet": variables.name}'}
   - name: isBundle
     expression: variables.kind == "ConfigMap" && variables.name == "{{ include "scalws.name" . }}-ca-bundle"
@@ -42,12 +50,16 @@ spec:
   - name: labels
     expression: >-
       {{ dict "app.kubernetes.io/managed-by" "scalws-controller" "scalws.io/gateway-fleet" "$NAME" | mergeOverwrite $pod.metadata.labels | include "scalws.cel" }}
-  - name: serviceAnnotations
+  {{- range $variable, $key := dict "serviceAnnotations" "annotations" "serviceLabels" "labels" }}
+  - name: {{ $variable }}
     expression: >-
-      {{ include "scalws.cel" ($values.service.annotations | default dict) }}
-  - name: serviceLabels
+      variables.isInternal ? dyn({{ get $internal $key | default dict | include "scalws.cel" }}) :
+        dyn({{ get $values.service $key | default dict | include "scalws.cel" }})
+  {{- end }}
+  - name: sourceRanges
     expression: >-
-      {{ include "scalws.cel" ($values.service.labels | default dict) }}
+      variables.isInternal ? dyn({{ $internal.loadBalancerSourceRanges | default list | toJson }}) :
+        dyn({{ $values.service.loadBalancerSourceRanges | default list | toJson }})
   - name: podAnnotations
     expression: >-
       {{ include "scalws.cel" ($pod.metadata.annotations | default dict) }}
@@ -97,6 +109,8 @@ spec:
           variables.old.metadata.?labels[?"app.kubernetes.io/managed-by"].orValue("") == "scalws-controller" :
         variables.old.metadata.?labels[?"scalws.io/gateway-fleet"].orValue("") == variables.name ||
           "scalws.io/applied-digest" in variables.old.metadata.?annotations.orValue({}))
+  - message: the only Service that the controller may delete is the internal one
+    expression: request.operation != "DELETE" || variables.kind != "Service" || variables.isInternal
   - message: finalizers and owners must not be added or changed
     expression: >-
       variables.metadata.all(pair, pair[0].?finalizers == pair[1].?finalizers) && (request.operation == "CREATE" ?
@@ -108,14 +122,14 @@ spec:
         pair[0].labels[?key] == pair[1].?labels[?key] || pair[0].labels[?key] == variables.labels[?key] ||
         variables.kind == "Service" && pair[0].labels[?key] == variables.serviceLabels[?key] ||
         key in ["gateway.networking.k8s.io/gateway-name", "gateway.networking.k8s.io/gateway-class-name"] ||
-        !(key in variables.labels) && ({{ include "scalws.isAllowedKey" $values.limits.labels }})))
+        !variables.isInternal && !(key in variables.labels) && ({{ include "scalws.isAllowedKey" $values.limits.labels }})))
   - message: an annotation is not allowed by gatewayFleets.limits.annotations
     expression: >-
       variables.metadata.all(pair, pair[0].?annotations.orValue({}).all(key,
         pair[0].annotations[?key] == pair[1].?annotations[?key] || key.startsWith("scalws.io/") ||
         variables.kind == "Service" && pair[0].annotations[?key] == variables.serviceAnnotations[?key] ||
         variables.kind == "Deployment" && pair[0].annotations[?key] == variables.podAnnotations[?key] ||
-        {{ include "scalws.isAllowedKey" $values.limits.annotations }}))
+        !variables.isInternal && ({{ include "scalws.isAllowedKey" $values.limits.annotations }})))
   - messageExpression: '"these fields of the pod differ from the chart: " + variables.forbiddenFields.join(" ")'
     expression: variables.kind != "Deployment" || size(variables.forbiddenFields) == 0
   - message: the selector must match only the pods of this Gateway
@@ -125,26 +139,43 @@ spec:
       request.operation != "CREATE" && variables.new.spec.?selector == variables.old.spec.?selector
   - message: the type or class of the Service is not allowed by gatewayFleets
     expression: >-
-      variables.kind != "Service" ||
+      variables.kind != "Service" || variables.isInternal ||
       variables.new.spec.type in [string(variables.old.?spec.?type.orValue(""))] + {{ append ($values.limits.serviceTypes | default list) $values.service.type | toJson }} &&
       variables.new.spec.?loadBalancerClass.orValue("") in
         ["", {{ $values.service.loadBalancerClass | default "" | quote }}, string(variables.old.?spec.?loadBalancerClass.orValue(""))]
-  {{- with $values.service.loadBalancerSourceRanges }}
-  - message: the source ranges differ from gatewayFleets.service.loadBalancerSourceRanges
+  # Omitting an annotation, a label or the class could make the load balancer public.
+  - message: the internal Service differs from gatewayFleets.service.internal
     expression: >-
-      variables.kind != "Service" || variables.new.spec.type != "LoadBalancer" ||
-      variables.new.spec.?loadBalancerSourceRanges.orValue([]) == {{ toJson . }} ||
+      !variables.isInternal || request.operation != "CREATE" &&
+        ["annotations", "labels"].all(key, variables.new.metadata[?key] == variables.old.metadata[?key]) &&
+        ["type", "loadBalancerClass", "loadBalancerSourceRanges"].all(key, variables.new.spec[?key] == variables.old.spec[?key])
+      {{- with $internal }} ||
+      variables.new.spec.type == {{ quote .type }} &&
+        variables.new.spec.?loadBalancerClass.orValue("") == {{ and (eq .type "LoadBalancer") .loadBalancerClass | default "" | quote }} &&
+        variables.serviceAnnotations.all(key, variables.new.metadata.?annotations[?key] == variables.serviceAnnotations[?key]) &&
+        variables.serviceLabels.all(key, key in variables.labels || variables.new.metadata.?labels[?key] == variables.serviceLabels[?key])
+      {{- end }}
+  - message: the source ranges differ from those in gatewayFleets.service
+    expression: >-
+      variables.kind != "Service" || variables.new.spec.type != "LoadBalancer" || size(variables.sourceRanges) == 0 ||
+      variables.new.spec.?loadBalancerSourceRanges.orValue([]) == variables.sourceRanges ||
       variables.old.?spec.?type.orValue("") == "LoadBalancer" &&
         variables.new.spec.?loadBalancerSourceRanges == variables.old.spec.?loadBalancerSourceRanges
-  {{- end }}
   # With externalIPs, a Service intercepts the cluster's traffic to any address (CVE-2020-8554).
   - message: an address is not allowed by gatewayFleets.limits.addresses
     expression: >-
       variables.kind != "Service" || variables.new.spec.?externalIPs == variables.old.?spec.?externalIPs && (
         variables.new.spec.?loadBalancerIP.orValue("") in ["", string(variables.old.?spec.?loadBalancerIP.orValue(""))]
         {{- range $values.limits.addresses }} ||
-        cidr({{ quote . }}).containsIP(string(variables.new.spec.loadBalancerIP))
+        !variables.isInternal && cidr({{ quote . }}).containsIP(string(variables.new.spec.loadBalancerIP))
         {{- end }})
+  - message: the autoscaler must target the Deployment of this Gateway, within the replicas of gatewayFleets.autoscaling
+    expression: >-
+      variables.kind != "HorizontalPodAutoscaler" || request.operation != "CREATE" && variables.new.spec == variables.old.spec
+      {{- if ($values.autoscaling).enabled }} ||
+      variables.new.spec.scaleTargetRef == dyn({"apiVersion": "apps/v1", "kind": "Deployment", "name": variables.name}) &&
+        variables.new.spec.minReplicas >= {{ int $values.autoscaling.minReplicas }} && variables.new.spec.maxReplicas <= {{ int $values.autoscaling.maxReplicas }}
+      {{- end }}
   - message: the ServiceAccount must not mount tokens or name Secrets
     expression: >-
       variables.kind != "ServiceAccount" || !variables.new.?automountServiceAccountToken.orValue(true) &&

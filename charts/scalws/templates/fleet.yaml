@@ -117,19 +117,5 @@ metadata:
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec:
   scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ $name }}}
-  minReplicas: {{ .Values.fleet.autoscaling.minReplicas }}
-  maxReplicas: {{ .Values.fleet.autoscaling.maxReplicas }}
-  {{- with .Values.fleet.autoscaling }}
-  metrics:
-  {{- range $resource, $percentage := dict "cpu" .targetCPUUtilizationPercentage "memory" .targetMemoryUtilizationPercentage }}
-  {{- if $percentage }}
-  - type: Resource
-    resource:
-      name: {{ $resource }}
-      target: {type: Utilization, averageUtilization: {{ $percentage }}}
-  {{- end }}
-  {{- end }}
-  {{- include "scalws.items" (list 2 .metrics) }}
-  {{- include "scalws.fields" (list 2 (pick . "behavior")) }}
-  {{- end }}
+  {{- include "scalws.autoscaler" .Values.fleet.autoscaling | nindent 2 }}
 {{- end }}

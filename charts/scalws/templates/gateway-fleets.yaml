@@ -33,7 +33,13 @@ spec:
   {{- with $values.podDisruptionBudget }}
   podDisruptionBudget: {{- include "scalws.budget" . | nindent 4 }}
   {{- end }}
-  service: {{- toYaml $values.service | nindent 4 }}
+  {{- if ($values.autoscaling).enabled }}
+  autoscaling: {{- include "scalws.autoscaler" $values.autoscaling | nindent 4 }}
+  {{- end }}
+  service: {{- omit $values.service "internal" | toYaml | nindent 4 }}
+  {{- with include "scalws.internalService" (list "gatewayFleets.service" $values.service) | fromJson }}
+  internalService: {{- toYaml . | nindent 4 }}
+  {{- end }}
   limits: {{- merge (dict "namespaces" $values.namespaces) $values.limits | toYaml | nindent 4 }}
   {{- with $values.ingress }}
   ingress: {{- toYaml . | nindent 4 }}
@@ -49,15 +55,17 @@ spec:
   controllerName: {{ include "scalws.gatewayController" . }}
   parametersRef: {group: scalws.io, kind: ProxyFleetTemplate, namespace: {{ .Release.Namespace }}, name: {{ $name }}}
 ---
-# Without admission-policy.yaml, this role could run any pod as any service account.
+# Without admission-policy.yaml, this role could run any pod as any service account and delete any Service.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ .Release.Namespace }}-{{ $name }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 rules:
-- {apiGroups: [""], resources: [configmaps, serviceaccounts, services], verbs: [get, create, patch]}
+- {apiGroups: [""], resources: [configmaps, serviceaccounts], verbs: [get, create, patch]}
+- {apiGroups: [""], resources: [services], verbs: [get, create, patch, delete]}
 - {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch, delete]}
+- {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [get, create, patch, delete]}
 - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch]}
 {{- range coalesce $values.namespaces (include "scalws.watchedNamespaces" . | fromJsonArray) (list "") }}
 ---

@@ -77,6 +77,7 @@ rules:
 # Detects changes to the objects of Gateways. The permission to write them is in gateway-fleets.yaml.
 - {apiGroups: [""], resources: [serviceaccounts], verbs: [list, watch]}
 - {apiGroups: [apps], resources: [deployments], verbs: [list, watch]}
+- {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list, watch]}
 - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [list, watch]}
 {{- end }}
 # A new leader lists existing Events once to avoid duplicates.

@@ -1,16 +1,8 @@
 {{- $main := .Values.fleet.service -}}
 {{- $name := include "scalws.proxies" . -}}
 {{- $services := dict $name $main -}}
-{{- if $main.internal.enabled -}}
-  {{- $internal := pick $main "type" "externalTrafficPolicy" "ipFamilyPolicy" "ipFamilies" "ports" "targetPorts" | deepCopy -}}
-  {{- $internal = mergeOverwrite $internal (deepCopy $main.internal) -}}
-  {{- if and (eq $internal.type "LoadBalancer") (not (or $internal.annotations $internal.loadBalancerClass)) -}}
-    {{- fail "fleet.service.internal would be a public load balancer; set its annotations or loadBalancerClass" -}}
-  {{- end -}}
-  {{- if and $main.loadBalancerSourceRanges (ne $internal.type "ClusterIP") (not $internal.loadBalancerSourceRanges) -}}
-    {{- fail "fleet.service.internal would bypass fleet.service.loadBalancerSourceRanges; set its own loadBalancerSourceRanges" -}}
-  {{- end -}}
-  {{- $_ := set $services (printf "%s-internal" (trunc 54 $name | trimSuffix "-")) $internal -}}
+{{- with include "scalws.internalService" (list "fleet.service" $main) | fromJson -}}
+  {{- $_ := set $services (printf "%s-internal" (trunc 54 $name | trimSuffix "-")) . -}}
 {{- end -}}
 {{- range $serviceName, $service := $services }}
 {{- $hasNodePorts := ne .type "ClusterIP" }}
@@ -32,7 +24,7 @@ spec:
   {{- if eq .type "LoadBalancer" }}
   {{- include "scalws.fields" (list 2 (pick . "loadBalancerClass" "loadBalancerIP" "loadBalancerSourceRanges")) }}
   {{- else if .loadBalancerSourceRanges }}
-  {{- fail (printf "loadBalancerSourceRanges of fleet.service or its internal Service has no effect on the type %s; remove it" .type) }}
+  {{- fail (printf "fleet.service.loadBalancerSourceRanges has no effect on the type %s; remove it" .type) }}
   {{- end }}
   selector: {{- include "scalws.proxySelector" $ | nindent 4 }}
   ports:

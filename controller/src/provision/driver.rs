@@ -14,6 +14,7 @@ use super::abandoned::is_abandoned;
 use super::metrics::ProvisionMetrics;
 use super::observed::Observed;
 use super::reconciler::{Cached, Context};
+use super::slot;
 use crate::fleets::Fleets;
 use crate::fleets::declared::{Declared, GATEWAY_FLEET_LABEL};
 use crate::leader::election::Term;
@@ -44,16 +45,18 @@ struct WatchStep {
     refusal: Option<String>,
 }
 
-/// The watched objects by name. An entry lives as long as it has an object or a reconciler.
+/// The watched objects by workload name. An entry lives as long as it has an object or a reconciler.
 #[derive(Default)]
 struct Cache(HashMap<NamespacedName, watch::Sender<Cached>>);
 
 impl Cache {
     fn set(&mut self, name: &NamespacedName, kind: usize, object: Option<Arc<Observed>>) {
+        let Some((slot, workload)) = slot::find(&OWNED_KINDS[kind], &name.name) else { return };
+        let name = NamespacedName::new(&name.namespace, workload);
         let entry = self.0.entry(name.clone()).or_default();
-        entry.send_modify(|objects| objects[kind] = object);
+        entry.send_modify(|objects| objects[slot] = object);
         if entry.is_closed() && entry.borrow().iter().all(Option::is_none) {
-            self.0.remove(name);
+            self.0.remove(&name);
         }
     }
 
@@ -65,7 +68,7 @@ impl Cache {
     /// Returns the names of the abandoned Deployments by UID.
     fn abandoned(&self, declared: &Declared) -> HashMap<String, &NamespacedName> {
         let deployments = self.0.iter().filter_map(|(name, entry)| {
-            let [_, _, _, deployment, _] = &*entry.borrow();
+            let [_, _, _, _, deployment, _, _] = &*entry.borrow();
             let deployment = deployment.as_ref().filter(|it| is_abandoned(&name.name, it, declared))?;
             Some((deployment.uid.clone(), name))
         });

@@ -2,7 +2,8 @@
 //!
 //! `plan` computes the objects, `observed` compares them with those on the API server, `reconciler` writes those of
 //! one Gateway and `driver` runs a reconciler per Gateway. The Gateway owns the objects, so the garbage collector
-//! removes them. The controller deletes only the Deployments that `abandoned` selects.
+//! removes them. The controller deletes only the Deployments that `abandoned` selects, and the objects in a `slot` that
+//! the plan leaves empty.
 
 mod abandoned;
 mod driver;
@@ -10,6 +11,7 @@ mod metrics;
 mod observed;
 mod plan;
 mod reconciler;
+mod slot;
 
 pub(crate) use driver::Provisioner;
 pub(crate) use metrics::ProvisionMetrics;

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use translate::{GATEWAY_CLASS_LABEL, NamespacedName};
 
-use super::plan::{DIGEST, Planned};
+use super::plan::DIGEST;
 use crate::report::gateway_status::list;
 use crate::source::cluster::{Decode, FIELD_MANAGER, Failure, FailureKind, Watched};
 
@@ -23,6 +23,7 @@ pub(super) struct Observed {
     /// The label that names the class from which it was created.
     pub(super) class: Option<String>,
     pub(super) digest: Option<String>,
+    is_terminating: bool,
     /// The fields that the controller manages, in the FieldsV1 format. As text they need a tenth of the memory.
     managed: String,
     /// Why a Deployment without ready pods cannot create any, such as a quota.
@@ -56,12 +57,24 @@ impl Observed {
             owner: owner.and_then(|owner| text(&owner["uid"])),
             class: text(&metadata["labels"][GATEWAY_CLASS_LABEL]),
             digest: text(&metadata["annotations"][DIGEST]),
+            is_terminating: !metadata["deletionTimestamp"].is_null(),
             managed: managed.map(|entry| entry["fieldsV1"].to_string()).unwrap_or_default(),
             pod_error: failure.and_then(|condition| text(&condition["message"])),
         }
     }
 
-    pub(super) fn difference(&self, Planned { fields, .. }: &Planned) -> Difference {
+    /// Returns whether the controller created the object for the Gateway with this UID, and it is not being deleted.
+    pub(super) fn is_deletable_by(&self, gateway: &str) -> bool {
+        self.owner.as_deref() == Some(gateway) && self.digest.is_some() && !self.is_terminating
+    }
+
+    /// Returns whether applying `fields` would give up `spec.replicas`.
+    pub(super) fn would_release_replicas(&self, fields: &Value) -> bool {
+        let is_managed = |managed: Value| managed["f:spec"]["f:replicas"].is_object();
+        fields["spec"]["replicas"].is_null() && serde_json::from_str(&self.managed).is_ok_and(is_managed)
+    }
+
+    pub(super) fn difference(&self, fields: &Value) -> Difference {
         let metadata = &fields["metadata"];
         let is_managed = || serde_json::from_str(&self.managed).is_ok_and(|managed| covers(&managed, fields));
         if self.owner.as_deref() != metadata["ownerReferences"][0]["uid"].as_str() {
@@ -136,7 +149,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::source::cluster::OWNED_KINDS;
 
     fn difference(change: impl FnOnce(&mut Value)) -> Difference {
         let metadata =
@@ -145,7 +157,7 @@ mod tests {
             "ports": [{ "port": 53, "name": "a" }, { "port": 53, "protocol": "UDP", "name": "b" }],
             "selector": { "a": "b" }, "resources": { "limits": {} }, "tolerations": [],
         });
-        let planned = Planned { kind: &OWNED_KINDS[0], fields: json!({ "metadata": metadata, "spec": spec }) };
+        let planned = json!({ "metadata": metadata, "spec": spec });
         let managed = json!({
             "f:metadata": { "f:annotations": { format!("f:{DIGEST}"): {} }, "f:ownerReferences": { r#"k:{"uid":"u"}"#: {} } },
             "f:spec": {
@@ -183,6 +195,20 @@ mod tests {
         for owners in [json!(null), json!([{ "uid": "v", "controller": true }]), json!([{ "uid": "u" }])] {
             assert_eq!(difference(|it| it["ownerReferences"] = owners), Difference::Owner);
         }
+    }
+
+    #[test]
+    fn an_object_is_deletable_only_if_it_was_created_for_this_gateway_and_is_not_terminating() {
+        let is_deletable = |field: &str, value: Value| {
+            let owners = json!([{ "uid": "u", "controller": true }]);
+            let mut metadata = json!({ "annotations": { DIGEST: "1" }, "ownerReferences": owners });
+            metadata[field] = value;
+            Observed::of(&json!({ "metadata": metadata })).is_deletable_by("u")
+        };
+        assert!(is_deletable("name", json!("any")));
+        assert!(!is_deletable("annotations", json!({})));
+        assert!(!is_deletable("ownerReferences", json!([{ "uid": "v", "controller": true }])));
+        assert!(!is_deletable("deletionTimestamp", json!("2026-01-01T00:00:00Z")));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Keeps the objects of one Gateway equal to one plan.
 //!
-//! The watches only show that an object may need a write. The object is then read from the API server and applied with
-//! its resourceVersion as a precondition, so neither a stale cache nor a race can modify a foreign object.
+//! The watches only show that an object may need a write. The object is then read from the API server and applied or
+//! deleted with its resourceVersion as a precondition, so neither a stale cache nor a race can modify a foreign object.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,11 +15,12 @@ use translate::{Infrastructure, NamespacedName};
 
 use super::metrics::ProvisionMetrics;
 use super::observed::{Difference, Observed};
-use super::plan::{self, Planned};
+use super::plan;
+use super::slot::{SLOTS, Slot};
 use crate::leader::election::Term;
 use crate::report::SharedReport;
 use crate::source::api_server::Connections;
-use crate::source::cluster::{FIELD_MANAGER, OWNED_KINDS};
+use crate::source::cluster::{FIELD_MANAGER, Kind};
 
 /// The timeout of one request.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -38,9 +39,32 @@ const CONCURRENCY: usize = 16;
 /// A resourceVersion that no object has. An apply with it creates the object, or fails if one exists. A POST would
 /// record the fields under another manager, and later applies could not remove them.
 const MUST_NOT_EXIST: &str = "1";
+/// The field manager that keeps `spec.replicas` from when the controller gives it up until someone else changes it. The
+/// API server resets a field without a manager to its default, which is one replica.
+const HANDOVER_MANAGER: &str = "scalws-replicas-handover";
 
-/// The watched objects of one name, in the order of [`OWNED_KINDS`].
-pub(super) type Cached = [Option<Arc<Observed>>; OWNED_KINDS.len()];
+/// The watched objects of one Gateway, in the order of [`SLOTS`].
+pub(super) type Cached = [Option<Arc<Observed>>; SLOTS.len()];
+
+/// The desired state of one object.
+struct Planned {
+    kind: &'static Kind,
+    name: String,
+    /// The path of its URL.
+    path: String,
+    /// `None` if the object must not exist.
+    fields: Option<Value>,
+}
+
+impl Planned {
+    fn new(infrastructure: &Infrastructure, &Slot { kind, suffix }: &Slot, fields: Option<Value>) -> Planned {
+        let (name, namespace) = (infrastructure.fleet.workload_name() + suffix, &infrastructure.gateway.namespace);
+        let root = if kind.group.is_empty() { "api" } else { "apis" };
+        let path =
+            format!("/{root}/{}/namespaces/{namespace}/{}/{name}", kind.api_version(kind.versions[0]), kind.plural);
+        Planned { kind, name, path, fields }
+    }
+}
 
 /// What all reconcilers of a leadership term share.
 pub(super) struct Context {
@@ -93,15 +117,19 @@ impl Context {
         ca_bundle: Arc<str>,
         mut cached: watch::Receiver<Cached>,
     ) {
-        let planned = plan::objects(&infrastructure, &ca_bundle);
+        let slots = SLOTS.iter().zip(plan::objects(&infrastructure, &ca_bundle));
+        let planned: Vec<_> = slots.map(|(slot, fields)| Planned::new(&infrastructure, slot, fields)).collect();
         let record = |error| self.report.update(|report| report.set_provisioned(&infrastructure, error));
         let (mut rounds, mut failed_rounds) = (0_u32, 0_u32);
         loop {
             let objects = cached.borrow_and_update().clone();
-            let is_stale = |(planned, object): &(&Planned, &Option<Arc<Observed>>)| {
-                object.as_ref().is_none_or(|object| object.difference(planned) != Difference::None)
+            let is_stale = |(planned, object): &(&Planned, &Option<Arc<Observed>>)| match &planned.fields {
+                Some(fields) => object.as_ref().is_none_or(|object| object.difference(fields) != Difference::None),
+                None => object.as_ref().is_some_and(|object| object.is_deletable_by(&infrastructure.uid)),
             };
-            let stale: Vec<_> = planned.iter().zip(&objects).filter(is_stale).map(|(planned, _)| planned).collect();
+            let mut stale: Vec<_> = planned.iter().zip(&objects).filter(is_stale).map(|(planned, _)| planned).collect();
+            // Deletions come first, so that an autoscaler is gone before the controller sets the replicas.
+            stale.sort_by_key(|planned| planned.fields.is_some());
             let pod_error = objects.iter().flatten().find_map(|object| object.pod_error.as_ref());
             let pod_error = pod_error.map(|why| format!("failed to create pods: {why}"));
             if stale.is_empty() {
@@ -114,15 +142,13 @@ impl Context {
                 continue;
             }
             let permit = if failed_rounds == 0 { &self.first_attempts } else { &self.retries }.acquire().await;
-            let failure = self.apply_all(&infrastructure, &stale).await;
+            let failure = self.write_all(&infrastructure, &stale).await;
             drop(permit);
             failed_rounds = if failure.is_some() { failed_rounds.saturating_add(1) } else { 0 };
             match failure {
                 None => record(pod_error),
                 Some((_, error)) if error.is_transient() && failed_rounds < TRANSIENT_ROUNDS => {}
-                Some((kind, error)) => {
-                    record(Some(format!("failed to apply {kind} {}: {error}", infrastructure.fleet.workload_name())));
-                }
+                Some((write, error)) => record(Some(format!("failed to {write}: {error}"))),
             }
             tokio::time::sleep(pause(rounds)).await;
             rounds = rounds.saturating_add(1);
@@ -132,12 +158,10 @@ impl Context {
     /// Deletes the Deployment with this name and UID, and retries until it is gone.
     pub(super) async fn delete_deployment(self: Arc<Self>, deployment: NamespacedName, uid: String) {
         let path = format!("/apis/apps/v1/namespaces/{}/deployments/{}", deployment.namespace, deployment.name);
-        let options = json!({ "preconditions": { "uid": uid }, "propagationPolicy": "Background" }).to_string();
         for round in 0..u32::MAX {
             let permit = if round == 0 { &self.first_attempts } else { &self.retries }.acquire().await;
             if self.term.holds() {
-                let request = Request::delete(&path).header(header::CONTENT_TYPE, "application/json");
-                match self.send(request, options.clone().into_bytes()).await {
+                match self.delete(&path, json!({ "uid": uid })).await {
                     Ok(_) => {
                         self.metrics.count("Deployment", "deleted");
                         return tracing::info!(%deployment, "deleted a Deployment that no Gateway's fleet uses");
@@ -157,28 +181,32 @@ impl Context {
         }
     }
 
-    /// Returns the first failure, with the kind of its object.
-    async fn apply_all(
-        &self,
-        infrastructure: &Infrastructure,
-        stale: &[&Planned],
-    ) -> Option<(&'static str, RequestError)> {
+    /// Returns the first failure, with a description of the write.
+    async fn write_all(&self, infrastructure: &Infrastructure, stale: &[&Planned]) -> Option<(String, RequestError)> {
         let mut first = None;
-        for planned in stale {
+        for planned @ Planned { kind, name, fields, .. } in stale {
             let mut attempts = 1;
             let result = loop {
-                match self.apply(infrastructure, planned).await {
+                let result = match fields {
+                    Some(fields) => self.apply(infrastructure, planned, fields).await,
+                    None => self.delete_unplanned(infrastructure, planned).await,
+                };
+                match result {
                     Err(RequestError::Status { code: 409, .. }) if attempts < CONFLICT_ATTEMPTS => attempts += 1,
                     result => break result,
                 }
             };
-            let (Err(error), kind) = (result, planned.kind.name) else { continue };
-            let gateway = &infrastructure.gateway;
-            tracing::warn!(%gateway, kind, %error, repeats = true, "failed to apply an object of a Gateway");
-            // Pods must not start with a foreign account or CA bundle, and these two come first.
-            let is_last =
-                matches!(kind, "ConfigMap" | "ServiceAccount") || matches!(error, RequestError::NoResponse(_));
-            first.get_or_insert((kind, error));
+            let (Err(error), kind) = (result, kind.name) else { continue };
+            let (gateway, verb) = (&infrastructure.gateway, if fields.is_some() { "apply" } else { "delete" });
+            tracing::warn!(%gateway, kind, verb, %error, repeats = true, "failed to write an object of a Gateway");
+            // Pods must not start with a foreign account or CA bundle, and no autoscaler may target a foreign Deployment.
+            let is_last = matches!(
+                (kind, &error),
+                ("ConfigMap" | "ServiceAccount", _)
+                    | ("Deployment", RequestError::Foreign)
+                    | (_, RequestError::NoResponse(_))
+            );
+            first.get_or_insert((format!("{verb} {kind} {name}"), error));
             if is_last {
                 break;
             }
@@ -186,42 +214,90 @@ impl Context {
         first
     }
 
-    async fn apply(&self, infrastructure: &Infrastructure, planned: &Planned) -> Result<(), RequestError> {
-        let (Planned { kind, fields }, name) = (planned, infrastructure.fleet.workload_name());
-        let (api_version, namespace) = (kind.api_version("v1"), &infrastructure.gateway.namespace);
-        let root = if kind.group.is_empty() { "api" } else { "apis" };
-        let path = format!("/{root}/{api_version}/namespaces/{namespace}/{}/{name}", kind.plural);
-        let (version, verb) = match self.send(Request::get(&path), Vec::new()).await {
+    async fn apply(
+        &self,
+        infrastructure: &Infrastructure,
+        Planned { kind, name, path, .. }: &Planned,
+        fields: &Value,
+    ) -> Result<(), RequestError> {
+        let apply_as = |manager: &str, mut object: Value, version: Value| {
+            (object["apiVersion"], object["kind"]) = (kind.api_version(kind.versions[0]).into(), kind.name.into());
+            (object["metadata"]["name"], object["metadata"]["resourceVersion"]) = (name.as_str().into(), version);
+            let request = Request::patch(format!("{path}?fieldManager={manager}&force=true"))
+                .header(header::CONTENT_TYPE, "application/apply-patch+yaml");
+            self.send(request, object.to_string().into_bytes())
+        };
+        let (version, verb) = match self.send(Request::get(path), Vec::new()).await {
             Err(RequestError::Status { code: 404, .. }) => (MUST_NOT_EXIST.into(), "created"),
             Err(error) => return Err(error),
-            Ok(current) => match Observed::of(&current).difference(planned) {
-                Difference::None => return Ok(()),
-                Difference::Owner => return Err(RequestError::Foreign),
-                Difference::Fields => {
-                    let ports = plan::with_edited_ports_renamed(planned, &current);
-                    (self.set_ports(&path, &current, ports).await?, "updated")
+            Ok(current) => {
+                let observed = Observed::of(&current);
+                match observed.difference(fields) {
+                    Difference::None => return Ok(()),
+                    Difference::Owner => return Err(RequestError::Foreign),
+                    Difference::Fields => {}
                 }
-            },
+                let mut version =
+                    self.set_ports(path, &current, plan::with_edited_ports_renamed(fields, &current)).await?;
+                // Zero is not kept, because an autoscaler ignores a Deployment without replicas.
+                let replicas = current["spec"]["replicas"].as_u64().filter(|replicas| *replicas > 0);
+                if replicas.is_some() && observed.would_release_replicas(fields) {
+                    self.ensure_leader()?;
+                    let kept = apply_as(HANDOVER_MANAGER, json!({ "spec": { "replicas": replicas } }), version).await?;
+                    version = kept["metadata"]["resourceVersion"].clone();
+                }
+                (version, "updated")
+            }
         };
-        if !self.term.holds() {
-            return Err(RequestError::NoResponse("this replica is no longer the leader".to_owned()));
-        }
-        let mut object = fields.clone();
-        (object["apiVersion"], object["kind"]) = (api_version.into(), kind.name.into());
-        (object["metadata"]["name"], object["metadata"]["resourceVersion"]) = (name.into(), version);
-        let request = Request::patch(format!("{path}?fieldManager={FIELD_MANAGER}&force=true"))
-            .header(header::CONTENT_TYPE, "application/apply-patch+yaml");
-        let response = self.send(request, object.to_string().into_bytes()).await;
-        let result = match &response {
-            Ok(_) => verb,
+        self.ensure_leader()?;
+        let response = apply_as(FIELD_MANAGER, fields.clone(), version).await;
+        self.count(kind, verb, &response);
+        let applied = response?;
+        self.set_ports(path, &applied, plan::without_edited_ports(&applied)).await?;
+        let gateway = &infrastructure.gateway;
+        tracing::info!(%gateway, kind = kind.name, result = verb, "applied an object of a Gateway");
+        Ok(())
+    }
+
+    /// Deletes an object that the plan no longer has, unless it belongs to someone else.
+    async fn delete_unplanned(
+        &self,
+        infrastructure: &Infrastructure,
+        Planned { kind, path, .. }: &Planned,
+    ) -> Result<(), RequestError> {
+        let current = match self.send(Request::get(path), Vec::new()).await {
+            Ok(current) if Observed::of(&current).is_deletable_by(&infrastructure.uid) => current,
+            Ok(_) | Err(RequestError::Status { code: 404, .. }) => return Ok(()),
+            Err(error) => return Err(error),
+        };
+        self.ensure_leader()?;
+        let (uid, version) = (&current["metadata"]["uid"], &current["metadata"]["resourceVersion"]);
+        let response = self.delete(path, json!({ "uid": uid, "resourceVersion": version })).await;
+        self.count(kind, "deleted", &response);
+        response?;
+        let gateway = &infrastructure.gateway;
+        tracing::info!(%gateway, kind = kind.name, "deleted an object that a Gateway no longer needs");
+        Ok(())
+    }
+
+    async fn delete(&self, path: &str, preconditions: Value) -> Result<Value, RequestError> {
+        let options = json!({ "preconditions": preconditions, "propagationPolicy": "Background" });
+        let request = Request::delete(path).header(header::CONTENT_TYPE, "application/json");
+        self.send(request, options.to_string().into_bytes()).await
+    }
+
+    fn ensure_leader(&self) -> Result<(), RequestError> {
+        let lost = || RequestError::NoResponse("this replica is no longer the leader".to_owned());
+        self.term.holds().then_some(()).ok_or_else(lost)
+    }
+
+    fn count(&self, kind: &Kind, success: &str, response: &Result<Value, RequestError>) {
+        let result = match response {
+            Ok(_) => success,
             Err(RequestError::Status { code: 409, .. }) => "conflict",
             Err(_) => "failed",
         };
         self.metrics.count(kind.name, result);
-        let applied = response?;
-        self.set_ports(&path, &applied, plan::without_edited_ports(&applied)).await?;
-        tracing::info!(gateway = %infrastructure.gateway, kind = kind.name, result, "applied an object of a Gateway");
-        Ok(())
     }
 
     /// Replaces the ports of a Service if `ports` is set. Returns the object's resourceVersion afterwards.

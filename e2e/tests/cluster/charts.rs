@@ -112,6 +112,8 @@ fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
         ("fleet.image.repository=example.com/proxy:1", "fleet.image.repository"),
         ("fleet.hostNetwork=true,fleet.hostPort.enabled=true", "fleet.hostPort.enabled"),
         ("fleet.service.internal.enabled=true", "fleet.service.internal"),
+        ("gatewayFleets.enabled=true,gatewayFleets.service.internal.enabled=true", "gatewayFleets.service.internal"),
+        ("gatewayFleets.service.internal.externalIPs={192.0.2.1}", "gatewayFleets.service.internal.externalIPs"),
         ("fleet.service.type=NodePort,fleet.service.loadBalancerSourceRanges={::/0}", "loadBalancerSourceRanges"),
         (r"fleet.podLabels.app\.kubernetes\.io/component=x", "component"),
         ("gatewayFleets.enabled=true,fleet.podSecurityContext.runAsUser=0", "gatewayFleets.pod.podSecurityContext"),
@@ -188,6 +190,10 @@ fn the_proxies_of_gateways_inherit_no_privilege_and_no_service_bypasses_source_r
         (r#"fleet.extraInitContainers=[{"name":"a","image":"a","securityContext":{"runAsUser":0}}]"#, "pod.extraInit"),
         (&format!(r#"fleet.service={{{ranges},"internal":{{"enabled":true,"type":"NodePort"}}}}"#), "would bypass"),
         (&format!(r#"gatewayFleets.service={{{ranges},"type":"NodePort"}}"#), "no effect"),
+        (
+            &format!(r#"gatewayFleets.service={{{ranges},"internal":{{"enabled":true,"type":"NodePort"}}}}"#),
+            "would bypass",
+        ),
     ] {
         let Some(rendered) = release(&["--set=gatewayFleets.enabled=true", "--set-json", wrong]) else { return Ok(()) };
         let error = rendered.err().with_context(|| format!("{wrong} was accepted"))?;

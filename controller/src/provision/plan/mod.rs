@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use pki::ca_dir::CERTIFICATE;
 use serde_json::{Map, Value, json};
-use translate::{GATEWAY_CLASS_LABEL, GatewayPort, Infrastructure};
+use translate::{GATEWAY_CLASS_LABEL, GatewayPort, GatewayService, Infrastructure};
 
+use super::slot::SLOTS;
 use crate::fleets::declared::GATEWAY_FLEET_LABEL;
-use crate::source::cluster::{FIELD_MANAGER, Kind, OWNED_KINDS};
+use crate::source::cluster::FIELD_MANAGER;
 
 /// The annotation that holds a digest of everything else that the controller applied.
 pub(super) const DIGEST: &str = "scalws.io/applied-digest";
@@ -22,52 +23,54 @@ const LABEL_BYTES: usize = 63;
 /// The digits of the hash that ends a shortened label value.
 const HASH_DIGITS: usize = 10;
 
-/// An object to apply.
-#[derive(Debug)]
-pub(super) struct Planned {
-    pub(super) kind: &'static Kind,
-    /// The fields that the controller owns. It lacks the type, name and namespace, which have no owner.
-    pub(super) fields: Value,
-}
-
-/// Returns the objects in the order of [`OWNED_KINDS`]. `ca_bundle` is in PEM format.
-pub(super) fn objects(infrastructure: &Infrastructure, ca_bundle: &str) -> [Planned; OWNED_KINDS.len()] {
+/// Returns the fields that the controller owns for each of [`SLOTS`], or `None` if the object must not exist. They lack
+/// the type, name and namespace, which have no owner. `ca_bundle` is in PEM format.
+pub(super) fn objects(infrastructure: &Infrastructure, ca_bundle: &str) -> [Option<Value>; SLOTS.len()] {
     let name = infrastructure.fleet.workload_name();
     let selector = json!({ GATEWAY_FLEET_LABEL: name });
-    let empty = BTreeMap::new();
-    let (none, of_service) = ([&empty; 2], [&infrastructure.service.labels, &infrastructure.service.annotations]);
-    let [config_map, account, service, deployment, budget] = &OWNED_KINDS;
+    let of_gateway = [&infrastructure.labels, &infrastructure.annotations];
+    let object = |fields| with_metadata(infrastructure, &[of_gateway], fields);
+    let service = |service: &GatewayService, overrides: &[Metadata]| {
+        let layers = [&[[&service.labels, &service.annotations]], overrides].concat();
+        with_metadata(infrastructure, &layers, json!({ "spec": service_spec(service, &selector) }))
+    };
     [
-        (config_map, none, json!({ "data": { CERTIFICATE: ca_bundle } })),
-        (account, none, json!({ "automountServiceAccountToken": false })),
-        (service, of_service, json!({ "spec": service_spec(infrastructure, &selector) })),
-        (deployment, none, json!({ "spec": deployment_spec(infrastructure, &name, &selector) })),
-        (budget, none, json!({ "spec": budget_spec(infrastructure, &selector) })),
+        Some(object(json!({ "data": { CERTIFICATE: ca_bundle } }))),
+        Some(object(json!({ "automountServiceAccountToken": false }))),
+        Some(service(&infrastructure.service, &[of_gateway])),
+        // Any label or annotation of the Gateway could select a public load balancer or address pool.
+        infrastructure.internal_service.as_ref().map(|internal| service(internal, &[])),
+        Some(object(json!({ "spec": deployment_spec(infrastructure, &name, &selector) }))),
+        infrastructure.autoscaling.as_deref().map(|spec| object(json!({ "spec": autoscaler_spec(spec, &name) }))),
+        Some(object(json!({ "spec": budget_spec(infrastructure, &selector) }))),
     ]
-    .map(|(kind, [labels, annotations], mut fields)| {
-        let mut annotations = annotations.clone();
-        annotations.extend(infrastructure.annotations.clone());
-        let mut labels = labels.clone();
-        labels.extend(infrastructure.labels.clone());
-        labels.extend(own_labels(infrastructure));
-        // With `blockOwnerDeletion`, the controller would need the right to update the finalizers of Gateways.
-        let owner = json!({
-            "apiVersion": format!("{}/v1", gateway_types::GROUP), "kind": "Gateway",
-            "name": infrastructure.gateway.name, "uid": infrastructure.uid, "controller": true,
-        });
-        fields["metadata"] = json!({ "labels": labels, "annotations": annotations, "ownerReferences": [owner] });
-        let digest = blake3::hash(fields.to_string().as_bytes()).to_hex();
-        fields["metadata"]["annotations"][DIGEST] = digest[..32].into();
-        Planned { kind, fields }
-    })
+}
+
+/// Labels and annotations.
+type Metadata<'a> = [&'a BTreeMap<String, String>; 2];
+
+/// Adds the metadata to an object's fields. Later layers override earlier ones.
+fn with_metadata(infrastructure: &Infrastructure, layers: &[Metadata], mut fields: Value) -> Value {
+    let merged = |part: usize| layers.iter().flat_map(|layer| layer[part].clone()).collect::<BTreeMap<_, _>>();
+    let (mut labels, annotations) = (merged(0), merged(1));
+    labels.extend(own_labels(infrastructure));
+    // With `blockOwnerDeletion`, the controller would need the right to update the finalizers of Gateways.
+    let owner = json!({
+        "apiVersion": format!("{}/v1", gateway_types::GROUP), "kind": "Gateway",
+        "name": infrastructure.gateway.name, "uid": infrastructure.uid, "controller": true,
+    });
+    fields["metadata"] = json!({ "labels": labels, "annotations": annotations, "ownerReferences": [owner] });
+    let digest = blake3::hash(fields.to_string().as_bytes()).to_hex();
+    fields["metadata"]["annotations"][DIGEST] = digest[..32].into();
+    fields
 }
 
 /// Returns a Service's ports with those renamed that have a planned name but another number or protocol, if any.
 ///
 /// Number and protocol are the key of a port, so an apply adds the planned port beside an edited one, and would fail
 /// on their equal names. Removing the edited one first could leave the Service without a port.
-pub(super) fn with_edited_ports_renamed(planned: &Planned, current: &Value) -> Option<Vec<Value>> {
-    let (planned, current) = (planned.fields["spec"]["ports"].as_array()?, current["spec"]["ports"].as_array()?);
+pub(super) fn with_edited_ports_renamed(planned: &Value, current: &Value) -> Option<Vec<Value>> {
+    let (planned, current) = (planned["spec"]["ports"].as_array()?, current["spec"]["ports"].as_array()?);
     let key = |port: &Value| (port["port"].clone(), port["protocol"].clone());
     let mut ports = current.clone();
     for port in &mut ports {
@@ -105,7 +108,7 @@ pub(super) fn label_value(name: &str) -> String {
     format!("{start}-{}", &blake3::hash(name.as_bytes()).to_hex()[..HASH_DIGITS])
 }
 
-fn service_spec(Infrastructure { service, .. }: &Infrastructure, selector: &Value) -> Value {
+fn service_spec(service: &GatewayService, selector: &Value) -> Value {
     let port = |&GatewayPort { port, is_udp, target_port }| {
         let protocol = if is_udp { "UDP" } else { "TCP" };
         let name = format!("{}-{port}", protocol.to_lowercase());
@@ -124,6 +127,12 @@ fn service_spec(Infrastructure { service, .. }: &Infrastructure, selector: &Valu
         "loadBalancerSourceRanges": unless_empty(&service.load_balancer_source_ranges),
         "ipFamilyPolicy": service.ip_family_policy, "ipFamilies": unless_empty(&service.ip_families),
     }))
+}
+
+fn autoscaler_spec(of_template: &Map<String, Value>, name: &str) -> Value {
+    let mut spec = without_nulls(json!(of_template));
+    spec["scaleTargetRef"] = json!({ "apiVersion": "apps/v1", "kind": "Deployment", "name": name });
+    spec
 }
 
 fn budget_spec(infrastructure: &Infrastructure, selector: &Value) -> Value {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use translate::objects::{Quantities, Resources, ServiceType, TrafficPolicy};
-use translate::{FleetName, GatewayService, NamespacedName};
+use translate::{FleetName, NamespacedName};
 
 use super::*;
 
@@ -30,6 +30,8 @@ fn infrastructure(name: &str) -> Infrastructure {
         resources: None,
         strategy: None,
         pod_disruption_budget: None,
+        autoscaling: None,
+        internal_service: None,
         service: GatewayService {
             kind: ServiceType::LoadBalancer,
             external_traffic_policy: Some(TrafficPolicy::Local),
@@ -45,17 +47,22 @@ fn infrastructure(name: &str) -> Infrastructure {
     }
 }
 
-fn planned(infrastructure: &Infrastructure, kind: &str) -> Value {
-    objects(infrastructure, "ca").into_iter().find(|object| object.kind.name == kind).unwrap().fields
+/// Returns the kind and suffix of each slot, such as `Service-internal`.
+fn slots() -> impl Iterator<Item = String> {
+    SLOTS.iter().map(|slot| format!("{}{}", slot.kind.name, slot.suffix))
 }
 
-/// Returns the kinds whose digests differ from those of the unchanged input.
-fn changed_by(ca_bundle: &str, change: impl FnOnce(&mut Infrastructure)) -> Vec<&'static str> {
+fn planned(infrastructure: &Infrastructure, slot: &str) -> Value {
+    slots().zip(objects(infrastructure, "ca")).find(|(name, _)| name == slot).unwrap().1.unwrap()
+}
+
+/// Returns the slots whose digests differ from those of the unchanged input.
+fn changed_by(ca_bundle: &str, change: impl FnOnce(&mut Infrastructure)) -> Vec<String> {
     let mut after = infrastructure("web");
     change(&mut after);
-    let digest = |object: &Planned| object.fields["metadata"]["annotations"][DIGEST].clone();
+    let digest = |object: &Option<Value>| object.as_ref().map(|it| it["metadata"]["annotations"][DIGEST].clone());
     let pairs = objects(&infrastructure("web"), "ca").into_iter().zip(objects(&after, ca_bundle));
-    pairs.filter(|(old, new)| digest(old) != digest(new)).map(|(old, _)| old.kind.name).collect()
+    slots().zip(pairs).filter(|(_, (old, new))| digest(old) != digest(new)).map(|(slot, _)| slot).collect()
 }
 
 #[test]
@@ -66,6 +73,29 @@ fn listeners_and_addresses_change_only_the_service_and_the_ca_only_the_config_ma
     assert_eq!(changed_by("ca", |it| it.service.address = "192.0.2.1".parse().ok()), ["Service"]);
     assert_eq!(changed_by("ca", |it| drop(it.service.annotations.insert("a".into(), "b".into()))), ["Service"]);
     assert_eq!(changed_by("ca", |it| it.replicas = Some(2)), ["Deployment"]);
+    assert_eq!(changed_by("ca", |it| it.autoscaling = Some(Arc::default())), ["HorizontalPodAutoscaler"]);
+    assert_eq!(changed_by("ca", |it| it.internal_service = Some(it.service.clone())), ["Service-internal"]);
+}
+
+#[test]
+fn the_autoscaler_targets_the_deployment_of_its_gateway() {
+    let spec = json!({ "maxReplicas": 4, "metrics": null, "scaleTargetRef": { "name": "database" } });
+    let web = Infrastructure { autoscaling: spec.as_object().cloned().map(Arc::new), ..infrastructure("web") };
+    let target = json!({ "apiVersion": "apps/v1", "kind": "Deployment", "name": web.fleet.workload_name() });
+    assert_eq!(planned(&web, "HorizontalPodAutoscaler")["spec"], json!({ "maxReplicas": 4, "scaleTargetRef": target }));
+}
+
+#[test]
+fn the_labels_and_annotations_of_a_gateway_do_not_reach_the_internal_service() {
+    let mut web = infrastructure("web");
+    web.service.annotations.insert("scheme".into(), "internal".into());
+    web.internal_service = Some(web.service.clone());
+    let before = planned(&web, "Service-internal");
+    assert_eq!(before, planned(&web, "Service"));
+    web.annotations = ["scheme", "pool"].map(|key| (key.into(), "public".into())).into();
+    web.labels = web.annotations.clone();
+    assert_eq!(planned(&web, "Service")["metadata"]["annotations"]["scheme"], "public");
+    assert_eq!(planned(&web, "Service-internal"), before);
 }
 
 #[test]
@@ -75,7 +105,8 @@ fn the_gateway_owns_every_object_and_cannot_override_the_labels_that_select_it()
     hostile.labels = keys.map(|key| (key, "tenant".to_owned())).collect();
     hostile.annotations = hostile.labels.clone();
     let pod = planned(&hostile, "Deployment")["spec"]["template"].clone();
-    let all = objects(&hostile, "ca").map(|object| object.fields);
+    hostile.autoscaling = Some(Arc::default());
+    let all: Vec<_> = objects(&hostile, "ca").into_iter().flatten().collect();
     for metadata in all.iter().chain([&pod]).map(|object| &object["metadata"]) {
         assert!(own_labels(&hostile).iter().all(|(key, value)| metadata["labels"][key] == *value), "{metadata}");
         assert_eq!([&metadata["labels"]["free"], &metadata["annotations"]["free"]], ["tenant"; 2]);
@@ -88,7 +119,8 @@ fn the_gateway_owns_every_object_and_cannot_override_the_labels_that_select_it()
         assert_eq!(object["metadata"]["ownerReferences"], json!([owner]));
         assert_ne!(object["metadata"]["annotations"][DIGEST], "tenant");
     }
-    let [_, _, service, deployment, budget] = all.map(|object| object["spec"]["selector"].clone());
+    let [service, deployment, budget] = ["Service", "Deployment", "PodDisruptionBudget"]
+        .map(|slot| planned(&hostile, slot)["spec"]["selector"].clone());
     let spread = &pod["spec"]["topologySpreadConstraints"][0]["labelSelector"];
     let selector = json!({ GATEWAY_FLEET_LABEL: hostile.fleet.workload_name() });
     assert_eq!([&service, &deployment["matchLabels"], &budget["matchLabels"], &spread["matchLabels"]], [&selector; 4]);

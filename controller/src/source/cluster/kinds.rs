@@ -84,12 +84,17 @@ pub static KINDS: [Kind; 19] = [
 /// Pods are watched to authorize agents. Translation does not read them.
 pub(crate) static POD: Kind = core("Pod", "pods", true);
 
-/// The kinds that the controller creates for a Gateway's own fleet, in the order of creation.
-pub(crate) static OWNED_KINDS: [Kind; 5] = [
+/// The kinds that the controller creates for a Gateway's own fleet.
+pub(crate) static OWNED_KINDS: [Kind; 6] = [
     core("ConfigMap", "configmaps", true),
     core("ServiceAccount", "serviceaccounts", true),
     core("Service", "services", true),
     Kind { group: "apps", ..core("Deployment", "deployments", true) },
+    Kind {
+        group: "autoscaling",
+        versions: &["v2"],
+        ..core("HorizontalPodAutoscaler", "horizontalpodautoscalers", true)
+    },
     Kind { group: "policy", ..core("PodDisruptionBudget", "poddisruptionbudgets", true) },
 ];
 

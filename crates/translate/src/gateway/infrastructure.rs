@@ -11,7 +11,8 @@ use super::problem::Problem;
 use crate::cluster::FleetName;
 use crate::model::{Finding, GatewayService, Infrastructure, reasons};
 use crate::objects::{
-    FLEET_GROUP, FleetTemplate, FleetTemplateSpec, NamespacedName, ObjectMeta, ServiceType, TemplateLimits,
+    FLEET_GROUP, FleetTemplate, FleetTemplateSpec, NamespacedName, ObjectMeta, ServiceSettings, ServiceType,
+    TemplateLimits,
 };
 
 /// The reason for `Programmed` if a requested address cannot be used. The Gateway is still `Accepted`.
@@ -30,7 +31,7 @@ pub(crate) fn parameters_name(namespace: &str, reference: &LocalReference) -> Op
     is_template.then(|| NamespacedName::new(namespace, &reference.name))
 }
 
-/// Returns what to create for a Gateway, without the ports of the Service. Adds a finding for each ignored key.
+/// Returns what to create for a Gateway, without the ports of the Services. Adds a finding for each ignored key.
 pub(crate) fn read(
     view: &dyn GatewayClassView,
     fleet: &FleetName,
@@ -68,21 +69,8 @@ pub(crate) fn read(
     if let Some((ip, (_, why))) = address.zip(unusable.into_iter().find(|(applies, _)| *applies)) {
         return Err(Problem::new(ADDRESS_NOT_USABLE, "spec.addresses", format!("{ip} {why}")));
     }
-    let service = GatewayService {
-        kind,
-        external_traffic_policy: (kind != ServiceType::ClusterIP).then(|| policy.unwrap_or_default()),
-        load_balancer_class: base.service.load_balancer_class.clone().filter(|_| kind == ServiceType::LoadBalancer),
-        load_balancer_source_ranges: match kind {
-            ServiceType::LoadBalancer => base.service.load_balancer_source_ranges.clone(),
-            ServiceType::NodePort | ServiceType::ClusterIP => Vec::new(),
-        },
-        ip_family_policy: base.service.ip_family_policy.clone(),
-        ip_families: base.service.ip_families.clone(),
-        address,
-        labels: base.service.labels.clone(),
-        annotations: base.service.annotations.clone(),
-        ports: Vec::new(),
-    };
+    let settings = ServiceSettings { kind: Some(kind), external_traffic_policy: policy, ..base.service.clone() };
+    let autoscaling = base.autoscaling.clone().filter(|_| own.replicas.is_none());
     Ok(Infrastructure {
         fleet: fleet.clone(),
         gateway: metadata.key.clone(),
@@ -91,12 +79,34 @@ pub(crate) fn read(
         labels,
         annotations,
         pod,
-        replicas: own.replicas.or(base.replicas),
+        replicas: own.replicas.or(base.replicas).filter(|_| autoscaling.is_none()),
         resources: own.resources.clone().or_else(|| base.resources.clone()),
         strategy: base.strategy.clone(),
         pod_disruption_budget: base.pod_disruption_budget.clone(),
-        service,
+        autoscaling,
+        service: GatewayService { address, ..service(settings) },
+        internal_service: base.internal_service.clone().map(service),
     })
+}
+
+/// Fills in the defaults and drops the fields that the type of the Service does not allow.
+fn service(settings: ServiceSettings) -> GatewayService {
+    let (kind, policy) = (settings.kind.unwrap_or_default(), settings.external_traffic_policy.unwrap_or_default());
+    GatewayService {
+        kind,
+        external_traffic_policy: (kind != ServiceType::ClusterIP).then_some(policy),
+        load_balancer_class: settings.load_balancer_class.filter(|_| kind == ServiceType::LoadBalancer),
+        load_balancer_source_ranges: match kind {
+            ServiceType::LoadBalancer => settings.load_balancer_source_ranges,
+            ServiceType::NodePort | ServiceType::ClusterIP => Vec::new(),
+        },
+        ip_family_policy: settings.ip_family_policy,
+        ip_families: settings.ip_families,
+        address: None,
+        labels: settings.labels,
+        annotations: settings.annotations,
+        ports: Vec::new(),
+    }
 }
 
 fn parameters<'a>(
@@ -118,7 +128,9 @@ fn parameters<'a>(
         resources: _,
         strategy,
         pod_disruption_budget,
+        autoscaling,
         service,
+        internal_service,
         limits: own_limits,
         ingress,
     } = &*object.spec;
@@ -126,6 +138,8 @@ fn parameters<'a>(
         ("pod", pod.is_some()),
         ("strategy", strategy.is_some()),
         ("podDisruptionBudget", pod_disruption_budget.is_some()),
+        ("autoscaling", autoscaling.is_some()),
+        ("internalService", internal_service.is_some()),
         ("limits", own_limits.is_some()),
         ("ingress", ingress.is_some() || !object.bad_settings.is_empty()),
         ("service.loadBalancerClass", service.load_balancer_class.is_some()),

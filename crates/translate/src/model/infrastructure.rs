@@ -12,7 +12,7 @@ use crate::objects::{NamespacedName, Resources, ServiceType, TrafficPolicy};
 /// The template of a Gateway's class merged with what the Gateway asks for, as far as the template allows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Infrastructure {
-    /// The fleet. Every object is named [`FleetName::workload_name`].
+    /// The fleet. The objects are named after [`FleetName::workload_name`].
     pub fleet: FleetName,
     /// The Gateway, which owns the objects. They are in its namespace.
     pub gateway: NamespacedName,
@@ -20,9 +20,9 @@ pub struct Infrastructure {
     pub uid: String,
     /// The name of the GatewayClass.
     pub class: String,
-    /// The allowed part of `spec.infrastructure.labels`, for all objects and pods.
+    /// The allowed part of `spec.infrastructure.labels`, for the pods and all objects except the internal Service.
     pub labels: BTreeMap<String, String>,
-    /// The allowed part of `spec.infrastructure.annotations`, for all objects and pods.
+    /// The allowed part of `spec.infrastructure.annotations`, for the same objects as the labels.
     pub annotations: BTreeMap<String, String>,
     /// The PodTemplateSpec of the class's template. The owner of the Gateway has no influence on it.
     pub pod: Arc<Map<String, Value>>,
@@ -34,11 +34,15 @@ pub struct Infrastructure {
     pub strategy: Option<Arc<Map<String, Value>>>,
     /// The spec of the PodDisruptionBudget, without its selector; `None` for the default.
     pub pod_disruption_budget: Option<Arc<Map<String, Value>>>,
-    /// The Service.
+    /// The spec of the HorizontalPodAutoscaler, without its target. If it is set, `replicas` is `None`.
+    pub autoscaling: Option<Arc<Map<String, Value>>>,
+    /// The Service whose address is published.
     pub service: GatewayService,
+    /// The second Service. The owner of the Gateway chooses only its ports.
+    pub internal_service: Option<GatewayService>,
 }
 
-/// The Service in front of a Gateway's proxies.
+/// A Service in front of a Gateway's proxies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GatewayService {
     /// `spec.type`.
@@ -55,9 +59,9 @@ pub struct GatewayService {
     pub ip_family_policy: Option<String>,
     /// `spec.ipFamilies`; empty for the cluster's default.
     pub ip_families: Vec<String>,
-    /// The template's labels for the Service. [`Infrastructure::labels`] override them.
+    /// The template's labels for the Service.
     pub labels: BTreeMap<String, String>,
-    /// The template's annotations for the Service. [`Infrastructure::annotations`] override them.
+    /// The template's annotations for the Service.
     pub annotations: BTreeMap<String, String>,
     /// The ports of the Gateway's and its ListenerSets' listeners, sorted. Empty if no listener is usable.
     pub ports: Vec<GatewayPort>,

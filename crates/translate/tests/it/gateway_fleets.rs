@@ -284,6 +284,8 @@ fn parameters_set_only_replicas_resources_and_allowed_service_fields() {
         (json!({"service": {"ipFamilies": ["IPv6"]}}), "spec.service.ipFamilies "),
         (json!({"strategy": {"type": "Recreate"}}), "spec.strategy "),
         (json!({"podDisruptionBudget": {"maxUnavailable": 0}}), "spec.podDisruptionBudget "),
+        (json!({"autoscaling": {"maxReplicas": 100}}), "spec.autoscaling "),
+        (json!({"internalService": {}}), "spec.internalService "),
     ] {
         let why = with(spec).unwrap_err();
         assert!(why.starts_with("InvalidParameters") && why.contains(field), "{why}");
@@ -296,6 +298,28 @@ fn parameters_set_only_replicas_resources_and_allowed_service_fields() {
         (Some(5), ServiceType::ClusterIP, None)
     );
     assert_eq!(json!(own.resources), json!({"requests": {}, "limits": {"memory": "1Gi"}}));
+}
+
+#[test]
+fn a_gateway_with_its_own_replicas_has_no_autoscaler_and_no_gateway_changes_the_internal_service() {
+    let mut fixture = Fixture::new(&json!({
+        "replicas": 2, "autoscaling": {"maxReplicas": 4}, "service": {"loadBalancerClass": "public"},
+        "internalService": {"type": "ClusterIP", "annotations": {"scheme": "internal"}},
+        "limits": {"addresses": ["192.0.2.0/24"]},
+    }));
+    let reference = json!({"group": "scalws.io", "kind": "ProxyFleetTemplate", "name": "own"});
+    let fields = json!({"infrastructure": {"parametersRef": reference}, "addresses": [{"value": "192.0.2.1"}]});
+    let parameters = json!({
+        "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleetTemplate", "metadata": {"namespace": "a", "name": "own"},
+        "spec": {"replicas": 3, "service": {"type": "LoadBalancer", "externalTrafficPolicy": "Cluster"}},
+    });
+    fixture.put([gateway("a/plain", 0, &Value::Null), gateway("a/fixed", 1, &fields), parameters]);
+    let [plain, fixed] = ["a/plain", "a/fixed"].map(|name| fixture.infrastructure(name).unwrap());
+    assert_eq!((plain.replicas, json!(plain.autoscaling.as_deref())), (None, json!({"maxReplicas": 4})));
+    assert_eq!((fixed.replicas, fixed.autoscaling), (Some(3), None));
+    assert_eq!(fixed.internal_service, plain.internal_service);
+    let internal = plain.internal_service.unwrap();
+    assert_eq!((internal.kind, internal.ports), (ServiceType::ClusterIP, plain.service.ports));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! These tests use the real Gateway API CRDs, which `cargo xtask cluster build` fetches.
 
+mod attacks;
 mod fields;
 mod privileges;
 mod provisioning;

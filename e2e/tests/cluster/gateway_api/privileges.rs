@@ -4,108 +4,24 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use e2e::cluster::{API_SERVER, ControlPlane, Pod, Settings, gateway_api_crds};
+use e2e::cluster::{API_SERVER, ControlPlane, Pod, Settings, gateway_api_crds, helm};
 use e2e::operator::Operator;
 use serde_json::{Value, json};
 use testkit::until;
+
+use super::attacks::{ATTACKS, TENANT_ATTACKS};
 
 /// The rendered chart without fleets per Gateway, and with them in the namespaces `shop` and `blog`.
 const DISABLED: &str = include_str!("../../../../charts/scalws/snapshots/defaults.yaml");
 const ENABLED: &str = include_str!("../../../../charts/scalws/snapshots/everything.yaml");
 const AS_CONTROLLER: &str = "--as=system:serviceaccount:scalws-system:scalws-controller";
-const KINDS: [&str; 5] = ["ConfigMap", "Deployment", "PodDisruptionBudget", "Service", "ServiceAccount"];
+const KINDS: [&str; 6] =
+    ["ConfigMap", "Deployment", "HorizontalPodAutoscaler", "PodDisruptionBudget", "Service", "ServiceAccount"];
+/// The number of objects of a Gateway, which has two Services.
+const OBJECTS: usize = KINDS.len() + 1;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A well-formed name that no object has.
 const UNUSED: &str = "gw-other-0123456789";
-
-/// Attacks by the controller's account on a valid object: its kind, a part of the policy's message, and the fields to
-/// set. `POD` abbreviates the pod's spec, `AGENT` its second container and `META` its metadata.
-const ATTACKS: &str = r#"
-- [Deployment, image, {AGENT/image: evil}]
-- [Deployment, command, {AGENT/command: [sh]}]
-- [Deployment, command, {AGENT/command: null}]
-- [Deployment, args, {AGENT/args/0: --controller=evil.example.com}]
-- [Deployment, env, {AGENT/env/-: {name: LD_PRELOAD, value: /run/scalws/evil.so}}]
-- [Deployment, env, {POD/containers/0/env: [{name: A, valueFrom: {secretKeyRef: {name: db, key: password}}}]}]
-- [Deployment, envFrom, {AGENT/envFrom: [{secretRef: {name: db}}]}]
-- [Deployment, livenessProbe, {AGENT/livenessProbe: {exec: {command: [sh]}}}]
-- [Deployment, readinessProbe, {POD/containers/0/readinessProbe/httpGet/host: 169.254.169.254}]
-- [Deployment, startupProbe, {AGENT/startupProbe: {exec: {command: [sh]}}}]
-- [Deployment, lifecycle, {AGENT/lifecycle/postStart: {exec: {command: [sh]}}}]
-- [Deployment, securityContext, {AGENT/securityContext: {privileged: true}}]
-- [Deployment, securityContext, {AGENT/securityContext: null}]
-- [Deployment, securityContext, {POD/securityContext/runAsUser: 0}]
-- [Deployment, terminationMessagePath, {AGENT/terminationMessagePath: /var/run/secrets/scalws.io/token}]
-- [Deployment, ports, {AGENT/ports/0/hostPort: 443}]
-- [Deployment, volumeMounts, {AGENT/volumeMounts/1/mountPath: /usr/local/bin}]
-- [Deployment, image, {POD/containers/-: {name: evil, image: evil}}]
-- [Deployment, initContainers, {POD/initContainers: [{name: evil, image: evil}]}]
-- [Deployment, serviceAccountName, {POD/serviceAccountName: admin}]
-- [Deployment, serviceAccountName, {POD/serviceAccountName: null, POD/serviceAccount: admin}]
-- [Deployment, automountServiceAccountToken, {POD/automountServiceAccountToken: true}]
-- [Deployment, automountServiceAccountToken, {POD/automountServiceAccountToken: null}]
-- [Deployment, volumes, {POD/volumes/-: {name: evil, secret: {secretName: db}}}]
-- [Deployment, volumes, {POD/volumes/0: {name: volume, hostPath: {path: /}}}]
-- [Deployment, volumes, {POD/volumes/2/configMap/name: other}]
-- [Deployment, volumes, {POD/volumes/3/projected/sources/0/serviceAccountToken/audience: null}]
-- [Deployment, volumes, {POD/volumes/3/projected/sources/-: {secret: {name: db}}}]
-- [Deployment, hostNetwork, {POD/hostNetwork: true, POD/securityContext/sysctls: null}]
-- [Deployment, hostPID, {POD/hostPID: true}]
-- [Deployment, hostIPC, {POD/hostIPC: true}]
-- [Deployment, hostAliases, {POD/hostAliases: [{ip: 192.0.2.1, hostnames: [scalws-agents.scalws-system.svc]}]}]
-- [Deployment, nodeName, {POD/nodeName: control-plane}]
-- [Deployment, tolerations, {POD/tolerations: [{operator: Exists}]}]
-- [Deployment, priorityClassName, {POD/priorityClassName: system-node-critical}]
-- [Deployment, imagePullSecrets, {POD/imagePullSecrets: [{name: db}]}]
-- [Deployment, limits.labels, {META/labels/app: database}]
-- [Deployment, limits.labels, {META/labels/app.kubernetes.io~1component: proxy}]
-- [Deployment, limits.annotations, {META/annotations: {container.apparmor.security.beta.kubernetes.io/agent: unconfined}}]
-- [Deployment, limits.annotations, {META/annotations/example.com~1scrape: "false"}]
-- [Deployment, command, {POD/containers/2/command: [sh]}]
-- [Deployment, volumes, {POD/volumes/5/secret/secretName: db}]
-- [Deployment, finalizers, {META/finalizers: [example.com/forever]}]
-- [Deployment, selector, {/spec/selector/matchLabels: {app.kubernetes.io/name: scalws}}]
-- [Deployment, owner, {/metadata/ownerReferences: null}]
-- [Deployment, owner, {/metadata/ownerReferences/0/kind: HTTPRoute}]
-- [Service, selector, {/spec/selector: {app: database}}]
-- [Service, selector, {/spec/selector: null}]
-- [Service, limits.addresses, {/spec/externalIPs: [198.51.100.1]}]
-- [Service, limits.addresses, {/spec/loadBalancerIP: 192.0.2.1}]
-- [Service, type or class, {/spec: {type: NodePort, ports: [{port: 80}], selector: {scalws.io/gateway-fleet: NAME}}}]
-- [Service, type or class, {/spec: {type: ExternalName, externalName: evil.example.com, selector: {scalws.io/gateway-fleet: NAME}}}]
-- [Service, limits.annotations, {/metadata/annotations/example.com~1scheme: public}]
-- [Service, limits.labels, {/metadata/labels/exposure: public}]
-- [Service, source ranges, {/spec/loadBalancerSourceRanges: null}]
-- [Service, source ranges, {/spec/loadBalancerSourceRanges/-: 0.0.0.0/0}]
-- [Service, finalizers, {/metadata/finalizers: [example.com/forever]}]
-- [ServiceAccount, limits.annotations, {/metadata/annotations/eks.amazonaws.com~1role-arn: admin}]
-- [ServiceAccount, must not mount, {/automountServiceAccountToken: null}]
-- [ServiceAccount, must not mount, {/secrets: [{name: db}]}]
-- [ServiceAccount, must not mount, {/imagePullSecrets: [{name: db}]}]
-- [PodDisruptionBudget, selector, {/spec/selector: {}}]
-- [ConfigMap, only ca.crt, {/data/run.sh: evil}]
-- [ConfigMap, only ca.crt, {/binaryData: {evil.so: AA==}}]
-- [ConfigMap, limits.labels, {/metadata/labels/grafana_dashboard: "1"}]
-"#;
-
-/// Attacks by the owner of a Gateway: fields of its spec, and the spec of its parameters. Each contains `evil`.
-const TENANT_ATTACKS: &str = r#"
-- [{}, {pod: {spec: {containers: [{name: scalwsd, image: evil}]}}}]
-- [{}, {pod: {spec: {containers: [{name: agent, command: [evil]}]}}}]
-- [{}, {pod: {spec: {serviceAccountName: evil}}}]
-- [{}, {pod: {spec: {volumes: [{name: volume, secret: {secretName: evil}}]}}}]
-- [{}, {service: {annotations: {example.com/scheme: evil}}}]
-- [{}, {service: {loadBalancerClass: example.com/evil}}]
-- [{infrastructure: {labels: {app: evil}}}, {limits: {labels: ["*"]}}]
-- [{infrastructure: {labels: {app: evil}}}, null]
-- [{infrastructure: {labels: {scalws.io/gateway-fleet: evil}}}, null]
-- [{infrastructure: {labels: {app.kubernetes.io/component: evil}}}, null]
-- [{infrastructure: {annotations: {container.apparmor.security.beta.kubernetes.io/agent: localhost/evil}}}, null]
-- [{infrastructure: {annotations: {eks.amazonaws.com/role-arn: evil}}}, null]
-- [{infrastructure: {annotations: {iam.gke.io/gcp-service-account: evil}}}, null]
-- [{addresses: [{type: Hostname, value: evil.example.com}]}, null]
-- [{addresses: [{type: IPAddress, value: 192.0.2.66}]}, null]
-"#;
 
 /// Starts an API server with the CRDs and the default release.
 fn start(what: &str) -> Result<Option<ControlPlane>> {
@@ -153,6 +69,10 @@ fn owned_by<'a>(objects: &'a [Value], gateway: &Value) -> Vec<&'a Value> {
     objects.iter().filter(|object| object["metadata"]["ownerReferences"][0]["name"] == *gateway).collect()
 }
 
+fn is_internal(object: &Value) -> bool {
+    object["metadata"]["name"].as_str().is_some_and(|name| name.ends_with("-internal"))
+}
+
 /// Sets the field at a JSON pointer, whose parent must exist.
 fn set(object: &mut Value, pointer: &str, value: Value) -> Result<()> {
     let pointer = pointer.replace("AGENT", "POD/containers/1").replace("POD", "/spec/template/spec");
@@ -167,9 +87,9 @@ fn set(object: &mut Value, pointer: &str, value: Value) -> Result<()> {
     Ok(())
 }
 
-/// Tries to create a copy of `object` under another name, as the controller.
+/// Tries to create a copy of `object` for another workload name, as the controller.
 fn create_copy(plane: &ControlPlane, object: &Value, name: &str) -> Result<String> {
-    let old = object["metadata"]["name"].as_str().context("no name")?;
+    let old = object["metadata"]["name"].as_str().context("no name")?.trim_end_matches("-internal");
     let mut copy: Value = serde_json::from_str(&object.to_string().replace(old, name))?;
     // The API server assigns these.
     for field in [
@@ -210,19 +130,29 @@ fn the_controller_cannot_deviate(plane: &ControlPlane, objects: &[&Value]) -> Re
     }
     let attacks: Vec<(String, String, Value)> = serde_saphyr::from_str(ATTACKS)?;
     for (kind, reason, fields) in attacks {
-        let mut object = (*objects.iter().find(|object| object["kind"] == kind).context("no such object")?).clone();
-        let name = object["metadata"]["name"].to_string();
+        let is_target =
+            |object: &&&Value| if is_internal(object) { kind == "Internal" } else { object["kind"] == kind };
+        let mut object = (*objects.iter().find(is_target).context("no such object")?).clone();
+        let name = object["metadata"]["labels"]["scalws.io/gateway-fleet"].to_string();
         for (pointer, value) in fields.as_object().context("no fields")? {
             set(&mut object, pointer, serde_json::from_str(&value.to_string().replace("\"NAME\"", &name))?)?;
         }
         let created = create_copy(plane, &object, UNUSED);
         ensure!(is_denied(&created, &reason), "creating a {kind} with {fields}: {created:?}");
-        // The selector of a Deployment is immutable, so such an update does not reach the policy.
-        if (&*kind, &*reason) != ("Deployment", "selector") {
+        // The selector of a Deployment and the class of a Service are immutable, so such updates do not reach the policy.
+        if (&*kind, &*reason) != ("Deployment", "selector") && fields.get("/spec/loadBalancerClass").is_none() {
             let updated = overwrite(plane, &object);
             ensure!(is_denied(&updated, &reason), "updating a {kind} with {fields}: {updated:?}");
         }
     }
+    // The policy names only autoscaling/v2.
+    let autoscaler =
+        objects.iter().find(|object| object["kind"] == "HorizontalPodAutoscaler").context("no autoscaler")?;
+    let spec = json!({ "scaleTargetRef": autoscaler["spec"]["scaleTargetRef"], "minReplicas": 2, "maxReplicas": 7 });
+    let mut v1 = json!({ "apiVersion": "autoscaling/v1", "kind": autoscaler["kind"], "spec": spec });
+    v1["metadata"] = autoscaler["metadata"].clone();
+    let result = create_copy(plane, &v1, UNUSED);
+    ensure!(is_denied(&result, "must target"), "{result:?}");
     Ok(())
 }
 
@@ -299,9 +229,14 @@ fn check_reports_missing_permissions_in_the_acme_store(plane: &ControlPlane) -> 
     until(TIMEOUT, missing, || Ok(admin.run("check", 1, &[])?.contains(missing)))
 }
 
-fn the_controller_deletes_only_its_own_deployments(plane: &ControlPlane, own: &str) -> Result<()> {
-    let delete = |name| plane.kubectl(&["delete", "deployment", name, "-n", "shop", "--dry-run=server", AS_CONTROLLER]);
-    delete(own)?;
+fn the_controller_deletes_only_its_own_objects(plane: &ControlPlane, own: &str) -> Result<()> {
+    let delete =
+        |kind, name: &str| plane.kubectl(&["delete", kind, name, "-n", "shop", "--dry-run=server", AS_CONTROLLER]);
+    delete("deployment", own)?;
+    delete("hpa", own)?;
+    delete("service", &format!("{own}-internal"))?;
+    let result = delete("service", own);
+    ensure!(is_denied(&result, "the only Service"), "{result:?}");
     plane.kubectl(&[
         "patch",
         "deployment",
@@ -311,11 +246,32 @@ fn the_controller_deletes_only_its_own_deployments(plane: &ControlPlane, own: &s
         "--type=merge",
         r#"-p={"metadata":{"ownerReferences":null}}"#,
     ])?;
-    delete(own)?;
+    delete("deployment", own)?;
     for (name, reason) in [("database", "the name"), (UNUSED, "not created by")] {
         plane.kubectl(&["create", "deployment", name, "--namespace=shop", "--image=other"])?;
-        let result = delete(name);
-        ensure!(is_denied(&result, reason), "{name}: {result:?}");
+        plane.kubectl(&["autoscale", "deployment", name, "--namespace=shop", "--max=2"])?;
+        let internal = format!("{name}-internal");
+        plane.kubectl(&["create", "service", "clusterip", &internal, "--namespace=shop", "--tcp=80"])?;
+        for (kind, name) in [("deployment", name), ("hpa", name), ("service", &internal)] {
+            let result = delete(kind, name);
+            ensure!(is_denied(&result, reason), "{kind} {name}: {result:?}");
+        }
+    }
+    Ok(())
+}
+
+fn disabled_objects_can_be_deleted_but_not_created(plane: &ControlPlane, objects: &[&Value]) -> Result<()> {
+    let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/scalws");
+    let values = format!("--values={chart}/snapshots/everything.values.yaml");
+    let off = "--set=gatewayFleets.autoscaling.enabled=false,gatewayFleets.service.internal.enabled=false";
+    let release =
+        helm(&["template", "scalws", chart, "--namespace=scalws-system", "--kube-version=1.37.2", &values, off])?;
+    install(plane, &release.map_err(anyhow::Error::msg)?)?;
+    for object in objects.iter().filter(|object| is_internal(object) || object["kind"] == "HorizontalPodAutoscaler") {
+        until(TIMEOUT, "the policy denies it", || {
+            Ok(is_denied(&create_copy(plane, object, "gw-off-0123456789"), "gatewayFleets"))
+        })?;
+        plane.kubectl_stdin(&object.to_string(), &["delete", "--filename=-", "--dry-run=server", AS_CONTROLLER])?;
     }
     Ok(())
 }
@@ -332,6 +288,30 @@ fn foreign_fields_do_not_block_repairs(plane: &ControlPlane, controller: &Pod, n
         Ok(!images.contains("edited"))
     })?;
     ensure!(images.contains("sidecar"), "{images}");
+    Ok(())
+}
+
+fn the_policy_admits_turning_the_autoscaler_off_and_on(
+    plane: &ControlPlane,
+    controller: &Pod,
+    name: &str,
+) -> Result<()> {
+    let (kind, metadata) = ("ProxyFleetTemplate", json!({ "name": "own", "namespace": "shop" }));
+    let reference = json!({ "group": "scalws.io", "kind": kind, "name": "own" });
+    let spec = json!({ "replicas": 3 });
+    plane.create(&json!({ "apiVersion": "scalws.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec }))?;
+    let get = |kind, output| plane.kubectl(&["get", kind, name, "--namespace=shop", "--ignore-not-found", output]);
+    for reference in [reference, Value::Null] {
+        let patch = json!({ "spec": { "infrastructure": { "parametersRef": reference } } }).to_string();
+        plane.kubectl(&["patch", "gateway", "web", "--namespace=shop", "--type=merge", "--patch", &patch])?;
+        controller.until(TIMEOUT, "only a Gateway without its own replicas has an autoscaler", || {
+            let has_autoscaler = !get("hpa", "-oname")?.trim().is_empty();
+            Ok(has_autoscaler == reference.is_null() && get("deployment", "-ojsonpath={.spec.replicas}")?.trim() == "3")
+        })?;
+    }
+    let managers =
+        plane.kubectl(&["get", "deployment", name, "--namespace=shop", "--show-managed-fields", "-ojson"])?;
+    ensure!(managers.contains("scalws-replicas-handover"), "{managers}");
     Ok(())
 }
 
@@ -357,7 +337,7 @@ fn the_owner_cannot_choose(plane: &ControlPlane, controller: &Pod) -> Result<()>
             conditions.any(|condition| {
                 condition["type"] == "Accepted" && condition["status"] == "False"
                     || condition["reason"] == "AddressNotUsable"
-            }) || owned_by(&objects, &gateway["metadata"]["name"]).len() == KINDS.len()
+            }) || owned_by(&objects, &gateway["metadata"]["name"]).len() == OBJECTS
         }))
     })?;
     for object in objects.iter().map(Value::to_string) {
@@ -405,16 +385,20 @@ fn neither_a_gateway_nor_the_controller_can_choose_what_runs() -> Result<()> {
     controller.until(TIMEOUT, "the policy admits the controller's own objects", || {
         objects = list(&plane, &KINDS.join(","))?;
         let has_bundle = !plane.ca_bundle("scalws-system", "scalws-ca-bundle")?.is_empty();
-        Ok(has_bundle && owned_by(&objects, &"web".into()).len() == KINDS.len())
+        Ok(has_bundle && owned_by(&objects, &"web".into()).len() == OBJECTS)
     })?;
     let objects = owned_by(&objects, &"web".into());
+    let internal = &objects.iter().find(|object| is_internal(object)).context("no internal Service")?["metadata"];
+    ensure!(internal["annotations"]["note"] == "private" && internal["labels"]["team"].is_null(), "{internal}");
     the_owner_cannot_choose(&plane, &controller)?;
     the_controller_cannot_deviate(&plane, &objects)?;
     let account = objects.iter().find(|object| object["kind"] == "ServiceAccount").context("no account")?;
     let name = account["metadata"]["name"].as_str().context("no name")?;
     foreign_fields_do_not_block_repairs(&plane, &controller, name)?;
+    the_policy_admits_turning_the_autoscaler_off_and_on(&plane, &controller, name)?;
     drop(controller);
-    the_controller_deletes_only_its_own_deployments(&plane, name)?;
+    the_controller_deletes_only_its_own_objects(&plane, name)?;
+    disabled_objects_can_be_deleted_but_not_created(&plane, &objects)?;
     plane.kubectl(&["delete", "secret", "scalws-ca", "--namespace=scalws-system"])?;
     the_controller_cannot_take_over(&plane, account)?;
     the_controller_writes_only_its_own_acme_secrets(&plane)?;

@@ -109,6 +109,9 @@ fn with_ports(view: &dyn AttachedView, infrastructure: &Infrastructure) -> Arc<I
     });
     complete.service.ports = ports.collect();
     complete.service.ports.sort();
+    if let Some(internal) = &mut complete.internal_service {
+        internal.ports.clone_from(&complete.service.ports);
+    }
     Arc::new(complete)
 }
 

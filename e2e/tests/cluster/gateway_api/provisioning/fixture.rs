@@ -11,7 +11,7 @@ use tokio::runtime::Runtime;
 
 /// The timeout for operations that should be immediate, with a margin for slow machines and for the longest backoff.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
-/// The resources that a Gateway owns.
+/// The resources that every Gateway owns.
 pub(super) const OWNED: [&str; 5] =
     ["configmaps", "serviceaccounts", "services", "deployments", "poddisruptionbudgets"];
 pub(super) const PROVISION: &str = "--provision-gateways";

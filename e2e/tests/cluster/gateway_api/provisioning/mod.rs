@@ -17,6 +17,77 @@ fn column(list: &Value, field: &str) -> Vec<String> {
     list.as_array().into_iter().flatten().map(|item| text(&item[field])).collect()
 }
 
+/// Adds the autoscaler and the internal Service to the template of the class, or removes them.
+fn set_optional_objects(fixture: &Fixture, is_enabled: bool) -> Result<()> {
+    let metric =
+        json!({ "metric": { "name": "requests" }, "target": { "type": "AverageValue", "averageValue": 1000 } });
+    let autoscaling = json!({
+        "maxReplicas": 9, "metrics": [{ "type": "Pods", "pods": metric }],
+        "behavior": { "scaleDown": { "stabilizationWindowSeconds": 600 } },
+    });
+    let [autoscaling, internal] =
+        [autoscaling, json!({ "annotations": { "scheme": "internal" } })].map(|it| is_enabled.then_some(it));
+    let patch = json!({ "spec": { "replicas": 3, "autoscaling": autoscaling, "internalService": internal } });
+    fixture.kubectl(&format!("patch proxyfleettemplate own --namespace=scalws --type=merge --patch={patch}")).map(drop)
+}
+
+#[test]
+fn optional_objects_follow_the_template_and_an_autoscaler_takes_over_the_running_replicas() -> Result<()> {
+    let Some(mut fixture) = Fixture::start("the optional objects of a Gateway")? else { return Ok(()) };
+    set_optional_objects(&fixture, false)?;
+    fixture.run(&[PROVISION])?;
+    let (name, other) = (fixture.gateway("team", "web")?, fixture.gateway("team", "other")?);
+    fixture.until_provisioned("team", &name)?;
+    let internal = || fixture.get("service", "team", &format!("{name}-internal"));
+    let [autoscaler, deployment] = ["hpa", "deployment"].map(|kind| {
+        let (fixture, name) = (&fixture, &name);
+        move || fixture.get(kind, "team", name)
+    });
+    ensure!(internal()?.is_null() && autoscaler()?.is_null(), "an optional object exists by default");
+
+    set_optional_objects(&fixture, true)?;
+    fixture.until("both exist", || Ok(!internal()?.is_null() && !autoscaler()?.is_null()))?;
+    let replicas = deployment()?["spec"]["replicas"].clone();
+    ensure!(replicas == 3, "enabling the autoscaler left {replicas} replicas");
+    let managers = fixture.kubectl(&format!("get deployment {name} --namespace=team --show-managed-fields -ojson"))?;
+    let managers = serde_json::from_str::<Value>(&managers)?["metadata"]["managedFields"].take();
+    let has_replicas = |entry: &&Value| entry["fieldsV1"]["f:spec"]["f:replicas"].is_object();
+    let managers: Value = managers.as_array().into_iter().flatten().filter(has_replicas).cloned().collect();
+    ensure!(column(&managers, "manager") == ["scalws-replicas-handover"], "{managers}");
+
+    fixture.kubectl(&format!("scale deployment {name} --namespace=team --replicas=5"))?;
+    fixture.patch(&format!("hpa {name}"), &json!({ "spec": { "maxReplicas": 99 } }))?;
+    fixture.kubectl(&format!("delete service {name}-internal --namespace=team"))?;
+    fixture.until("both are repaired", || Ok(autoscaler()?["spec"]["maxReplicas"] == 9 && !internal()?.is_null()))?;
+    let annotations = json!({ "scheme": "public" });
+    fixture.patch("gateway web", &json!({ "spec": { "infrastructure": { "annotations": annotations } } }))?;
+    fixture
+        .until("the annotation is applied", || Ok(autoscaler()?["metadata"]["annotations"]["scheme"] == "public"))?;
+    ensure!(internal()?["metadata"]["annotations"]["scheme"] == "internal", "the Gateway changed the internal Service");
+    ensure!(deployment()?["spec"]["replicas"] == 5, "the controller reset the replicas of an autoscaler");
+
+    for (service, ip) in [(format!("{name}-internal"), "10.1.0.1"), (name.clone(), "192.0.2.1")] {
+        let status = json!({ "status": { "loadBalancer": { "ingress": [{ "ip": ip }] } } });
+        fixture.patch(&format!("service {service} --subresource=status"), &status)?;
+    }
+    let addresses =
+        || Ok::<_, anyhow::Error>(column(&fixture.get("gateway", "team", "web")?["status"]["addresses"], "value"));
+    fixture.until("only the first Service has its address published", || Ok(addresses()? == ["192.0.2.1"]))?;
+
+    fixture.until("the other Gateway has an autoscaler", || Ok(!fixture.get("hpa", "team", &other)?.is_null()))?;
+    fixture.patch(&format!("hpa {other}"), &json!({ "metadata": { "ownerReferences": null } }))?;
+    set_optional_objects(&fixture, false)?;
+    fixture.until("both are deleted and the template sets the replicas", || {
+        Ok(internal()?.is_null() && autoscaler()?.is_null() && deployment()?["spec"]["replicas"] == 3)
+    })?;
+    // The controller writes the Deployment after all deletions.
+    fixture.patch("gateway other", &json!({ "spec": { "infrastructure": { "annotations": annotations } } }))?;
+    let applied = || Ok(fixture.get("deployment", "team", &other)?["metadata"]["annotations"]["scheme"] == "public");
+    fixture.until("the other Gateway is reconciled", applied)?;
+    ensure!(!fixture.get("hpa", "team", &other)?.is_null(), "an autoscaler without an owner was deleted");
+    Ok(())
+}
+
 #[test]
 fn objects_follow_the_gateway_and_the_ca_and_only_owned_fields_are_repaired() -> Result<()> {
     let Some(mut fixture) = Fixture::start("the objects of a Gateway at a real API server")? else { return Ok(()) };
@@ -183,18 +254,20 @@ fn an_apply_with_resource_version_1_creates_an_object_but_never_modifies_one() -
 #[test]
 fn more_gateways_need_no_more_watches_no_polling_and_no_request_after_a_restart() -> Result<()> {
     let Some(mut fixture) = Fixture::start("the requests for many Gateways")? else { return Ok(()) };
+    set_optional_objects(&fixture, true)?;
     fixture.run(&[PROVISION])?;
     fixture.until_provisioned("team", &fixture.gateway("team", "web")?)?;
     let is_watch = |request: &Request| request.verb == "watch";
     // Short watches are renewed all the time, so only the others can be counted.
     let watches = |fixture: &Fixture| -> Result<_> {
         let all: Vec<_> = fixture.requests()?.into_iter().filter(is_watch).collect();
-        let of_owned = all.iter().filter(|it| it.has_selector && OWNED.contains(&&*it.resource)).count();
+        let is_owned = |resource: &str| OWNED.contains(&resource) || resource == "horizontalpodautoscalers";
+        let of_owned = all.iter().filter(|it| it.has_selector && is_owned(&it.resource)).count();
         Ok((of_owned, all.into_iter().collect::<BTreeSet<_>>()))
     };
     fixture.idle_requests()?;
     let of_one = watches(&fixture)?;
-    ensure!(of_one.0 == OWNED.len(), "{of_one:#?}");
+    ensure!(of_one.0 == OWNED.len() + 1, "{of_one:#?}");
 
     let namespaces: Vec<_> = (0..10).map(|number| format!("team-{number}")).collect();
     let mut names = Vec::new();
@@ -222,7 +295,7 @@ fn more_gateways_need_no_more_watches_no_polling_and_no_request_after_a_restart(
     fixture.until_provisioned("team", &last)?;
     fixture.idle_requests()?;
     let mut repeated = fixture.requests()?.split_off(before);
-    repeated.retain(|request| is_for_owned(request) && request.name != last);
+    repeated.retain(|request| is_for_owned(request) && !request.name.starts_with(&last));
     ensure!(repeated.is_empty(), "requests for unchanged Gateways: {repeated:#?}");
     Ok(())
 }
