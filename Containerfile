@@ -1,31 +1,32 @@
-# The images: `docker build --file Containerfile --target controller|proxy|scalwsctl --build-arg SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) .`
-# For a release, pin both base images (--build-arg BUILD=rust@sha256:... --build-arg BASE=...@sha256:...).
-ARG BUILD=docker.io/library/rust:1.95-bookworm
-# The base image needs a CA bundle in /etc/ssl/certs, which scalwsd uses to verify backends and the controller to verify an ACME CA.
-ARG BASE=gcr.io/distroless/cc-debian12:nonroot
+# The three images. They need no base image: `cargo xtask release` stages the programs and their run-time files in
+# target/images/context and builds this file with buildah. The cluster tests do the same with a debug build.
+# To use another builder on that context:
+#   docker build --file Containerfile --target controller|proxy|scalwsctl --build-arg VERSION=... target/images/context
 
-FROM ${BUILD} AS build
-ARG SOURCE_DATE_EPOCH=0
-WORKDIR /src
-COPY . .
-# Keep build paths out of the binaries.
-RUN RUSTFLAGS="--remap-path-prefix=/src=. --remap-path-prefix=${CARGO_HOME}=cargo" \
-    cargo build --locked --release -p controller -p agent -p scalwsd -p scalwsctl && \
-    mkdir /out && for binary in scalws-controller scalws-agent scalwsd scalwsctl; do \
-        strip --strip-debug -o /out/$binary target/release/$binary && touch -d @${SOURCE_DATE_EPOCH} /out/$binary; done
-
-FROM ${BASE} AS controller
-COPY --from=build /out/scalws-controller /usr/local/bin/
+FROM scratch AS base
+# glibc, libgcc, the public CA certificates, licenses and /tmp.
+COPY base/ /
+ARG VERSION
+ARG REVISION
+LABEL org.opencontainers.image.version=$VERSION \
+      org.opencontainers.image.revision=$REVISION \
+      org.opencontainers.image.licenses=Apache-2.0
+ENV PATH=/usr/local/bin
+# Numeric, so that the kubelet can verify runAsNonRoot. Any other UID works too.
 USER 65532:65532
+
+FROM base AS controller
+LABEL org.opencontainers.image.title=scalws-controller
+COPY bin/scalws-controller /usr/local/bin/
 ENTRYPOINT ["/usr/local/bin/scalws-controller"]
 
 # The agent and scalwsd containers share this image. The chart sets the command.
-FROM ${BASE} AS proxy
-COPY --from=build /out/scalws-agent /out/scalwsd /usr/local/bin/
-USER 65532:65532
+FROM base AS proxy
+LABEL org.opencontainers.image.title=scalws-proxy
+COPY bin/scalws-agent bin/scalwsd /usr/local/bin/
 ENTRYPOINT ["/usr/local/bin/scalws-agent"]
 
-FROM ${BASE} AS scalwsctl
-COPY --from=build /out/scalwsctl /usr/local/bin/
-USER 65532:65532
+FROM base AS scalwsctl
+LABEL org.opencontainers.image.title=scalwsctl
+COPY bin/scalwsctl /usr/local/bin/
 ENTRYPOINT ["/usr/local/bin/scalwsctl"]

@@ -14,11 +14,13 @@ mod log_events;
 mod mutants;
 mod nightly;
 mod python;
+mod release;
 mod repository;
 mod steps;
 mod test;
 mod tidy;
 mod up;
+mod version;
 
 use std::process::ExitCode;
 
@@ -47,7 +49,7 @@ enum Verb {
     Cluster(cluster::Options),
     /// Run the Gateway API conformance suite against the chart on a real cluster
     Conformance(conformance::Options),
-    /// Check crate layers, module cycles, file headers and sizes, terms, links and planted bugs
+    /// Check crate layers, module cycles, file headers and sizes, terms, links, versions and planted bugs
     Tidy,
     /// Check the licenses and sources of dependencies, and banned crates
     Deny,
@@ -71,6 +73,8 @@ enum Verb {
     Bench(bench::Options),
     /// Run the long checks: all seeds, full model check, soak, planted bugs, counts and fuzzing
     Nightly(nightly::Options),
+    /// Build the images, charts, manifests, CLI, SBOM and checksums of this version
+    Release(release::Options),
     /// Run everything that must pass before a change lands
     Ci(ci::Options),
 }
@@ -90,6 +94,7 @@ fn run(verb: Verb) -> Result<()> {
         Verb::Fuzz(options) => fuzz::run(&options),
         Verb::Bench(options) => bench::run(&options),
         Verb::Nightly(options) => nightly::run(&options),
+        Verb::Release(options) => release::run(&options),
         Verb::Ci(options) => ci::run(&options),
     }
 }

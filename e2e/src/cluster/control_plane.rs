@@ -205,14 +205,20 @@ impl ControlPlane {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// Packs the test build into images and loads them on every node. `variables` is their environment, as
-    /// space-separated `NAME=value` pairs.
-    pub fn images(&self, tag: &str, variables: &str) -> Result<()> {
-        let programs = program("scalwsd")?;
-        let mut make = script("images.sh", &self.programs, self.state.path());
-        make.env("IMAGE_ENV", variables).arg(programs.parent().context("no parent directory")?).arg(tag);
+    /// Builds the Containerfile with the test build and loads the images on every node. They are tagged with the chart's
+    /// `appVersion` and with `extra_tags`.
+    pub fn images(&self, extra_tags: &[&str]) -> Result<()> {
+        let mut make = prerequisites::xtask(&["cluster", "images"])?;
+        make.arg("--state").arg(self.state.path()).args(extra_tags.iter().flat_map(|tag| ["--tag", tag]));
         let output = make.output()?;
-        ensure!(output.status.success(), "images of {tag}: {}", describe(&output));
+        ensure!(output.status.success(), "failed to build the images: {}", describe(&output));
+        Ok(())
+    }
+
+    /// Loads image archives on every node.
+    pub fn load_archives(&self, archives: &[PathBuf]) -> Result<()> {
+        let output = script("load.sh", &self.programs, self.state.path()).args(archives).output()?;
+        ensure!(output.status.success(), "failed to load {archives:?}: {}", describe(&output));
         Ok(())
     }
 

@@ -10,7 +10,7 @@ pub mod release;
 pub use connection::Connector;
 pub use control_plane::{Component, ControlPlane, Settings};
 pub use pod::Pod;
-pub use prerequisites::{built, gateway_api_crds, helm};
+pub use prerequisites::{built, gateway_api_crds, helm, xtask};
 
 /// The controller's documented service account and RBAC rules.
 pub const CONTROLLER_RBAC: &str = include_str!("../../../docs/reference/controller-rights.yaml");

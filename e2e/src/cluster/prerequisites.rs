@@ -1,13 +1,15 @@
 //! These checks find the cluster's binaries and detect whether this machine can run them.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use anyhow::Context as _;
 
+use crate::process::program;
+
 /// The tools that the cluster scripts call.
 const TOOLS: [&str; 6] = ["curl", "ip", "nsenter", "openssl", "setsid", "unshare"];
-const NODE_TOOLS: [&str; 6] = ["conntrack", "containerd", "iptables", "jq", "nft", "runc"];
+const NODE_TOOLS: [&str; 7] = ["buildah", "conntrack", "containerd", "iptables", "jq", "nft", "runc"];
 
 pub(super) fn script(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster").join(name)
@@ -81,4 +83,13 @@ pub fn helm(arguments: &[&str]) -> anyhow::Result<Result<String, String>> {
     let output = Command::new(programs.join("helm")).args(arguments).env("HOME", home.path()).output()?;
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     Ok(if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) })
+}
+
+/// Returns an `xtask` command that packages the binaries under test. It bypasses Cargo, which could rebuild them.
+pub fn xtask(arguments: &[&str]) -> anyhow::Result<Command> {
+    let this = std::env::current_exe()?;
+    let xtask = this.ancestors().map(|dir| dir.join("debug/xtask")).find(|path| path.is_file());
+    let mut command = Command::new(xtask.context("xtask is not built; run the tests with `cargo xtask test`")?);
+    command.args(arguments).arg("--binaries").arg(program("scalwsd")?.with_file_name("")).stdin(Stdio::null());
+    Ok(command)
 }

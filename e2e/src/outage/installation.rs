@@ -140,7 +140,7 @@ impl Installation {
         plane.kubectl(&["patch", "deployment/coredns", "--namespace=kube-system", &format!("--patch={pin}")])?;
         plane.image_of("echo-server")?;
         plane.apply(APPLICATION)?;
-        plane.images("0.1.0", "")?;
+        plane.images(&[])?;
         plane.helm(&[&["install", "scalws-crds", &charts("scalws-crds"), "--create-namespace"], NAMESPACE].concat())?;
         // A frozen controller would add the webhook's timeout to the measured times.
         let values = "--set=fleet.service.type=ClusterIP,webhook.enabled=false";

@@ -77,14 +77,17 @@ const CONTROL_PLANE: [Requirement; 6] = [
 ];
 
 /// Additional system requirements of a node.
-const NODES: [Requirement; 7] = [
+const NODES: [Requirement; 10] = [
     ("/usr/lib/cni/bridge", "containernetworking-plugins"),
+    ("/usr/share/ca-certificates/mozilla", "ca-certificates"),
+    ("buildah", "buildah"),
     ("conntrack", "conntrack"),
     ("containerd", "containerd"),
     ("iptables", "iptables"),
     ("jq", "jq"),
     ("nft", "nftables"),
     ("runc", "runc"),
+    ("strip", "binutils"),
 ];
 
 /// Returns the requirements that are not installed.

@@ -55,10 +55,10 @@ Builds missing binaries first. For more settings, see e2e/cluster/config.sh. Nee
   cargo xtask cluster enter -- helm install scalws-crds charts/scalws-crds --namespace scalws-system --create-namespace
   cargo xtask cluster enter -- helm install scalws charts/scalws --namespace scalws-system
 
-The images hold the debug binaries and are tagged with the chart's appVersion.
+The images are built like those of a release, but from the debug binaries, and are tagged with the chart's appVersion.
 
 {CODES}"))]
-    Images(State),
+    Images(ImagesOptions),
     /// Stop the cluster if it is running
     #[command(after_help = format!("Examples:
   cargo xtask cluster down
@@ -112,6 +112,18 @@ struct UpOptions {
 }
 
 #[derive(Args)]
+struct ImagesOptions {
+    #[command(flatten)]
+    state: State,
+    /// Use the binaries in this directory instead of a new debug build
+    #[arg(long, value_name = "DIR")]
+    binaries: Option<PathBuf>,
+    /// Also give the images this tag; may be repeated
+    #[arg(long)]
+    tag: Vec<String>,
+}
+
+#[derive(Args)]
 struct EnterOptions {
     #[command(flatten)]
     state: State,
@@ -137,11 +149,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             build_for(if *nodes == 0 { Mode::ControlPlane } else { Mode::Nodes })?;
             scripts::up(&state.folder(), *nodes)
         }
-        Verb::Images(state) => {
+        Verb::Images(ImagesOptions { state, binaries, tag }) => {
             machine::require_root()?;
             // Fail before the long build.
             scripts::require_running(&state.folder())?;
-            scripts::images(&state.folder(), &binaries::build(false)?)
+            scripts::images(&state.folder(), &binaries.clone().map_or_else(|| binaries::build(false), Ok)?, tag)
         }
         Verb::Down(state) => scripts::down(&state.folder()),
         Verb::Enter(EnterOptions { state, node, net_only, command }) => {
@@ -163,6 +175,11 @@ fn build_for(mode: Mode) -> Result<()> {
     build::run(&go, mode)?;
     build::tool(&go, PEBBLE)?;
     gateway_api::fetch_crds()
+}
+
+/// Builds the OpenTelemetry Collector, which only a nightly test needs.
+pub(crate) fn build_otelcol() -> Result<()> {
+    build::tool(&machine::go()?, programs::OTELCOL)
 }
 
 /// Installs the Python clients and builds as much of a cluster as this machine can run. Tests that need more report

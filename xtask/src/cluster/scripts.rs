@@ -8,6 +8,8 @@ use anyhow::{Context, Result, bail};
 
 use super::machine;
 use super::programs::FOLDER;
+use crate::release::images::{Builder, CONTROLLER, PROXY, require_tools};
+use crate::version::VERSION;
 use crate::{command, repository};
 
 /// Returns a command that runs one of the scripts.
@@ -45,13 +47,19 @@ pub(super) fn require_running(state: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Loads the binaries in a directory into the nodes as images tagged with the chart's `appVersion`, plus a demo backend.
-pub(crate) fn images(state: &Path, binaries: &Path) -> Result<()> {
-    let chart = std::fs::read_to_string(repository::root().join("charts/scalws/Chart.yaml"))?;
-    let tag = chart.lines().find_map(|line| line.strip_prefix("appVersion: ")).context("Chart.yaml: no appVersion")?;
-    let mut images = script("images.sh");
-    images.arg(state).arg(binaries).arg(tag.trim_matches('"'));
-    command::succeed(images)?;
+/// Builds the images of the binaries in a directory and loads them on the nodes, with a demo backend. The images are
+/// tagged with our version and with `extra_tags`.
+pub(crate) fn images(state: &Path, binaries: &Path, extra_tags: &[String]) -> Result<()> {
+    require_tools()?;
+    let builder = Builder::stage(binaries)?;
+    let archive = builder.directory.join("load.tar");
+    for image in [CONTROLLER, PROXY] {
+        let tags = extra_tags.iter().map(String::as_str).chain([VERSION]);
+        builder.export(&image, &Vec::from_iter(tags.map(|tag| image.reference("localhost", tag))), &archive)?;
+        let mut load = script("load.sh");
+        load.arg(state).arg(&archive);
+        command::succeed(load)?;
+    }
     let mut hello = script("image.sh");
     let folder = repository::target().join("cluster/current/bin/images/hello");
     hello.arg(state).arg("localhost/hello:1").arg(folder).arg("/hello");

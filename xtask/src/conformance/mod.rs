@@ -110,7 +110,7 @@ impl Cluster {
 
     /// Loads the images, installs the CRDs and the charts, and waits for the controller.
     fn install(&self, binaries: &Path, suite: &Path) -> Result<()> {
-        scripts::images(&self.state, binaries)?;
+        scripts::images(&self.state, binaries, &[])?;
         for name in suite::ECHO_IMAGES {
             let mut image = scripts::script("image.sh");
             image.arg(&self.state).arg(name).arg(suite.join(suite::ECHO).with_file_name("")).arg("/echo-basic");

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-use crate::{mutants, repository};
+use crate::{mutants, repository, version};
 
 /// A place where a rule is broken.
 #[derive(Debug, PartialEq)]
@@ -96,6 +96,7 @@ pub(crate) fn run() -> Result<()> {
     problems.extend(manifests::check(&workspace, &texts));
     problems.extend(parts::check(&workspace, &texts));
     problems.extend(cycles::check(&texts));
+    problems.extend(version::mismatches()?.into_iter().map(|(file, fix)| Problem::new(file, 0, fix)));
     problems.iter().for_each(|problem| eprintln!("{problem}"));
     if !problems.is_empty() {
         bail!("tidy: {} problems", problems.len());

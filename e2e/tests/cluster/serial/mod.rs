@@ -3,5 +3,6 @@
 mod clock_skew;
 mod install;
 mod outage;
+mod release_artifacts;
 mod resource_limits;
 mod slow_link;

@@ -36,6 +36,10 @@ const SECURE: &str = "secure.example.com";
 const VALUES: &str = "fleet.replicas=3,fleet.service.type=ClusterIP,fleet.drain.delaySeconds=3,\
                       controller.certificateLifetime=30s";
 
+/// The images tagged `next` hold the same binaries. These values make them act as the next release.
+const NEWER_CONTROLLERS: &str = "controller.extraEnv[0].name=SCALWS_TEST_SKEW,controller.extraEnv[0].value=newer";
+const NEWER_AGENTS: &str = "fleet.agent.extraEnv[0].name=SCALWS_TEST_SKEW,fleet.agent.extraEnv[0].value=newer";
+
 /// For the Ingress `newer-kind`, a newer controller sends a resource that current proxies do not support.
 const DEMO: &str = "
 apiVersion: apps/v1
@@ -162,10 +166,10 @@ fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     phase("tokens are signed with another key");
     rotate_token_key(release)?;
     phase("upgrade of the controllers, while the proxies are of the release before");
-    upgrade(release, "controller.image.tag=0.2.0")?;
+    upgrade(release, &format!("controller.image.tag=next,{NEWER_CONTROLLERS}"))?;
     release.is_current(3, 1)?;
     phase("upgrade of the proxies");
-    upgrade(release, "image.tag=0.2.0")?;
+    upgrade(release, &format!("image.tag=next,{NEWER_CONTROLLERS},{NEWER_AGENTS}"))?;
     phase("the old key of tokens is dropped");
     release.plane.kubectl(&["rollout", "restart", "deployment/coredns", "--namespace=kube-system"])?;
     release.plane.kubectl(&["rollout", "status", "deployment/coredns", "--namespace=kube-system", "--timeout=90s"])?;
@@ -175,7 +179,7 @@ fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     release.is_rolled_out()?;
     release.is_current(3, 0)?;
     phase("upgrade of the proxies, while the controllers are of the release before");
-    upgrade(release, "fleet.image.tag=0.2.0")?;
+    upgrade(release, &format!("fleet.image.tag=next,{NEWER_AGENTS}"))?;
     release.is_current(3, 0)?;
     phase("the proxies are of the release before again");
     upgrade(release, "")?;
@@ -296,8 +300,7 @@ fn the_helm_lifecycle_on_three_nodes_drops_no_request() -> Result<()> {
     let what = "the charts on a real cluster of three nodes: install, upgrade, rotate, drain, lose a node, uninstall";
     let Some(plane) = ControlPlane::start(what, &Settings { nodes: 3, ..Settings::default() })? else { return Ok(()) };
     let runtime = plane.enter()?;
-    plane.images("0.1.0", "")?;
-    plane.images("0.2.0", "SCALWS_TEST_SKEW=newer")?;
+    plane.images(&["next"])?;
     plane.image_of("echo-server")?;
     let admin = Operator::new(Some(plane.kubeconfig()))?;
     troubleshooting::before_the_charts(&admin)?;

@@ -51,7 +51,7 @@ impl Fixture {
         let settings = Settings { api_server, nodes: 1, load_balancer: true };
         let Some(plane) = ControlPlane::start(what, &settings)? else { return Ok(None) };
         let runtime = plane.enter()?;
-        plane.images("0.1.0", "")?;
+        plane.images(&[])?;
         plane.image_of("echo-server")?;
         plane.apply(BACKEND)?;
         plane.helm(&[&["install", "scalws-crds", &charts("scalws-crds"), "--create-namespace"], NAMESPACE].concat())?;
