@@ -49,8 +49,6 @@ controller:
   statusPage: false
   # Maximum status and Event writes per second. A new Ingress takes two writes; serving it waits for neither.
   statusRate: 50
-  # Tracing of changes: an OTLP gRPC endpoint such as http://HOST:4317 (empty disables tracing), and the sampling ratio.
-  traces: {endpoint: "", sampleRatio: 0.1}
   # error, warn, info, debug or trace, or a filter such as `info,controller=debug`. Empty means info.
   logLevel: ""
   # Annotations of the Deployment.
@@ -310,6 +308,26 @@ webhook:
   timeoutSeconds: 3
   # NetworkPolicy peers that may connect, such as the ipBlock of the API server. Empty means any.
   from: []
+
+# OpenTelemetry tracing, as the OTEL_* variables of controllers and proxies (docs/guides/monitoring.md#tracing). Proxies trace the routes that
+# fleet.ingress.defaults.enableOpentelemetry or an annotation selects. With `headers` or `clientCertificate`, the proxies of Gateways get none of this.
+tracing:
+  # The collector, such as https://otel-collector.monitoring:4318. Empty disables tracing.
+  endpoint: ""
+  # http/protobuf (usually port 4318) or grpc (4317).
+  protocol: http/protobuf
+  # A value of OTEL_TRACES_SAMPLER, and the ratio for the traceidratio samplers.
+  sampler: parentbased_traceidratio
+  sampleRatio: 0.1
+  # -- The service.name of the proxies. Defaults to scalws-proxy.
+  serviceName: ""
+  resourceAttributes: {}
+  # The following objects must be in the namespace of each pod. CA certificates to trust instead of the system's roots:
+  ca: {secretName: "", configMapName: "", key: ca.crt}
+  # A Secret of type kubernetes.io/tls, for mutual TLS.
+  clientCertificate: {secretName: ""}
+  # A Secret with request headers as NAME=VALUE,NAME=VALUE. It is read at startup.
+  headers: {secretName: "", key: headers}
 
 # NetworkPolicies for controllers and proxies. Disable them if the network plugin does not support them.
 networkPolicies:

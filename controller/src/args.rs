@@ -12,7 +12,6 @@ use crate::acme::AcmeArgs;
 use crate::leader::election;
 use crate::source::api_server::{ApiServer, Named};
 use crate::source::cluster::ClusterArgs;
-use crate::telemetry::timeline::export::TraceArgs;
 use crate::webhook::WebhookArgs;
 
 /// Watches Kubernetes objects, translates them to proxy configuration and pushes the changes to agents.
@@ -93,9 +92,6 @@ pub struct Args {
     /// The validating webhook.
     #[command(flatten)]
     pub webhook: WebhookArgs,
-    /// Trace export.
-    #[command(flatten)]
-    pub traces: TraceArgs,
 }
 
 const EXAMPLES: &str = "\

@@ -13,9 +13,9 @@ const LEVELS: [&str; 5] = ["error", "warn", "info", "debug", "trace"];
 const DOCUMENTED: usize = 3;
 /// Each program, and the crates whose events it writes.
 const PROGRAMS: [(&str, &[&str]); 3] = [
-    ("scalws-controller", &["controller", "crates/push", "crates/pki", "crates/manifests"]),
+    ("scalws-controller", &["controller", "crates/push", "crates/pki", "crates/manifests", "crates/otlp"]),
     ("scalws-agent", &["agent", "crates/proxy-api"]),
-    ("scalwsd", &["crates/scalwsd", "crates/process"]),
+    ("scalwsd", &["crates/scalwsd", "crates/process", "crates/otlp"]),
 ];
 /// The introduction of the log reference.
 const HEAD: &str = r#"# Logs

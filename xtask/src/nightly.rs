@@ -63,6 +63,11 @@ fn tests(filter: &[String]) -> Result<()> {
     {
         eprintln!("cluster: the test that needs cert-manager will not run: {why:#}");
     }
+    if tests.iter().any(|test| test.matches(&["otelcol"]))
+        && let Err(why) = cluster::build_otelcol()
+    {
+        eprintln!("cluster: the test that needs the OpenTelemetry Collector will not run: {why:#}");
+    }
     // One at a time, because the long fault tests report latencies.
     Runner { jobs: 1, timeout: Duration::from_hours(4), env: &[("SCALWS_NIGHTLY", "1")] }.run(&tests)
 }

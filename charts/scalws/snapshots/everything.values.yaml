@@ -4,7 +4,6 @@ image: {registry: registry.example.com/scalws, tag: "0.1.0", pullSecrets: [{name
 controller:
   watchNamespaces: [shop, blog]
   statusPage: true
-  traces: {endpoint: "http://collector.monitoring:4317", sampleRatio: 0.5}
   nodeSelector: {kubernetes.io/os: linux}
   tolerations: [{key: dedicated, operator: Exists}]
   extraArgs: [--gateway-api=true]
@@ -123,6 +122,13 @@ acme:
   domains: {shop: [shop.example.com, "*.example.org"], blog: [blog.example.com]}
   ordersPerHour: 10
   namespace: certificates
+tracing:
+  endpoint: https://collector.monitoring:4317
+  protocol: grpc
+  sampleRatio: 0.5
+  serviceName: edge
+  resourceAttributes: {deployment.environment.name: "east, west"}
+  ca: {configMapName: collector-ca}
 networkPolicies:
   clientsFrom: [{ipBlock: {cidr: 192.0.2.0/24}}]
   metricsFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: prometheus}}}]

@@ -27,6 +27,7 @@ account, the name of the CA bundle and the selectors. admission-policy.yaml requ
 {{- if not (or $isCovered (toJson $fleet.extraEnv | contains `"name":"SCALWS_ROUTE_METRICS_LIMIT"`)) -}}
   {{- $_ := set $fleet "extraEnv" (append ($fleet.extraEnv | default list) (dict "name" "SCALWS_ROUTE_METRICS_LIMIT" "value" "0")) -}}
 {{- end -}}
+{{- include "scalws.addTracing" (list . $fleet ($shared | ternary "proxy" "gateway-proxy")) -}}
 {{- $image := include "scalws.image" (list . "scalws-proxy" $fleet.image) -}}
 metadata:
   labels: {{- include "scalws.labels" . | nindent 4 }}

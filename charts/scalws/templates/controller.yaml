@@ -1,5 +1,7 @@
 {{- if .Values.controller.enabled -}}
 {{- $acme := empty .Values.acme.directory | ternary (dict "externalAccount" dict) .Values.acme -}}
+{{- $extras := pick .Values.controller "extraEnv" "extraVolumes" "extraVolumeMounts" -}}
+{{- include "scalws.addTracing" (list . $extras "controller") -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -84,10 +86,6 @@ spec:
         {{- with .Values.controller.configMapSelector }}
         - {{ print "--config-map-selector=" . | quote }}
         {{- end }}
-        {{- with .Values.controller.traces.endpoint }}
-        - --trace-endpoint={{ . }}
-        - --trace-sample-ratio={{ $.Values.controller.traces.sampleRatio }}
-        {{- end }}
         {{- if $acme.directory }}
         - {{ print "--acme-directory=" $acme.directory | quote }}
         - --acme-accept-terms
@@ -114,7 +112,7 @@ spec:
         - name: POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
         {{- /* As by default, the client library must not log every failed request during an outage. */}}
-        {{- include "scalws.env" (list 8 (and .Values.controller.logLevel (print .Values.controller.logLevel ",kube_client::client::builder=off")) .Values.controller.extraEnv) }}
+        {{- include "scalws.env" (list 8 (and .Values.controller.logLevel (print .Values.controller.logLevel ",kube_client::client::builder=off")) $extras.extraEnv) }}
         ports:
         - {name: enrollment, containerPort: 9443}
         - {name: push, containerPort: 9444}
@@ -134,7 +132,7 @@ spec:
         {{- if $acme.externalAccount.secretName }}
         - {name: acme-eab, mountPath: /etc/scalws/acme-eab, readOnly: true}
         {{- end }}
-        {{- include "scalws.items" (list 8 .Values.controller.extraVolumeMounts) }}
+        {{- include "scalws.items" (list 8 $extras.extraVolumeMounts) }}
       {{- include "scalws.items" (list 6 .Values.controller.extraContainers) }}
       volumes:
       # Local state. It never holds keys, and the epoch is stored on the Lease.
@@ -147,7 +145,7 @@ spec:
       - name: acme-eab
         secret: {secretName: {{ quote . }}, items: [{key: {{ quote $acme.externalAccount.secretKey }}, path: key}]}
       {{- end }}
-      {{- include "scalws.items" (list 6 .Values.controller.extraVolumes) }}
+      {{- include "scalws.items" (list 6 $extras.extraVolumes) }}
 {{- if .Values.controller.podDisruptionBudget.enabled }}
 ---
 apiVersion: policy/v1

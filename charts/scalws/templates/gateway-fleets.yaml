@@ -17,6 +17,9 @@
 {{- fail (printf "the proxies of Gateways would inherit %s from fleet.%s; set gatewayFleets.pod.%s" . $key $key) -}}
 {{- end -}}
 {{- end -}}
+{{- with and (not (hasKey $values.pod "extraEnv")) (toJson .Values.fleet.extraEnv | regexFind "OTEL_EXPORTER_OTLP_(TRACES_)?(HEADERS|CLIENT_KEY)") -}}
+{{- fail (printf "the proxies of Gateways would inherit %s from fleet.extraEnv; set gatewayFleets.pod.extraEnv" .) -}}
+{{- end -}}
 {{- if and $values.service.loadBalancerSourceRanges (eq $values.service.type "NodePort") -}}
 {{- fail "gatewayFleets.service.loadBalancerSourceRanges has no effect on the type NodePort; remove it" -}}
 {{- end -}}

@@ -52,7 +52,7 @@ impl Service {
         let publisher = Publisher::new([settings.default_fleet.clone()], epoch, &mut registry);
         publisher.report.update(|report| report.provisioning.is_enabled = args.provision_gateways);
         let metrics = metrics::register(&mut registry, &publisher);
-        crate::telemetry::timeline::export::start(&args.traces, &publisher.timeline)?;
+        crate::telemetry::timeline::export::start(&publisher.timeline);
         if args.replica.agent_auth == AgentAuth::PodToken {
             // The pod watch starts after the admin API, which must not take the connected agents for all of them.
             publisher.report.set_workload_pods(WorkloadPods::new());

@@ -34,8 +34,7 @@ pub use body::forwarding::{
 };
 pub use body::host::{CertificateBody, ClientAuth, ClientVerify, HostBody, HostTls};
 pub use body::listener::{
-    AccessLogFormat, ClientLimits, Forwarded, ListenerBody, ListenerOptions, ListenerProtocol, TlsVersions, Traces,
-    UnknownName,
+    AccessLogFormat, ClientLimits, Forwarded, ListenerBody, ListenerOptions, ListenerProtocol, TlsVersions, UnknownName,
 };
 pub use body::policy::{AuthMethod, BasicAuth, Cors, ExtAuthz, ExternalAuth, Limits, PolicyBody, Rate, Satisfy};
 pub use body::pool::{BackendTls, MemberSource, PoolBody, SubjectAltName, UpstreamProtocol};

@@ -156,7 +156,7 @@ impl Handler {
         let certificate = routed.client_auth.as_ref().map(|result| &result.headers);
         let origin = peer.origin(client, &authority, &options.forwarding, head.version, certificate);
         if let Some(recording) = &routed.route.recording {
-            record.configure(recording, routed.found.fragment.name(), options.collector.as_ref(), &mut head.headers);
+            record.configure(recording, routed.found.fragment.name(), &mut head.headers);
         }
         let mut admission = Admission::new(&routed.route.policies, &head.headers);
         let mut response = match admit(&routed, &origin, &head, &mut body, &mut admission, &mut record).await {

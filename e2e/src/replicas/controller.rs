@@ -38,6 +38,8 @@ pub struct ReplicaConfig {
     pub times: [String; 3],
     /// Extra arguments.
     pub more: Vec<String>,
+    /// Extra environment variables.
+    pub variables: Vec<(String, String)>,
     /// The `SCALWS_LOG` filter, or `None` to inherit it.
     pub log: Option<String>,
 }
@@ -139,6 +141,7 @@ impl Replica {
         command.args(["--enroll-port", &ENROLL.to_string(), "--push-port", &PUSH.to_string()]);
         command.args(["--lease-duration", lease, "--renew-deadline", deadline, "--retry-period", retry]);
         command.envs(self.config.log.iter().map(|filter| ("SCALWS_LOG", filter)));
+        command.envs(self.config.variables.iter().cloned());
         command.args(&self.config.more).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         self.child = Some(ChildGuard::spawn(&mut command)?);
         Ok(())

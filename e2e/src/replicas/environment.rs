@@ -76,6 +76,7 @@ impl Environment {
             dir: dir.path().to_owned(),
             times: times.map(str::to_owned),
             more: Vec::new(),
+            variables: Vec::new(),
             log: None,
         };
         Ok(Some(Environment { runtime, client, config, ca_file, tokens, dir, plane }))

@@ -117,6 +117,10 @@ fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
         ("fleet.service.type=NodePort,fleet.service.loadBalancerSourceRanges={::/0}", "loadBalancerSourceRanges"),
         (r"fleet.podLabels.app\.kubernetes\.io/component=x", "component"),
         ("gatewayFleets.enabled=true,fleet.podSecurityContext.runAsUser=0", "gatewayFleets.pod.podSecurityContext"),
+        ("tracing.endpoint=otel:4317", "tracing.endpoint"),
+        ("tracing.endpoint=http://otel,tracing.ca.secretName=a", "tracing.endpoint"),
+        ("tracing.endpoint=https://otel,tracing.ca.secretName=a,tracing.ca.configMapName=a", "tracing.ca"),
+        ("gatewayFleets.enabled=true,fleet.extraEnv[0].name=OTEL_EXPORTER_OTLP_HEADERS", "gatewayFleets.pod.extraEnv"),
         ("enabled=false", "condition"),
         ("controler.replicas=1", "controler"),
         ("fleet.replicas=two", "fleet.replicas"),
@@ -223,6 +227,26 @@ fn route_metrics_are_restricted_by_a_network_policy_or_disabled() -> Result<()> 
         let env = pods.filter_map(|pod| pod["spec"]["containers"][0]["env"].as_array()).flatten();
         let limits: Vec<_> = env.filter(|variable| variable["name"] == LIMIT).map(|limit| &limit["value"]).collect();
         ensure!(limits == expected, "{values}: {limits:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn tracing_reaches_controllers_and_proxies_but_its_credentials_reach_no_gateway() -> Result<()> {
+    for (values, name, expected) in [
+        ("tracing.ca.secretName=own", "CERTIFICATE", 3),
+        ("tracing.headers.secretName=own", "HEADERS", 2),
+        ("tracing.clientCertificate.secretName=own", "CLIENT_KEY", 2),
+    ] {
+        let values = format!("gatewayFleets.enabled=true,tracing.endpoint=https://otel:4318,{values}");
+        let Some(objects) = release(&["--set", &values]).transpose()? else { return Ok(()) };
+        let pods = objects.iter().flat_map(|object| [&object["spec"]["template"], &object["spec"]["pod"]]);
+        let pods: Vec<_> = pods.filter(|pod| pod.is_object()).map(|pod| pod["spec"].to_string()).collect();
+        for text in ["OTEL_EXPORTER_OTLP_ENDPOINT", &format!("OTEL_EXPORTER_OTLP_{name}"), r#""name":"own""#] {
+            // Once per pod, so the agent gets nothing.
+            let count: usize = pods.iter().map(|pod| pod.matches(text).count()).sum();
+            ensure!((pods.len(), count) == (3, expected), "{values}: {count} times {text} in {pods:#?}");
+        }
     }
     Ok(())
 }

@@ -54,6 +54,9 @@ pub(super) const CERT_MANAGER: [Program; 2] = [
     Program { module: "cert-manager", ..program("acmesolver", "./acmesolver") },
 ];
 
+/// The OpenTelemetry Collector, with its OTLP receiver.
+pub(super) const OTELCOL: Program = Program { module: "otelcol", ..program("otelcol", "./") };
+
 /// How many of [`ALL`] are the control plane.
 const CONTROL_PLANE: usize = 3;
 

@@ -4,7 +4,7 @@
 //! (docs/reference/timeline.md). `stages`, `lane`, `branch` and `spans` are pure.
 
 mod branch;
-pub mod export;
+pub(crate) mod export;
 mod fleet;
 mod lane;
 mod metrics;
@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use otlp::Sampler;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use push::server_session::measure::Position;
@@ -67,8 +68,8 @@ pub struct Timeline {
     clock: Clock,
     fleets: Mutex<BTreeMap<FleetName, Arc<FleetTimeline>>>,
     metrics: PushMetrics,
-    /// The fraction of changes to trace; unset without a collector.
-    sampled: OnceLock<f64>,
+    /// Decides which changes are traced; unset without a collector.
+    sampler: OnceLock<Sampler>,
     open: Mutex<Vec<OpenTrace>>,
     traces: Series<Counter, 1>,
     dropped: Counter,
@@ -83,7 +84,7 @@ impl Timeline {
             clock: Clock(Instant::now()),
             fleets: Mutex::default(),
             metrics: PushMetrics::new(registry),
-            sampled: OnceLock::new(),
+            sampler: OnceLock::new(),
             open: Mutex::default(),
             dropped: traces.of(["dropped"]),
             traces,
@@ -110,7 +111,8 @@ impl Timeline {
     pub fn translated(&self, seen: Instant, watch_delay: Option<Duration>, changes: &[Change]) -> BatchTimer<'_> {
         let (seen_us, translated_us) = (self.clock.at(seen), self.clock.now_us());
         let origin = Origin { watch_us: watch_delay.map(micros), seen_us, translated_us, trace: None };
-        let mut sampled = self.sampled.get().is_some_and(|share| rand::random::<f64>() < *share);
+        let id = rand::random::<u128>().max(1);
+        let mut sampled = self.sampler.get().is_some_and(|sampler| sampler.samples(id, None));
         if sampled && self.open_traces() >= MAX_OPEN_TRACES {
             self.dropped.inc();
             sampled = false;
@@ -122,7 +124,6 @@ impl Timeline {
                 .take(MAX_OBJECTS)
                 .map(|object| object.to_string())
                 .collect();
-            let id = rand::random::<u128>().max(1);
             let trace = Trace { id, origin, objects, changes: changes.len(), left_out: 0, branches: Vec::new() };
             OpenTrace { trace, lanes: Vec::new() }
         });
@@ -200,7 +201,7 @@ mod tests {
     /// Pushes changes to an agent that never responds, and counts the pushes with a trace context.
     fn changed(share: Option<f64>, changes: u64) -> (Timeline, usize) {
         let (timeline, name) = (Timeline::new(&mut Registry::default()), FleetName::new("scalws", "default"));
-        share.into_iter().for_each(|share| timeline.sampled.set(share).unwrap());
+        share.into_iter().for_each(|ratio| timeline.sampler.set(Sampler { ratio, parent_based: true }).unwrap());
         timeline.add_fleet(&name);
         let fleet = timeline.fleet(&name).unwrap();
         fleet.event(1, "pod", &Event::Welcomed);

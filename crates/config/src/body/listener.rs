@@ -1,4 +1,4 @@
-//! Defines listeners and their options: trusted proxies, headers, access logs and tracing.
+//! Defines listeners and their options: trusted proxies, headers and access logs.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
-use crate::{CertificateName, HeaderChanges, Network, PoolName};
+use crate::{CertificateName, HeaderChanges, Network};
 
 /// The protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -99,9 +99,6 @@ pub struct ListenerOptions {
     /// The access log format.
     #[serde(default, skip_serializing_if = "is_default")]
     pub access_log: AccessLogFormat,
-    /// The collector for traced routes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub traces: Option<Traces>,
 }
 
 /// Client timeouts and the request head limit. Changes apply to new connections.
@@ -200,16 +197,4 @@ pub enum AccessLogFormat {
     IngressNginx,
     /// Disables the access log.
     Off,
-}
-
-/// A collector of OpenTelemetry spans.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Traces {
-    /// The collector, which must accept OTLP/HTTP at `/v1/traces`.
-    pub pool: PoolName,
-    /// The `service.name` of the spans.
-    pub service_name: String,
-    /// The sampling rate of new traces, in parts per million.
-    pub sampled_per_million: u32,
 }

@@ -9,10 +9,7 @@ impl Body {
     pub fn references(&self) -> BTreeSet<ResourceId> {
         let mut named = Named::default();
         match self {
-            Body::Listener(body) => {
-                named.add(Kind::Certificate, &body.default_certificate);
-                named.add(Kind::Pool, body.options.traces.as_ref().map(|traces| &traces.pool));
-            }
+            Body::Listener(body) => named.add(Kind::Certificate, &body.default_certificate),
             Body::Host(body) => match &body.tls {
                 Some(HostTls::Terminate { certificates, .. }) => named.add(Kind::Certificate, certificates),
                 Some(HostTls::Stream { terminate }) => named.add(Kind::Certificate, terminate.iter().flatten()),

@@ -214,7 +214,7 @@ pub struct Recording {
     /// Omits requests from the access log.
     #[serde(default, skip_serializing_if = "is_default")]
     pub unlogged: bool,
-    /// Records a span per request (W3C Trace Context) if the listener has a collector.
+    /// Records a span per request (W3C Trace Context) if the proxy has a collector.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub span: Option<Span>,
 }

@@ -207,10 +207,7 @@ pub(crate) fn check_listening(options: &ListenerOptions) -> Checked {
     each("clients.headBytes", [head_bytes], |bytes| {
         must((1024..=ClientLimits::HEAD_BYTES_MAX).contains(&bytes), "must be from 1 KiB to 512 KiB")
     })?;
-    each("hsts", options.hsts.as_deref(), header_value)?;
-    each("traces", &options.traces, |traces| {
-        must(traces.sampled_per_million <= 1_000_000, "sampledPerMillion must be at most 1000000")
-    })
+    each("hsts", options.hsts.as_deref(), header_value)
 }
 
 pub(crate) fn check_headers(changes: &HeaderChanges) -> Result<(), String> {

@@ -37,7 +37,8 @@ const BROKEN_BEFORE: &[&str] = &[reasons::SERVICE_NOT_FOUND, reasons::PORT_NOT_F
 
 /// Builds the report. `overrides` replaces the settings converted from the ConfigMap, and `acme` switches ACME on.
 pub(super) fn run(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>, acme: bool) -> Result<Report> {
-    let (raw, mut setting_remarks) = fleet_settings(inventory, nginx, overrides);
+    let (values, mut setting_remarks) = chart_values(inventory, nginx, overrides);
+    let raw = &values["fleet"]["ingress"];
     let settings: IngressSettings = serde_json::from_value(raw.clone())?;
     let Ingresses { selected, invalid, left_out } = nginx.ingresses(inventory);
     let (mut cluster_state, assumed) = cluster_state(inventory, &selected, &settings, acme)?;
@@ -86,7 +87,7 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>
     Ok(Report {
         classes: nginx.classes.clone(),
         config_map: nginx.config_map.as_ref().map(ToString::to_string),
-        values: json!({ "fleet": { "ingress": raw } }),
+        values,
         settings: setting_remarks.into_iter().collect(),
         everywhere: differences::global(&settings),
         objects: reports.chain(invalid).collect(),
@@ -95,16 +96,17 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>
     })
 }
 
-fn fleet_settings(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>) -> (Value, Vec<Remark>) {
-    let (converted, mut remarks) = settings::convert(inventory, nginx);
-    let Some(mut overrides) = overrides else { return (converted, remarks) };
+fn chart_values(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>) -> (Value, Vec<Remark>) {
+    let (mut values, mut remarks) = settings::convert(inventory, nginx);
+    let Some(mut overrides) = overrides else { return (values, remarks) };
     // With explicit values, the user has already decided about unconvertible settings.
     remarks.retain(|remark| remark.result != Compatibility::Same);
     remarks.iter_mut().for_each(|remark| remark.result = remark.result.max(Compatibility::Differs));
     let bad = remove_bad_settings(&mut overrides);
     remarks.extend(bad.iter().map(|bad| Remark::new(Compatibility::Refused, &bad.field, &bad.why)));
-    diff_settings("fleet.ingress", &converted, &overrides, &mut remarks);
-    (overrides, remarks)
+    diff_settings("fleet.ingress", &values["fleet"]["ingress"], &overrides, &mut remarks);
+    values["fleet"]["ingress"] = overrides;
+    (values, remarks)
 }
 
 /// Adds a remark for each converted setting that differs in `overrides`.

@@ -50,6 +50,7 @@ pub(super) const DIRECT: &[(&str, &str, Syntax)] = &[
     ("global-auth-signin-redirect-param", "globalAuth.signinRedirectParam", Text),
     ("global-auth-response-headers", "globalAuth.responseHeaders", Texts),
     ("global-allowed-response-headers", "tenancy.allowedResponseHeaders", Texts),
+    ("--disable-svc-external-name", "tenancy.disableExternalName", Bool),
     ("ssl-reject-handshake", "tls.rejectHandshake", Bool),
     ("use-http2", "tls.http2", Bool),
     ("hsts", "hsts.enabled", Bool),
@@ -64,8 +65,6 @@ pub(super) const DIRECT: &[(&str, &str, Syntax)] = &[
     ("large-client-header-buffers", "clients.maxHeaderBytes", Buffers),
     ("enable-underscores-in-headers", "headers.allowUnderscores", Bool),
     ("hide-headers", "headers.hide", Texts),
-    ("otlp-collector-host", "tracing.host", Text),
-    ("otel-service-name", "tracing.serviceName", Text),
 ];
 
 /// Keys without an equivalent setting, as (names with an optional `*`, the boolean value that matches ScalWS behavior,
@@ -96,7 +95,7 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
         "Ingresses in all namespaces are examined and served; see the chart value controller.watchNamespaces",
     ),
     (
-        "--disable-catch-all --disable-svc-external-name annotation-value-word-blocklist",
+        "--disable-catch-all annotation-value-word-blocklist",
         Some(false),
         Differs,
         "such objects are served; forbid them with a ValidatingAdmissionPolicy",
@@ -137,7 +136,8 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
         Differs,
         "supported only per Ingress, with auth-url and the annotation of the same name",
     ),
-    ("otlp-collector-port", None, Differs, "spans are sent to tracing.port over OTLP/HTTP, not gRPC"),
+    ("otel-max-* otel-schedule-delay-millis", None, Differs, "set the OTEL_BSP_* variables in fleet.extraEnv"),
+    ("otel-sampler* otel-service-name otlp-collector-port", None, Same, "has no effect without otlp-collector-host"),
     ("retry-non-idempotent", Some(false), Differs, "add non_idempotent to defaults.proxyNextUpstream"),
     ("use-port-in-redirects", Some(false), Differs, "redirects use publicPorts.https"),
     ("server-tokens use-geoip use-geoip2 enable-ocsp ssl-early-data", Some(false), Differs, "not supported"),

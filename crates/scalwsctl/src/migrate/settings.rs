@@ -1,4 +1,4 @@
-//! Converts the ingress-nginx ConfigMap and flags to `ProxyFleet.spec.ingress`, with a remark for every key.
+//! Converts the ingress-nginx ConfigMap and flags to `fleet.ingress` and `tracing`, with a remark for every key.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use super::report::Remark;
 const HEADERS: [(&str, &str); 2] = [("proxy-set-headers", "request"), ("add-headers", "response")];
 const STREAMS: [&str; 2] = ["--tcp-services-configmap", "--udp-services-configmap"];
 
-/// Returns valid fleet settings and the remarks.
+/// Returns valid chart values and the remarks.
 pub(super) fn convert(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remark>) {
     let mut converter =
         Converter { input: input(inventory, nginx), settings: json!({}), converted: Vec::new(), remarks: Vec::new() };
@@ -33,11 +33,16 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remar
     converter.forwarding();
     converter.limits();
     converter.access_log();
-    converter.sampling();
+    let tracing = converter.tracing();
     converter.default_objects();
     converter.headers(inventory);
     converter.streams(inventory);
-    converter.finish()
+    let (settings, remarks) = converter.finish();
+    let mut values = json!({ "fleet": { "ingress": settings } });
+    if let Some(tracing) = tracing {
+        values["tracing"] = tracing;
+    }
+    (values, remarks)
 }
 
 /// Returns the ConfigMaps that keys and flags reference.
@@ -211,14 +216,40 @@ impl Converter {
         self.set("accessLog", if off { "None" } else { format });
     }
 
-    fn sampling(&mut self) {
-        const SAMPLED: &str = "tracing.sampledPerMillion";
-        let ratio = self.take("otel-sampler-ratio", SAMPLED).and_then(|ratio| ratio.parse().ok()).unwrap_or(0.01);
-        match self.take("otel-sampler", SAMPLED).as_deref() {
-            Some("AlwaysOff") => self.set(SAMPLED, 0),
-            Some("TraceIdRatioBased") => self.set(SAMPLED, Syntax::Number.read(&format!("{:.0}", ratio * 1e6))),
-            _ => {}
+    /// Returns the chart's `tracing` values, if a collector is set.
+    fn tracing(&mut self) -> Option<Value> {
+        const HOST: &str = "otlp-collector-host";
+        const RATIO: &str = "otel-sampler-ratio";
+        let host = self.take(HOST, "tracing.endpoint")?;
+        let port = self.take("otlp-collector-port", "tracing.endpoint").unwrap_or_else(|| "4317".to_owned());
+        let sampler = self.take("otel-sampler", "tracing.sampler");
+        let parent_based = self.take("otel-sampler-parent-based", "tracing.sampler");
+        let ratio = self.take(RATIO, "tracing.sampleRatio").map_or(Ok(0.01), |ratio| ratio.parse::<f64>());
+        let service = self.take("otel-service-name", "tracing.serviceName");
+        if config::text::server_name(&host).is_err() || port.parse::<u16>().is_err() {
+            self.remark(Differs, HOST, "not converted: expected a host name and a port; set tracing.endpoint");
+            return None;
         }
+        self.remark(Differs, HOST, "now tracing.endpoint, to which the controllers also send traces of changes");
+        let mut tracing = json!({ "endpoint": format!("http://{host}:{port}"), "protocol": "grpc" });
+        let sampler = match sampler.as_deref() {
+            Some("AlwaysOff") => "always_off",
+            Some("TraceIdRatioBased") => {
+                let ratio = ratio.ok().filter(|ratio| (0.0..=1.0).contains(ratio));
+                if ratio.is_none() {
+                    self.remark(Differs, RATIO, "expected a number from 0 to 1; tracing.sampleRatio is 0.01");
+                }
+                tracing["sampleRatio"] = ratio.unwrap_or(0.01).into();
+                "traceidratio"
+            }
+            _ => "always_on",
+        };
+        let ignores_parent = parent_based.is_some_and(|value| keys::parse_bool(&value) == Some(false));
+        tracing["sampler"] = format!("{}{sampler}", if ignores_parent { "" } else { "parentbased_" }).into();
+        if let Some(service) = service {
+            tracing["serviceName"] = service.into();
+        }
+        Some(tracing)
     }
 
     fn default_objects(&mut self) {

@@ -246,14 +246,15 @@ fn every_documented_key_is_converted_to_its_setting() {
             assert!(value.is_some() || cells[1] == "proxyProtocol", "{name} does not lead to {}", cells[1]);
         }
     }
-    let read = [
-        "/defaults/proxyBodySize",
-        "/defaults/proxyConnectTimeout",
-        "/tracing/sampledPerMillion",
-        "/tls/versions",
-        "/noAuthPaths",
-    ];
-    assert_eq!(json!(read.map(|at| settings.pointer(at))), json!([2_097_152, 75, 250_000, ["TLSv1.3"], []]));
+    let read = ["/defaults/proxyBodySize", "/defaults/proxyConnectTimeout", "/tls/versions", "/noAuthPaths"];
+    assert_eq!(json!(read.map(|at| settings.pointer(at))), json!([2_097_152, 75, ["TLSv1.3"], []]));
+    let tracing = json!({ "endpoint": "http://otel.test:4317", "protocol": "grpc", "serviceName": "edge",
+        "sampler": "parentbased_traceidratio", "sampleRatio": 0.25 });
+    assert_eq!(report.values["tracing"], tracing);
+    let keys =
+        json!({"otlp-collector-host": "10.0.0.1", "otlp-collector-port": "1", "otel-sampler-parent-based": "false"});
+    let tracing = json!({ "endpoint": "http://10.0.0.1:1", "protocol": "grpc", "sampler": "always_on" });
+    assert_eq!(of_keys(keys).values["tracing"], tracing);
     assert_eq!(report.exit_code(false), 0, "{}", text(&report, true));
     let proxied = of_keys(json!({"use-proxy-protocol": "true"})).values;
     assert_eq!(proxied["fleet"]["ingress"]["proxyProtocol"], json!(["0.0.0.0/0", "::/0"]));
@@ -270,6 +271,8 @@ fn unconverted_keys_are_reported_and_security_keys_fail() {
         ("enable-modsecurity", "false", Same),
         ("proxy-read-timeout", "60s", Differs),
         ("use-gzip", "true", Differs),
+        ("otlp-collector-host", "me:secret@otel", Differs),
+        ("otel-sampler", "AlwaysOff", Same),
         ("of-tomorrow", "1", Differs),
         ("worker-processes", "4", Same),
     ] {

@@ -162,6 +162,7 @@ fn buffers(common: &Common) -> Arc<Buffers> {
 fn open_telemetry(common: &Common, default: Destination) -> anyhow::Result<Telemetry> {
     let destination = common.access_log.clone().unwrap_or(default);
     Telemetry::with_options(&destination, Fields::named(&common.access_log_fields), common.route_metrics_limit)
+        .map(|telemetry| telemetry.with_tracing(otlp::Settings::from_env("scalws-proxy")))
         .with_context(|| format!("failed to open the access log {destination:?}"))
 }
 

@@ -1,15 +1,11 @@
 //! Builds a listener's options for trusted proxies, headers and telemetry.
 
-use std::sync::Arc;
-
-use config::{AccessLogFormat, ClientLimits, Traces};
+use config::{AccessLogFormat, ClientLimits};
 use http::Response;
 use http::header::{HeaderValue, STRICT_TRANSPORT_SECURITY};
 use router::{Networks, TrustedProxies};
 
 use crate::protocol::headers::{Changes, ForwardingOptions};
-use crate::telemetry::collector::Collector;
-use crate::upstream::Pools;
 
 /// The runtime form of [`config::ListenerOptions`].
 #[derive(Debug, Default)]
@@ -26,18 +22,15 @@ pub struct ListenerOptions {
     hsts: Option<HeaderValue>,
     /// The access log format.
     pub access_log: AccessLogFormat,
-    /// The collector for the spans of traced routes.
-    pub collector: Option<Arc<Collector>>,
 }
 
 impl ListenerOptions {
-    /// Builds the options from the live `pools`.
+    /// Builds the options.
     ///
     /// # Errors
     /// Fails if a header name or value is invalid.
-    pub fn build(options: &config::ListenerOptions, pools: &Pools) -> Result<ListenerOptions, String> {
+    pub fn build(options: &config::ListenerOptions) -> Result<ListenerOptions, String> {
         let hsts = options.hsts.as_deref().map(HeaderValue::from_str).transpose();
-        let collector = |traces: &Traces| Arc::new(Collector::new(traces, pools.get(&traces.pool.to_name()).cloned()));
         Ok(ListenerOptions {
             proxy_protocol: Networks::new(&options.proxy_protocol),
             forwarding: ForwardingOptions {
@@ -52,7 +45,6 @@ impl ListenerOptions {
             response_headers: Changes::compile(&options.response_headers)?,
             hsts: hsts.map_err(|_| "hsts: invalid header value")?,
             access_log: options.access_log,
-            collector: options.traces.as_ref().map(collector),
         })
     }
 

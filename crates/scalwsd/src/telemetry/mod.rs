@@ -1,7 +1,6 @@
 //! Records requests and streams in metrics, the access log and trace spans.
 
 pub mod access_log;
-pub mod collector;
 mod metrics;
 mod request_record;
 pub mod route_metrics;
@@ -16,16 +15,19 @@ use access_log::{AccessLog, Destination, Fields};
 pub use metrics::Metrics;
 pub use request_record::RequestRecord;
 use route_metrics::RouteMetrics;
+use span::Tracer;
 pub(crate) use stream_metrics::StreamProtocol;
 pub(crate) use stream_record::StreamRecord;
 
-/// The telemetry outputs of the process. Span collectors are configured per listener.
+/// The telemetry outputs of the process.
 #[derive(Debug)]
 pub struct Telemetry {
     /// The Prometheus metrics.
     pub metrics: Arc<Metrics>,
     /// The access log.
     pub access_log: AccessLog,
+    /// `None` without a collector.
+    tracer: Option<Tracer>,
 }
 
 impl Telemetry {
@@ -39,6 +41,11 @@ impl Telemetry {
 
     pub(crate) fn with_options(access_log: &Destination, fields: Fields, route_limit: u32) -> io::Result<Telemetry> {
         let metrics = Arc::new(Metrics::with_route_limit(route_limit));
-        Ok(Telemetry { access_log: AccessLog::open(access_log, fields, Arc::clone(&metrics))?, metrics })
+        Ok(Telemetry { access_log: AccessLog::open(access_log, fields, Arc::clone(&metrics))?, metrics, tracer: None })
+    }
+
+    /// Exports the spans of traced routes if there are `settings`. Must be called within a Tokio runtime.
+    pub fn with_tracing(self, settings: Option<otlp::Settings>) -> Telemetry {
+        Telemetry { tracer: settings.map(|settings| Tracer::spawn(settings, &self.metrics)), ..self }
     }
 }

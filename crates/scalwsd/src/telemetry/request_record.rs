@@ -12,7 +12,6 @@ use http::{HeaderValue, Method, StatusCode, Uri, Version};
 
 use super::Telemetry;
 use super::access_log::{Client, Line, Time, milliseconds, truncate};
-use super::collector::Collector;
 use super::route_metrics::{Sample, Series};
 use super::span::Span;
 use crate::peer::Peer;
@@ -123,18 +122,12 @@ impl RequestRecord {
     }
 
     /// Applies a route's logging and tracing settings. Tracing sets `traceparent` in `headers`.
-    pub fn configure(
-        &mut self,
-        recording: &Recording,
-        fragment: &Name,
-        collector: Option<&Arc<Collector>>,
-        headers: &mut HeaderMap,
-    ) {
+    pub fn configure(&mut self, recording: &Recording, fragment: &Name, headers: &mut HeaderMap) {
         if recording.unlogged {
             self.skip_access_log();
         }
-        if let Some((wanted, collector)) = recording.span.as_ref().zip(collector) {
-            self.span = Span::begin(wanted, collector, headers).map(Box::new);
+        if let Some((wanted, tracer)) = recording.span.as_ref().zip(self.telemetry.tracer.as_ref()) {
+            self.span = Span::begin(wanted, tracer, headers).map(Box::new);
             // These are not set yet if the access log is disabled.
             self.fragment = Some(fragment.clone());
             self.agent = headers.get(USER_AGENT).cloned();
@@ -218,8 +211,8 @@ impl RequestRecord {
             head_bytes: self.nginx_fields.as_ref().map_or(0, |more| more.head_bytes),
         };
         self.telemetry.access_log.log(&line, self.format);
-        if let Some(span) = &self.span {
-            span.end(&line, sample.duration, &self.telemetry.metrics);
+        if let Some((span, tracer)) = self.span.as_ref().zip(self.telemetry.tracer.as_ref()) {
+            span.end(&line, sample.duration, tracer);
         }
     }
 }

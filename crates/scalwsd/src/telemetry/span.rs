@@ -1,20 +1,40 @@
-//! Propagates W3C Trace Context and encodes request spans as OTLP JSON.
+//! Propagates W3C Trace Context and records a span per request.
 
-use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
-use serde_json::json;
+use opentelemetry::trace::{SpanContext, SpanId, SpanKind, Status, TraceFlags, TraceState};
+use opentelemetry::{InstrumentationScope, KeyValue};
+use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanLinks};
+use otlp::{Queue, Sampler, Settings};
+use prometheus_client::metrics::counter::Counter;
 
 use super::Metrics;
 use super::access_log::Line;
-use super::collector::{Collector, text_attribute};
 
 const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 const TRACESTATE: HeaderName = HeaderName::from_static("tracestate");
-const KIND_SERVER: u8 = 2;
-const STATUS_UNSET: u8 = 0;
-const STATUS_ERROR: u8 = 2;
+/// The length limit of a name or attribute. It keeps a default batch below the gRPC limit of 4 MiB, whatever clients
+/// send.
+const TEXT_BYTES_MAX: usize = 512;
+
+/// The sampler and the export queue of the process.
+#[derive(Debug)]
+pub(super) struct Tracer {
+    sampler: Sampler,
+    queue: Queue,
+    dropped: Counter,
+}
+
+impl Tracer {
+    pub(super) fn spawn(settings: Settings, metrics: &Metrics) -> Tracer {
+        let (sampler, dropped) = (settings.sampler, metrics.spans_dropped.clone());
+        let queue = Queue::spawn(settings, move |spans| {
+            dropped.inc_by(spans as u64);
+        });
+        Tracer { sampler, queue, dropped: metrics.spans_dropped.clone() }
+    }
+}
 
 /// A parsed `traceparent` header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +65,6 @@ impl Context {
 /// A sampled span.
 #[derive(Debug)]
 pub(super) struct Span {
-    collector: Arc<Collector>,
     context: Context,
     parent: Option<u64>,
     name: Option<String>,
@@ -53,26 +72,32 @@ pub(super) struct Span {
 
 impl Span {
     /// Joins or starts a trace and sets `traceparent` for the upstream. Returns `None` if it is not sampled.
-    pub(super) fn begin(wanted: &config::Span, collector: &Arc<Collector>, headers: &mut HeaderMap) -> Option<Span> {
+    pub(super) fn begin(wanted: &config::Span, tracer: &Tracer, headers: &mut HeaderMap) -> Option<Span> {
         let parent = Context::read(headers).filter(|_| !wanted.ignore_incoming);
         let span = rand::random::<u64>().max(1);
-        let context = match parent {
-            Some(parent) => Context { span, ..parent },
-            None => {
-                // The state belongs to another trace.
-                headers.remove(TRACESTATE);
-                Context { trace: rand::random::<u128>().max(1), span, sampled: collector.samples() }
-            }
-        };
+        if parent.is_none() {
+            // The state belongs to another trace.
+            headers.remove(TRACESTATE);
+        }
+        let trace = parent.map_or_else(|| rand::random::<u128>().max(1), |parent| parent.trace);
+        let context =
+            Context { trace, span, sampled: tracer.sampler.samples(trace, parent.map(|parent| parent.sampled)) };
         let line = format!("00-{:032x}-{span:016x}-{:02x}", context.trace, u8::from(context.sampled));
         headers.insert(TRACEPARENT, HeaderValue::try_from(line).ok()?);
         let parent = parent.map(|parent| parent.span);
-        context.sampled.then(|| Span { collector: Arc::clone(collector), context, parent, name: wanted.name.clone() })
+        context.sampled.then(|| Span { context, parent, name: wanted.name.clone() })
     }
 
-    /// Queues the span for export. The query is omitted because it may contain secrets.
-    pub(super) fn end(&self, line: &Line<'_>, duration: Duration, metrics: &Arc<Metrics>) {
-        let start = line.time.0.duration_since(UNIX_EPOCH).unwrap_or_default();
+    /// Queues the span for export, or drops it if the queue is full.
+    pub(super) fn end(&self, line: &Line<'_>, duration: Duration, tracer: &Tracer) {
+        if !tracer.queue.push(|| self.data(line, duration)) {
+            tracer.dropped.inc();
+        }
+    }
+
+    /// The query is omitted because it may contain secrets.
+    fn data(&self, line: &Line<'_>, duration: Duration) -> SpanData {
+        let limited = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
         let client = line.client.map(|client| client.address.to_string()).unwrap_or_default();
         let host = router::authority(line.host).map(|(host, _)| host).unwrap_or_default();
         let texts = [
@@ -87,20 +112,24 @@ impl Span {
             ("scalws.member", line.member.as_deref().unwrap_or("")),
             ("scalws.why", line.why.unwrap_or("")),
         ];
-        let texts = texts.into_iter().filter(|(_, text)| !text.is_empty()).map(|(key, text)| text_attribute(key, text));
-        let status = json!({"key": "http.response.status_code", "value": {"intValue": line.status.to_string()}});
-        let span = json!({
-            "traceId": format!("{:032x}", self.context.trace),
-            "spanId": format!("{:016x}", self.context.span),
-            "parentSpanId": self.parent.map(|parent| format!("{parent:016x}")).unwrap_or_default(),
-            "name": self.name.as_deref().unwrap_or(line.method),
-            "kind": KIND_SERVER,
-            "startTimeUnixNano": start.as_nanos().to_string(),
-            "endTimeUnixNano": (start + duration).as_nanos().to_string(),
-            "attributes": texts.chain([status]).collect::<Vec<_>>(),
-            "status": {"code": if line.status >= 500 || !line.complete { STATUS_ERROR } else { STATUS_UNSET }},
-        });
-        self.collector.enqueue(span.to_string(), metrics);
+        let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
+        let status = KeyValue::new("http.response.status_code", i64::from(line.status));
+        let Context { trace, span, .. } = self.context;
+        SpanData {
+            span_context: SpanContext::new(trace.into(), span.into(), TraceFlags::SAMPLED, false, TraceState::NONE),
+            parent_span_id: self.parent.map_or(SpanId::INVALID, SpanId::from),
+            parent_span_is_remote: self.parent.is_some(),
+            span_kind: SpanKind::Server,
+            name: limited(self.name.as_deref().unwrap_or(line.method)).into(),
+            start_time: line.time.0,
+            end_time: line.time.0 + duration,
+            attributes: texts.map(|(key, text)| KeyValue::new(key, limited(text))).chain([status]).collect(),
+            dropped_attributes_count: 0,
+            events: SpanEvents::default(),
+            links: SpanLinks::default(),
+            status: if line.status >= 500 || !line.complete { Status::error("") } else { Status::Unset },
+            instrumentation_scope: InstrumentationScope::builder("scalwsd").build(),
+        }
     }
 }
 

@@ -53,15 +53,22 @@ impl Fixture {
     }
 
     pub(crate) async fn with_log(log: Destination) -> Fixture {
-        Fixture::start(log, Buffers::MEMORY_BYTES, 1 << 30).await
+        Fixture::start(Telemetry::new(&log).unwrap(), Buffers::MEMORY_BYTES, 1 << 30).await
+    }
+
+    /// With these `OTEL_*` variables.
+    pub(crate) async fn with_tracing(variables: &[(&str, &str)]) -> Fixture {
+        let lookup = |name: &str| variables.iter().find(|one| one.0 == name).map(|one| one.1.to_owned());
+        let settings = otlp::Settings::read("scalws-proxy", &lookup).unwrap();
+        Fixture::start(without_log().with_tracing(settings), Buffers::MEMORY_BYTES, 1 << 30).await
     }
 
     /// With these budgets in bytes for buffering bodies.
     pub(crate) async fn with_buffers(memory: u64, disk: u64) -> Fixture {
-        Fixture::start(Destination::Off, memory, disk).await
+        Fixture::start(without_log(), memory, disk).await
     }
 
-    async fn start(log: Destination, memory: u64, disk: u64) -> Fixture {
+    async fn start(telemetry: Telemetry, memory: u64, disk: u64) -> Fixture {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("buffers")).unwrap();
         let buffers = Buffers::new(memory, dir.path().join("buffers"), disk);
@@ -75,7 +82,7 @@ impl Fixture {
         let mut line = Vec::new();
         Record::Journal { id: JOURNAL.to_owned() }.encode_into(&mut line);
         journal.append(&line).unwrap();
-        let worker = start(dir.path().to_owned(), log, buffers).await;
+        let worker = start(dir.path().to_owned(), telemetry, buffers).await;
         let mut fixture = Fixture { dir, keeper, worker, http, https, journal, tree: Tree::default(), commit: 0 };
         let listeners = [listener_on(http, ListenerProtocol::Http), listener_on(https, ListenerProtocol::Tls)];
         fixture.commit(listeners).await;
@@ -84,7 +91,7 @@ impl Fixture {
 
     /// Starts a second worker on the same volume and keeper, as after a crash.
     pub(crate) async fn another_worker(&self) -> Worker {
-        start(self.dir.path().to_owned(), Destination::Off, Buffers::none()).await
+        start(self.dir.path().to_owned(), without_log(), Buffers::none()).await
     }
 
     /// Commits, reloads and accepts.
@@ -177,10 +184,13 @@ impl Fixture {
     }
 }
 
-async fn start(volume: PathBuf, log: Destination, buffers: Arc<Buffers>) -> Worker {
+fn without_log() -> Telemetry {
+    Telemetry::new(&Destination::Off).unwrap()
+}
+
+async fn start(volume: PathBuf, telemetry: Telemetry, buffers: Arc<Buffers>) -> Worker {
     let client = process::sockets::Client::connect(volume.join("keeper")).await.unwrap();
     let (reader, accepted) = JournalReader::open(&volume.join(CONFIG_FILE)).unwrap();
-    let telemetry = Telemetry::new(&log).unwrap();
     let rules = AddressRules { allow_loopback: true, own: Vec::new() };
     let source = Source::Volume(Box::new(reader));
     let keys = Keys::Directory(volume.join(KEYS_DIR));

@@ -1,6 +1,8 @@
 //! Tests the access log and span export.
 
-use config::{RouteAction, UpstreamProtocol};
+use config::RouteAction;
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use prost::Message;
 use scalwsd::telemetry::access_log::Destination;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -8,7 +10,7 @@ use tokio::sync::mpsc;
 
 use crate::backend::{read_head, scripted};
 use crate::client::{until, within};
-use crate::fixture::{Fixture, pool, pool_name};
+use crate::fixture::Fixture;
 use crate::listener_options::{fetch, to_echo};
 
 /// An access log that is read line by line.
@@ -68,46 +70,50 @@ async fn the_access_log_uses_the_trusted_client_and_the_listener_format() {
     }
 }
 
-async fn sample(fixture: &mut Fixture, per_million: u32) {
-    let traces = json!({"pool": pool_name("otel"), "serviceName": "edge", "sampledPerMillion": per_million});
-    fixture.listen_with(json!({"traces": traces})).await;
-}
-
-/// Starts a collector and returns the batches it receives.
-async fn collect(fixture: &mut Fixture) -> mpsc::Receiver<Value> {
+/// Starts a collector that responds with `status`, or never. Returns its URL and the batches that it receives.
+async fn collector(status: Option<u16>) -> (String, mpsc::Receiver<ExportTraceServiceRequest>) {
     let (taken, batches) = mpsc::channel(8);
     let script = move |_, mut stream| {
         let taken = taken.clone();
         async move {
             let head = read_head(&mut stream).await.to_lowercase();
-            assert!(head.starts_with("post /v1/traces ") && head.contains("content-type: application/json"), "{head}");
+            assert!(head.starts_with("post /v1/traces ") && head.contains("application/x-protobuf"), "{head}");
             let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).unwrap();
             let mut body = vec![0; length.parse().unwrap()];
             stream.read_exact(&mut body).await.unwrap();
-            stream.write_all(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n").await.unwrap();
-            taken.send(serde_json::from_slice(&body).unwrap()).await.unwrap();
+            taken.send(ExportTraceServiceRequest::decode(&*body).unwrap()).await.unwrap();
+            let Some(status) = status else { return std::future::pending().await };
+            let response = format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+            stream.write_all(response.as_bytes()).await.unwrap();
         }
     };
-    fixture.members("otel", &[&scripted(script).await.0]);
-    fixture.commit([pool("otel", UpstreamProtocol::Http1)]).await;
-    batches
+    (format!("http://{}", scripted(script).await.0), batches)
+}
+
+async fn traced(url: &str, variables: &[(&str, &str)]) -> Fixture {
+    let mut fixture = Fixture::with_tracing(&[&[("OTEL_EXPORTER_OTLP_ENDPOINT", url)], variables].concat()).await;
+    serve(&mut fixture).await;
+    fixture
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[tokio::test]
 async fn a_span_joins_or_begins_a_trace_and_is_the_parent_that_the_backend_sees() {
-    let mut fixture = Fixture::new().await;
-    serve(&mut fixture).await;
-    let mut batches = collect(&mut fixture).await;
+    let (url, mut batches) = collector(Some(200)).await;
     let (trace, parent) = ("a".repeat(32), "b".repeat(16));
-    for (per_million, path, flags, joined, exported) in [
-        (1_000_000, "/joins", "00", true, None),
-        (0, "/begins", "01", false, None),
-        (0, "/joins?secret", "01", true, Some(("shop", &*parent))),
-        (1_000_000, "/begins", "00", false, Some(("GET", ""))),
+    for (sampler, path, flags, joined, exported) in [
+        ("parentbased_always_on", "/joins", "00", true, None),
+        ("parentbased_always_off", "/begins", "01", false, None),
+        ("always_off", "/joins", "01", true, None),
+        ("parentbased_always_off", "/joins?secret", "01", true, Some(("shop", &*parent))),
+        ("parentbased_always_on", "/begins", "00", false, Some(("GET", ""))),
     ] {
-        sample(&mut fixture, per_million).await;
+        let fixture = traced(&url, &[("OTEL_TRACES_SAMPLER", sampler), ("OTEL_SERVICE_NAME", "edge")]).await;
         let sent = format!("00-{trace}-{parent}-{flags}");
-        let lines = format!("traceparent: {sent}\r\ntracestate: a=b\r\n");
+        let lines = format!("traceparent: {sent}\r\ntracestate: a=b\r\nUser-Agent: {}\r\n", "u".repeat(2000));
         assert_eq!(
             fetch(&fixture, "/", &lines).await.upstream_header("traceparent"),
             [sent],
@@ -119,25 +125,36 @@ async fn a_span_joins_or_begins_a_trace_and_is_the_parent_that_the_backend_sees(
         assert_eq!((seen[1] == trace, reply.upstream_header("tracestate").len() == 1), (joined, joined), "{path}");
         assert_eq!((seen[2] != parent, seen[3] == "01"), (true, exported.is_some()), "{path}");
         let Some((name, parent)) = exported else { continue };
-        let batch = &within(batches.recv()).await.unwrap()["resourceSpans"][0];
-        assert_eq!(batch["resource"]["attributes"], json!([{"key": "service.name", "value": {"stringValue": "edge"}}]));
-        let span = &batch["scopeSpans"][0]["spans"][0];
-        assert_eq!(
-            ["traceId", "spanId", "parentSpanId", "name"].map(|field| span[field].as_str().unwrap()),
-            [seen[1], seen[2], parent, name]
-        );
-        assert!(!span.to_string().contains("secret"), "the query is in {span}");
+        let batch = &within(batches.recv()).await.unwrap().resource_spans[0];
+        assert!(format!("{:?}", batch.resource).contains(r#""edge""#), "{batch:?}");
+        let span = &batch.scope_spans[0].spans[0];
+        let ids = [&span.trace_id, &span.span_id, &span.parent_span_id].map(|id| hex(id));
+        assert_eq!((ids.each_ref().map(String::as_str), &*span.name), ([seen[1], seen[2], parent], name));
+        let text = format!("{span:?}");
+        assert!(!text.contains("secret"), "the query is in {text}");
+        assert!(text.contains(&format!("\"{}\"", "u".repeat(512))), "the user agent is not truncated in {text}");
     }
 }
 
 #[tokio::test]
-async fn spans_are_dropped_while_the_collector_is_missing() {
-    let mut fixture = Fixture::new().await;
-    serve(&mut fixture).await;
-    sample(&mut fixture, 1_000_000).await;
-    assert_eq!(fetch(&fixture, "/joins", "").await.status, 200);
-    until(|| fixture.worker.proxy.metrics().spans_dropped.get() == 1).await;
-    let mut batches = collect(&mut fixture).await;
+async fn a_rejected_batch_is_counted_and_the_next_one_is_sent() {
+    let (url, mut batches) = collector(Some(401)).await;
+    let fixture = traced(&url, &[]).await;
+    for dropped in 1..=2 {
+        assert_eq!(fetch(&fixture, "/joins", "").await.status, 200);
+        within(batches.recv()).await.unwrap();
+        until(|| fixture.worker.proxy.metrics().spans_dropped.get() == dropped).await;
+    }
+}
+
+#[tokio::test]
+async fn a_hung_collector_delays_no_request_and_spans_beyond_the_queue_are_dropped() {
+    let (url, mut batches) = collector(None).await;
+    let fixture = traced(&url, &[("OTEL_BSP_MAX_QUEUE_SIZE", "3"), ("OTEL_EXPORTER_OTLP_TIMEOUT", "1000000")]).await;
     fetch(&fixture, "/joins", "").await;
-    within(batches.recv()).await.expect("spans flow once the pool is there");
+    within(batches.recv()).await.unwrap();
+    for _ in 0..10 {
+        assert_eq!(fetch(&fixture, "/joins", "").await.status, 200);
+    }
+    until(|| fixture.worker.proxy.metrics().spans_dropped.get() == 7).await;
 }

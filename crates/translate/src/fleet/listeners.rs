@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use config::{
     AccessLogFormat, Body, CertificateName, ClientLimits, Envelope, Forwarded, HeaderChanges, Kind, ListenerBody,
-    ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, Traces, UnknownName,
+    ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, UnknownName,
 };
 
 use crate::gateway::fleet::{FleetPorts, Port};
@@ -17,10 +17,9 @@ pub(super) fn listeners(
     requested: &[Port],
     rules: &Rules,
     default_certificate: Option<CertificateName>,
-    traces: Option<Traces>,
 ) -> Vec<Resource> {
     let (tls, clients) = (&rules.settings.tls, rules.settings.clients);
-    let options = options(&rules.settings, traces);
+    let options = options(&rules.settings);
     let plain = ListenerBody { options: options.clone(), ..ListenerBody::of(ListenerProtocol::Http) };
     let raw = |proxy_protocol, idle_seconds: u32| {
         let (access_log, stream_idle_ms) = (options.access_log, Some(u64::from(idle_seconds) * 1000));
@@ -61,7 +60,7 @@ pub(super) fn unknown_name(settings: &IngressSettings) -> UnknownName {
 }
 
 /// Returns the options of all listeners. HSTS is among them because a trusted proxy may have terminated TLS.
-fn options(settings: &IngressSettings, traces: Option<Traces>) -> ListenerOptions {
+fn options(settings: &IngressSettings) -> ListenerOptions {
     ListenerOptions {
         proxy_protocol: settings.proxy_protocol.clone(),
         forwarded: forwarded(&settings.forwarded),
@@ -75,7 +74,6 @@ fn options(settings: &IngressSettings, traces: Option<Traces>) -> ListenerOption
             AccessLog::IngressNginx => AccessLogFormat::IngressNginx,
             AccessLog::None => AccessLogFormat::Off,
         },
-        traces,
         ..ListenerOptions::default()
     }
 }

@@ -139,6 +139,7 @@ fn gateway_fleet(ports: FleetPorts, rules: &Rules) -> GatewayFleet {
         address_policies: rules.policies.address_lists(),
         global_auth: rules.policies.auth().cloned(),
         no_auth_paths: rules.settings.no_auth_paths.clone(),
+        recording: rules.plain.routing.recording.clone(),
         closed: rules.closed.as_ref().map(|rejection| rejection.why.clone()).or(on_request_host),
     }
 }

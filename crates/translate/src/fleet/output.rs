@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use config::{Action, CertificateName, ForwardAction, ListenerName, Resource, RouteAction, Share, Traces};
+use config::{Action, CertificateName, ForwardAction, ListenerName, Resource, RouteAction, Share};
 
 use super::listeners::{listeners, unknown_name};
 use super::{Unmatched, draft};
@@ -15,7 +15,7 @@ use crate::model::{BackendRef, Draft, Finding, HostPorts, SharedResources, reaso
 use crate::objects::{FleetProtocol, NamespacedName, ProxyFleet};
 use crate::references::backend;
 use crate::references::certificate::CertificateState;
-use crate::references::pool::{self, Server};
+use crate::references::pool;
 
 /// The resources that a fleet has even without Ingresses.
 #[derive(Clone, Debug, PartialEq)]
@@ -62,7 +62,7 @@ pub(crate) fn output(
     // A fleet without resources is not published, so its proxies would keep an older configuration.
     let idle = [Port { public: ports.http_port, container: ports.http_port, protocol: FleetProtocol::Http }];
     let requested = if offered.is_empty() && port_use.requested.is_empty() { &idle[..] } else { &port_use.requested };
-    let listeners = listeners(port_use.declared, requested, rules, certificate, builder.traces());
+    let listeners = listeners(port_use.declared, requested, rules, certificate);
     let Builder { shared, backend, findings, .. } = builder;
     let ports = port_use.catch_all.into_iter().fold(HostPorts::of(*ports), HostPorts::without);
     let unmatched = Unmatched { ports, handshake: unknown_name(&rules.settings), route };
@@ -118,7 +118,7 @@ impl Builder<'_> {
     /// Returns the route to the default backend, with the fleet's access control.
     fn route(&mut self) -> Option<RouteAction> {
         let (service, number) = self.rules.default_backend.as_ref().filter(|_| self.rules.closed.is_none())?;
-        let found = backend::default_port(self.view.backend(service), *number).map_err(|(reason, why)| {
+        let found = backend::default_port(self.view.backend(service), *number, false).map_err(|(reason, why)| {
             let message = format!("Service {service} {why}; unmatched requests get 404");
             self.findings.push(Finding::warning(reason, "spec.ingress.defaultBackend", message));
         });
@@ -131,21 +131,5 @@ impl Builder<'_> {
             route.policies.push(policy.name.clone());
         }
         Some(route)
-    }
-
-    fn traces(&mut self) -> Option<Traces> {
-        let tracing = &self.rules.settings.tracing;
-        let host = tracing.host.clone()?;
-        if let Err(why) = config::text::server_name(&host) {
-            let message = format!("{why}; tracing is disabled");
-            self.findings.push(Finding::warning(reasons::SETTING_INVALID, "spec.ingress.tracing.host", message));
-            return None;
-        }
-        let server = Server { https: false, host, port: tracing.port };
-        Some(Traces {
-            pool: pool::of_server(&mut self.shared, &self.name.namespace, &server, false),
-            service_name: tracing.service_name.clone(),
-            sampled_per_million: tracing.sampled_per_million,
-        })
     }
 }

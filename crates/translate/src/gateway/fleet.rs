@@ -1,6 +1,6 @@
 //! A fleet offers ports to Gateways, and imposes its access control and caps on their routes.
 
-use config::{ListenerName, Transport};
+use config::{ListenerName, Recording, Transport};
 
 use crate::cluster::FleetSettings;
 use crate::model::{Finding, reasons};
@@ -24,6 +24,8 @@ pub(crate) struct GatewayFleet {
     pub(crate) global_auth: Option<Policy>,
     /// The paths that are exempt from `global_auth`.
     pub(crate) no_auth_paths: Vec<String>,
+    /// Whether and how requests are traced.
+    pub(crate) recording: Recording,
     /// Why the fleet's access control cannot be enforced. Every route then returns 503.
     pub(crate) closed: Option<String>,
 }

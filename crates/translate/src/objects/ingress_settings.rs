@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use super::listener_settings::{
     AccessLog, ClientSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts, PublicPorts, TlsSettings,
-    Tracing,
 };
 use super::settings_schema::{HEADER, SUBDOMAIN, URL, header_names, namespaces, networks, paths, retry_conditions};
 
@@ -65,8 +64,6 @@ pub struct IngressSettings {
     pub headers: HeaderSettings,
     /// The access log format (`log-format-upstream`, `disable-access-log`).
     pub access_log: AccessLog,
-    /// The OpenTelemetry collector for request spans.
-    pub tracing: Tracing,
 }
 
 impl Default for IngressSettings {
@@ -90,7 +87,6 @@ impl Default for IngressSettings {
             clients: ClientSettings::default(),
             headers: HeaderSettings::default(),
             access_log: AccessLog::default(),
-            tracing: Tracing::default(),
         }
     }
 }
@@ -140,7 +136,7 @@ pub struct RouteDefaults {
     /// Clients that get 403 (`denylist-source-range`).
     #[schemars(schema_with = "networks")]
     pub denylist_source_range: Vec<Network>,
-    /// Record a span per request (`enable-opentelemetry`).
+    /// Record a span per request, also on HTTPRoutes and GRPCRoutes (`enable-opentelemetry`).
     pub enable_opentelemetry: bool,
     /// Continue the client's trace (`opentelemetry-trust-incoming-span`).
     pub opentelemetry_trust_incoming_span: bool,

@@ -180,27 +180,3 @@ pub enum AccessLog {
     // Not `Off`, which YAML 1.1 reads as false.
     None,
 }
-
-/// A collector of OpenTelemetry spans.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub struct Tracing {
-    /// The DNS name or IPv4 address of the collector; tracing is disabled if unset (`otlp-collector-host`).
-    #[schemars(with = "String", length(max = 253), regex(pattern = SUBDOMAIN))]
-    pub host: Option<String>,
-    /// The collector's port for OTLP over plain HTTP, not gRPC.
-    #[schemars(range(min = 1))]
-    pub port: u16,
-    /// The service.name of the spans (`otel-service-name`).
-    #[schemars(length(min = 1, max = 253))]
-    pub service_name: String,
-    /// The sampling rate of new traces, in parts per million (`otel-sampler`, `otel-sampler-ratio`).
-    #[schemars(range(max = 1_000_000))]
-    pub sampled_per_million: u32,
-}
-
-impl Default for Tracing {
-    fn default() -> Tracing {
-        Tracing { host: None, port: 4318, service_name: "scalws".to_owned(), sampled_per_million: 1_000_000 }
-    }
-}

@@ -35,7 +35,7 @@ pub use ingress::{
 pub use ingress_settings::{BadSetting, Caps, GlobalAuth, IngressSettings, Namespaces, RouteDefaults, Tenancy};
 pub use listener_settings::{
     AccessLog, ClientSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts, PublicPorts, TlsSettings,
-    TlsVersion, Tracing,
+    TlsVersion,
 };
 pub use meta::{NO_TIME, NameParts, NamespacedName, ObjectMeta, StringMap};
 pub use proxy_fleet::{

@@ -16,7 +16,6 @@ stories:
       proxyProtocol: [192.0.2.1]
       headers: {allowUnderscores: true, request: {X-A: one, x-a: two}, response: {X-B: b}, hide: [Server]}
       accessLog: IngressNginx
-      tracing: {host: otel.example.net, sampledPerMillion: 5}
     expect:
       resources:
         listener/tcp/80: {defaultCertificate: null, options: {publicPort: 30080, proxyProtocol: [192.0.2.1/32]}}
@@ -33,7 +32,6 @@ stories:
             requestHeaders: {set: [[x-a, two]]}
             responseHeaders: {remove: [server], set: [[x-b, b]]}
             accessLog: ingressNginx
-            traces: {pool: scalws/otel.example.net/4318/dns, serviceName: scalws, sampledPerMillion: 5}
   missing referenced objects break no handshake or route:
     certificates: {demo/all: ["*.x.io"]}
     fleet: {tls: {defaultCertificate: all}, defaultBackend: {service: web}}

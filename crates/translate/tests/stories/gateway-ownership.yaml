@@ -91,6 +91,12 @@ stories:
       conditions: [HTTPRoute/a/r on g Accepted=false CapExceeded]
       findings: ["HTTPRoute/a/r Warning Rejected ... (routes: 2)"]
 
+  the tracing defaults of the fleet apply to routes:
+    fleet: {defaults: {enableOpentelemetry: true, opentelemetryTrustIncomingSpan: false}}
+    gatewayApi: {Gateway/infra/g: *open, HTTPRoute/a/r: *first}
+    expect:
+      actions: {"*:80 only h.x.io prefix /": {recording: {span: {ignoreIncoming: true}}}}
+
   the access control of the fleet applies to routes:
     fleet: {blockedSources: [192.0.2.0/24], globalAuth: {url: "http://sso.x.io/auth"}}
     gatewayApi:

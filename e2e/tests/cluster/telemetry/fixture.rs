@@ -13,7 +13,7 @@ use e2e::replicas::proxy::Proxy;
 use e2e::replicas::workload::Workload;
 use testkit::until;
 
-use crate::telemetry::collector::Collector;
+use crate::telemetry::collector::{Collector, TOKEN};
 use crate::telemetry::reference::rows_in;
 
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);
@@ -40,8 +40,11 @@ impl TelemetryFixture {
             return Ok(None);
         };
         let collector = Collector::default();
-        let url = environment.runtime.block_on(collector.serve())?;
-        environment.config.more = vec![format!("--trace-endpoint={url}"), "--trace-sample-ratio=1".to_owned()];
+        let url = environment.runtime.block_on(collector.serve(None))?;
+        let token = format!("authorization=Bearer {TOKEN}");
+        for (option, value) in [("ENDPOINT", &*url), ("PROTOCOL", "grpc"), ("TIMEOUT", "5000"), ("HEADERS", &*token)] {
+            environment.config.variables.push((format!("OTEL_EXPORTER_OTLP_{option}"), value.to_owned()));
+        }
         // Slow enough for the write queue to be visible.
         environment.config.more.push("--status-rate=1".to_owned());
         let workload = environment.runtime.block_on(Workload::create(environment.client.clone(), 10, 4, ENDPOINT))?;

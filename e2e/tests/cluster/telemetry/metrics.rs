@@ -44,7 +44,7 @@ const STAY: [(&str, &str); 19] = [
         "scalwsd_access_log_lines_dropped",
         "this proxy has no access log, and losing a line takes over 8,192 unread ones",
     ),
-    ("scalwsd_spans_dropped", "it needs a ProxyFleet with a collector; the tests of scalwsd move it"),
+    ("scalwsd_spans_dropped", "it needs a traced route and a failing collector; the tests of scalwsd move it"),
     ("scalwsd_endpoints_stale_seconds", FALLBACK),
     ("scalwsd_service_fallbacks", FALLBACK),
     ("scalwsd_upstream_ejections", OUTLIERS),

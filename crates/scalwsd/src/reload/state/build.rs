@@ -134,7 +134,7 @@ impl Builder {
                 Protocol::Tls(Box::new(termination), unknown)
             }
         };
-        Ok(Listener { protocol, options: ListenerOptions::build(&body.options, &state.pools).map_err(Fault::invalid)? })
+        Ok(Listener { protocol, options: ListenerOptions::build(&body.options).map_err(Fault::invalid)? })
     }
 
     fn host(&self, body: &HostBody, state: &State, batch: &mut Batch) -> Result<Option<Handshake>, Fault> {

@@ -120,7 +120,8 @@ impl Builder<'_, '_> {
         if !matches!(action, Action::Forward(_)) {
             self.shared = SharedResources::default();
         }
-        let base = RouteAction { response_headers: changes.response_headers, ..RouteAction::of(action) };
+        let recording = fleet.map(|fleet| fleet.recording.clone()).unwrap_or_default();
+        let base = RouteAction { response_headers: changes.response_headers, recording, ..RouteAction::of(action) };
 
         let (cors, auth) = policies.split_at(usize::from(spec.filters.iter().any(|filter| filter.cors.is_some())));
         let lists = fleet.iter().flat_map(|fleet| &fleet.address_policies);

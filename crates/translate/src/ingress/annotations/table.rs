@@ -398,8 +398,7 @@ table! {
         ENABLE_ACCESS_LOG = "enable-access-log": Bool, Default,
             meaning: "writes requests to the access log", default: "true";
         ENABLE_OPENTELEMETRY = "enable-opentelemetry": Bool, Default,
-            meaning: "records a span per request if the fleet has a collector", default: "false",
-            difference: "spans are sent by OTLP/HTTP, not gRPC";
+            meaning: "records a span per request if the proxies have a collector", default: "false";
         OPENTELEMETRY_TRUST_INCOMING_SPAN = "opentelemetry-trust-incoming-span": Bool, Default,
             meaning: "the span joins the client's trace", default: "true", needs: "enable-opentelemetry";
         OPENTELEMETRY_OPERATION_NAME = "opentelemetry-operation-name": Text, Default,

@@ -74,7 +74,6 @@
     /written-down => a | log gets /written-down | log lacks /b/unlogged
 
 - story: A request gets a span with the configured name, in the trace of the client if that is trusted.
-  fleet: {tracing: {host: <address collector>, port: 8080}}
   ingresses:
     a: {enable-opentelemetry: true, opentelemetry-operation-name: checkout}
     b: {at: h.test/b, enable-opentelemetry: true, opentelemetry-trust-incoming-span: false}
