@@ -11,7 +11,7 @@ spec:
   ports:
   - {name: https, port: 443, targetPort: webhook}
 ---
-# caBundle is left to the controllers, so that applying this object again does not reset it.
+# caBundle and service.path are left to the controllers, so that applying this object again does not reset them.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:
@@ -52,7 +52,7 @@ metadata:
   name: {{ $name }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 rules:
-# Publishes the CA bundle. The admission policy of the same name denies any other change.
+# Publishes the CA bundle and the token. The admission policy of the same name denies any other change.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingwebhookconfigurations]
   resourceNames: [{{ $name }}]
@@ -85,12 +85,13 @@ spec:
   - {name: new, expression: 'dyn(object).?webhooks.orValue([])'}
   - {name: old, expression: 'dyn(oldObject).?webhooks.orValue([])'}
   validations:
-  - message: the controller may change only caBundle
+  - message: the controller may change only caBundle and service.path
     expression: >-
       ["labels", "annotations", "finalizers", "ownerReferences"].all(key, dyn(object).metadata[?key] == dyn(oldObject).metadata[?key]) &&
       size(variables.new) == size(variables.old) && variables.new.all(new, variables.old.exists(old,
         size(new) == size(old) && new.all(key, key == "clientConfig" || new[?key] == old[?key]) &&
-        new.clientConfig.?service == old.clientConfig.?service && new.clientConfig.?url == old.clientConfig.?url))
+        ["namespace", "name", "port"].all(key, new.clientConfig.?service[?key] == old.clientConfig.?service[?key]) &&
+        new.clientConfig.?url == old.clientConfig.?url))
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -137,12 +137,13 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     };
     if let Some((address, name)) = args.webhook.webhook_listen.zip(args.webhook.webhook_service.as_ref()) {
         let metrics = service.metrics.webhook.clone();
-        webhook::Server { ca: Arc::clone(&ca), declared: fleets.declared(), metrics }.spawn(address, name)?;
+        webhook::Server::new(Arc::clone(&ca), fleets.declared(), service.worker.clone(), metrics)
+            .spawn(address, name)?;
     }
     let webhook_ca = match args.webhook.webhook_configuration.clone() {
         Some(name) => {
-            let publish =
-                webhook::ca_bundle::publish(args.api_server.client().await?, name, ca_bundle, Arc::clone(&term));
+            let client = args.api_server.client().await?;
+            let publish = webhook::client_config::publish(client, name, ca_bundle, Arc::clone(&ca), Arc::clone(&term));
             Some(AbortOnDropHandle::new(tokio::spawn(publish)))
         }
         None => None,

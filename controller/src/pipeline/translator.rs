@@ -44,6 +44,10 @@ impl Translator {
         self.engine.cluster()
     }
 
+    pub(super) fn engine(&self) -> &Engine {
+        &self.engine
+    }
+
     /// Applies changes as one batch. After a panic, applies them one at a time and skips those that panic again.
     pub fn apply(&mut self, changes: Vec<Change>) -> Outcome {
         let before = self.before(&changes);

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use serde_json::{Value, json};
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use translate::objects::NO_TIME;
+use translate::webhook::{Lookup, References};
 use translate::{Change, ClusterState, FleetName, NamespacedName, Object, ObjectId, Settings};
 
 use super::publisher::Publisher;
@@ -52,6 +53,7 @@ enum Command {
     Confirm(oneshot::Sender<Scan>),
     Debug(DebugView, oneshot::Sender<Value>),
     Apply(Change),
+    LookUp(Box<References>, OwnedSemaphorePermit, oneshot::Sender<Option<Lookup>>),
 }
 
 /// The pipeline thread has exited because the process is shutting down.
@@ -81,6 +83,11 @@ impl WorkerHandle {
     /// Publishes a change to an object that is not from the source.
     pub(crate) fn apply(&self, change: Change) -> Result<(), Stopped> {
         self.send(Command::Apply(change))
+    }
+
+    /// Looks up the references of an Ingress between two batches. `permit` is held while the command is queued.
+    pub(crate) async fn look_up(&self, references: References, permit: OwnedSemaphorePermit) -> Option<Lookup> {
+        self.request(|reply| Command::LookUp(Box::new(references), permit, reply)).await.ok()?
     }
 
     /// Rereads the whole source and publishes the result.
@@ -281,6 +288,9 @@ impl Worker {
             Command::Rescan(reply) => self.waiting.push(Waiter::Scan(reply)),
             Command::CatchUp(reply) => self.waiting.push(Waiter::CatchUp(reply)),
             Command::Apply(change) => self.queued.push(change),
+            Command::LookUp(references, _permit, reply) => {
+                drop(reply.send(references.look_up(self.translator.engine())));
+            }
             Command::Confirm(reply) => {
                 let passed = self.guard.confirm();
                 self.publish(passed, Seen::at(Instant::now()));

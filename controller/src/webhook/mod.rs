@@ -1,10 +1,11 @@
-//! Serves the validating webhook and keeps its `caBundle` current. [`translate::webhook`] decides each request.
+//! Serves the validating webhook and keeps its `clientConfig` current. [`translate::webhook`] decides each request.
 
 mod args;
-pub(crate) mod ca_bundle;
 mod certificate;
+pub(crate) mod client_config;
 mod metrics;
 mod server;
+mod token;
 
 pub use args::WebhookArgs;
 pub(crate) use metrics::WebhookMetrics;

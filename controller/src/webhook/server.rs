@@ -1,4 +1,4 @@
-//! Serves the webhook on one low-priority thread, so that no request can delay translation or a push.
+//! Serves the webhook on one low-priority thread, so that checking a request cannot delay translation or a push.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -18,14 +18,16 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use pki::Ca;
 use push::grpc::unauthenticated::Pool;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
-use translate::webhook::{REQUEST_BYTES_MAX, review};
+use translate::webhook::{Lookup, REQUEST_BYTES_MAX, References, review};
 
 use super::certificate::Certificate;
 use super::metrics::WebhookMetrics;
+use super::token;
 use crate::fleets::declared::Declared;
+use crate::pipeline::WorkerHandle;
 use crate::source::api_server::Named;
 
 /// Each connection buffers at most one request. A further connection evicts one.
@@ -37,15 +39,30 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The nice value of the thread. It gets about a tenth of a CPU that another thread also wants.
 const NICE: i32 = 10;
+/// How long a response waits for a busy pipeline. It is below the shortest `timeoutSeconds`.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+/// Bounds the lookups in the pipeline's queue, including those that have timed out.
+const MAX_LOOKUPS: usize = 16;
 
-/// The HTTPS server of the webhook. It has no client for the API server and no access to the cached objects.
+/// The HTTPS server of the webhook. It has no client for the API server.
 pub(crate) struct Server {
-    pub(crate) ca: Arc<ArcSwap<Ca>>,
-    pub(crate) declared: watch::Receiver<Arc<Declared>>,
-    pub(crate) metrics: WebhookMetrics,
+    ca: Arc<ArcSwap<Ca>>,
+    declared: watch::Receiver<Arc<Declared>>,
+    pipeline: WorkerHandle,
+    lookups: Arc<Semaphore>,
+    metrics: WebhookMetrics,
 }
 
 impl Server {
+    pub(crate) fn new(
+        ca: Arc<ArcSwap<Ca>>,
+        declared: watch::Receiver<Arc<Declared>>,
+        pipeline: WorkerHandle,
+        metrics: WebhookMetrics,
+    ) -> Server {
+        Server { ca, declared, pipeline, lookups: Arc::new(Semaphore::new(MAX_LOOKUPS)), metrics }
+    }
+
     /// Binds `address` and serves until the process exits, with a certificate for `service`.
     pub(crate) fn spawn(self, address: SocketAddr, service: &Named) -> anyhow::Result<()> {
         let listener = process::sockets::listen(address)
@@ -102,7 +119,8 @@ impl Server {
     /// An error status makes the API server apply the `failurePolicy`.
     async fn respond(&self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
         let mut response = Response::default();
-        match self.review(request.into_body()).await {
+        let is_authenticated = token::is_in(request.uri().path(), &self.ca.load());
+        match self.review(request.into_body(), is_authenticated).await {
             Ok(json) => {
                 response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
                 *response.body_mut() = json.into();
@@ -115,7 +133,7 @@ impl Server {
         Ok(response)
     }
 
-    async fn review(&self, body: Incoming) -> Result<String, StatusCode> {
+    async fn review(&self, body: Incoming, is_authenticated: bool) -> Result<String, StatusCode> {
         // Chunks are copied, because a list of tiny ones would take many times the limit.
         let (mut body, mut bytes) = (Limited::new(body, REQUEST_BYTES_MAX), Vec::new());
         let read = async {
@@ -130,7 +148,12 @@ impl Server {
         };
         timeout(TIMEOUT, read).await.map_err(|_| StatusCode::REQUEST_TIMEOUT)??;
         let (began, declared) = (Instant::now(), Arc::clone(&self.declared.borrow()));
-        let response = review(&declared.ingress_classes, &bytes).ok_or(StatusCode::BAD_REQUEST)?;
+        let (mut response, references) = review(&declared.ingress_classes, &bytes).ok_or(StatusCode::BAD_REQUEST)?;
+        if let Some(references) = references.filter(|_| is_authenticated)
+            && let Some(lookup) = self.look_up(references).await
+        {
+            response.warn(lookup);
+        }
         self.metrics.duration.observe(began.elapsed().as_secs_f64());
         match (response.faults.is_empty(), response.warnings.is_empty()) {
             (false, _) => self.metrics.denied.inc(),
@@ -138,5 +161,11 @@ impl Server {
             (true, true) => self.metrics.allowed.inc(),
         };
         Ok(response.to_json())
+    }
+
+    /// Returns `None` if the pipeline is busy, which only omits warnings.
+    async fn look_up(&self, references: References) -> Option<Lookup> {
+        let permit = Arc::clone(&self.lookups).try_acquire_owned().ok()?;
+        timeout(LOOKUP_TIMEOUT, self.pipeline.look_up(references, permit)).await.ok()?
     }
 }

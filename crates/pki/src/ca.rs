@@ -167,9 +167,9 @@ impl Ca {
         Ok(ServerIdentity { chain: vec![leaf.into()], key: Zeroizing::new(key.serialize_der()) })
     }
 
-    /// Returns the private key (PKCS#8 DER) for key derivation.
-    pub(crate) fn key_bytes(&self) -> Zeroizing<Vec<u8>> {
-        Zeroizing::new(self.issuer.key().serialize_der())
+    /// Derives a key from the private key. `context` is a constant that is unique to its purpose.
+    pub fn derive_key(&self, context: &'static str) -> Zeroizing<[u8; 32]> {
+        Zeroizing::new(blake3::derive_key(context, &Zeroizing::new(self.issuer.key().serialize_der())))
     }
 
     /// Returns the signing certificate.

@@ -61,7 +61,7 @@ impl std::fmt::Debug for JoinKey {
 impl JoinKey {
     /// Derives the key from the CA's private key.
     pub fn of(ca: &Ca) -> JoinKey {
-        JoinKey(Zeroizing::new(blake3::derive_key(CONTEXT, &ca.key_bytes())))
+        JoinKey(ca.derive_key(CONTEXT))
     }
 
     /// Returns a token: the JSON claims and their MAC, each in base64url. Fails if the identity is invalid.

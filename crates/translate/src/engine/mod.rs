@@ -80,6 +80,10 @@ impl Engine {
         &self.cluster
     }
 
+    pub(crate) fn stages(&self) -> &Stages {
+        &self.stages
+    }
+
     /// Returns the number of units that the last step ran, as a measure of its cost.
     pub fn units_run(&self) -> usize {
         self.units_run

@@ -18,6 +18,9 @@ use crate::references::files::{self, Files};
 use crate::references::policy::Policy;
 use crate::references::pool::Server;
 
+/// The end of the rejection for a missing Secret or ConfigMap.
+pub(crate) const MISSING: &str = "does not exist; create it";
+
 /// The values that annotations take from referenced objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ResolvedAnnotations {
@@ -109,11 +112,11 @@ impl<'a> Resolver<'a> {
     }
 
     fn files(&self, secret: &NamespacedName) -> Result<&'a Files, String> {
-        self.view.files(secret).ok_or_else(|| format!("Secret {secret} does not exist; create it"))
+        self.view.files(secret).ok_or_else(|| format!("Secret {secret} {MISSING}"))
     }
 
     fn headers(&self, name: &NamespacedName) -> Result<&'a StringMap, String> {
-        let map = self.view.config_map(name).ok_or_else(|| format!("ConfigMap {name} does not exist; create it"))?;
+        let map = self.view.config_map(name).ok_or_else(|| format!("ConfigMap {name} {MISSING}"))?;
         map.headers.as_ref().map_err(|why| format!("ConfigMap {name} is invalid: {why}"))
     }
 

@@ -46,8 +46,8 @@ impl Rules {
         public: FleetSettings,
     ) -> Rules {
         let (kind, name, mut bad) = (origin.kind(), origin.key(), bad.to_vec());
-        let global_auth = settings.global_auth.as_ref().map(External::global).transpose().unwrap_or_else(|why| {
-            bad.insert(0, BadSetting { field: "spec.ingress.globalAuth".to_owned(), why, guards: true });
+        let global_auth = settings.global_auth.as_ref().map(External::global).transpose().unwrap_or_else(|faults| {
+            bad.splice(0..0, faults);
             None
         });
         let closed = bad.iter().find(|setting| setting.guards).map(|setting| Rejection {

@@ -30,13 +30,17 @@ pub(super) struct Checked {
     /// Those that no other object can fix.
     pub(super) faults: Vec<Finding>,
     pub(super) warnings: Vec<Finding>,
+    /// Whether it is an Ingress that cannot be decoded, so that its class and its faults are unknown.
+    pub(super) is_undecodable: bool,
+    /// Set for an Ingress whose class has a fleet.
+    pub(super) ingress: Option<(Ingress, Parsed)>,
 }
 
 impl FromIterator<Finding> for Checked {
     fn from_iter<I: IntoIterator<Item = Finding>>(findings: I) -> Checked {
         let findings = findings.into_iter().filter(|finding| finding.severity == Severity::Warning);
         let (faults, warnings) = findings.partition(|finding| FAULTS.contains(&finding.reason));
-        Checked { faults, warnings }
+        Checked { faults, warnings, ..Checked::default() }
     }
 }
 
@@ -47,14 +51,13 @@ pub(super) fn check(classes: &Classes, object: Value) -> Checked {
         return Checked::default();
     }
     match Object::from_value(object) {
-        Ok(Object::Ingress(object)) => ingress(classes, &object),
+        Ok(Object::Ingress(object)) => ingress(classes, object),
         Ok(Object::FleetTemplate(object)) => template(&object),
         Ok(object) => proxy_fleet(object),
         Err(DecodeError::Invalid { field, value, why, .. }) if is_own_kind => {
             Checked::from_iter([Finding::warning(reasons::REJECTED, field, format!("{value}: {why}"))])
         }
-        // The class of an Ingress that cannot be decoded is unknown.
-        Err(_) => Checked::default(),
+        Err(_) => Checked { is_undecodable: true, ..Checked::default() },
     }
 }
 
@@ -73,20 +76,21 @@ fn template(template: &FleetTemplate) -> Checked {
     let settings = state.rules().into_iter().flat_map(|rules| &rules.bad);
     let settings = settings.map(|bad| Finding::warning(reasons::SETTING_INVALID, &bad.field, &bad.why));
     let networks = template.spec.limits.iter().flat_map(|limits| &limits.addresses);
-    let networks = networks.filter_map(|text| text.parse::<config::Network>().err());
-    let networks =
-        networks.map(|why| Finding::warning(reasons::SETTING_INVALID, "spec.limits.addresses", why.to_string()));
+    let networks = networks.enumerate().filter_map(|(at, text)| {
+        let why = text.parse::<config::Network>().err()?;
+        Some(Finding::warning(reasons::SETTING_INVALID, format!("spec.limits.addresses[{at}]"), why.to_string()))
+    });
     settings.chain(networks).collect()
 }
 
 /// Parses an Ingress for a fleet that exempts its namespace from every restriction. What a fleet without exemptions
 /// would add is a warning, so the response does not reveal which namespaces are exempt.
-fn ingress(classes: &Classes, ingress: &Ingress) -> Checked {
-    let Some((class, prefix)) = classes.select(ingress) else { return Checked::default() };
+fn ingress(classes: &Classes, ingress: Ingress) -> Checked {
+    let Some((class, prefix)) = classes.select(&ingress) else { return Checked::default() };
     let Some(prefix) = prefix else {
         let message = format!("the ProxyFleet of IngressClass {class} is missing or invalid; contact the fleet owner");
         let warning = Finding::warning(reasons::REJECTED, "spec.ingressClassName", message);
-        return Checked { faults: Vec::new(), warnings: vec![warning] };
+        return Checked { warnings: vec![warning], ..Checked::default() };
     };
     let strict = IngressSettings { annotations_prefix: prefix.to_owned(), ..IngressSettings::default() };
     let mut exempt = strict.clone();
@@ -94,10 +98,12 @@ fn ingress(classes: &Classes, ingress: &Ingress) -> Checked {
     exempt.tenancy.unverified_backends = Namespaces(vec!["*".to_owned()]);
     let origin = ObjectId::new("Ingress", ingress.metadata.key.clone());
     let rules = Rules::new(&origin, exempt, &[], FleetSettings { http_port: 80, https_port: 443 });
-    let parsed = parse::read(ingress, None, Some(&rules), Vec::new());
+    let parsed = parse::read(&ingress, None, Some(&rules), Vec::new());
 
-    let own: Vec<Finding> = annotation_findings(&parsed.annotations).collect();
-    let restricted = annotations::read(&ingress.metadata.annotations, ingress.metadata.namespace(), &strict);
+    // Parsing adds a rejection for the first invalid regex, which `path_faults` reports with the others.
+    let read = |settings| annotations::read(&ingress.metadata.annotations, ingress.metadata.namespace(), settings);
+    let own: Vec<Finding> = annotation_findings(&read(&rules.settings)).collect();
+    let restricted = read(&strict);
     let conditional = annotation_findings(&restricted).filter(|finding| !own.contains(finding)).map(|finding| {
         let effect = if finding.reason == reasons::REJECTED { "the Ingress is not served: " } else { "" };
         let message = format!("unless the fleet exempts this namespace, {effect}{}", finding.message);
@@ -108,13 +114,11 @@ fn ingress(classes: &Classes, ingress: &Ingress) -> Checked {
     let mut checked: Checked = findings.chain(path_faults(&parsed)).chain(server_faults(&parsed, prefix)).collect();
     checked.warnings.retain(|warning| conditional.iter().all(|other| other.field != warning.field));
     checked.warnings.splice(0..0, conditional);
-    checked
+    Checked { ingress: Some((ingress, parsed)), ..checked }
 }
 
-/// A rejection without an annotation is left out, because it repeats a finding.
 fn annotation_findings(annotations: &Annotations) -> impl Iterator<Item = Finding> {
-    let rejections = annotations.rejections.iter().filter(|rejection| !rejection.annotation.is_empty());
-    let rejections = rejections.map(|Rejection { annotation, why }| {
+    let rejections = annotations.rejections.iter().map(|Rejection { annotation, why }| {
         Finding::warning(reasons::REJECTED, format!("metadata.annotations[{annotation}]"), why)
     });
     rejections.chain(annotations.findings.iter().cloned())
@@ -122,9 +126,13 @@ fn annotation_findings(annotations: &Annotations) -> impl Iterator<Item = Findin
 
 /// The paths of a canary are not among them: its main Ingress decides how they are read.
 fn path_faults(parsed: &Parsed) -> impl Iterator<Item = Finding> {
-    parsed.domains.values().flat_map(|claim| &claim.routes).filter_map(|route| {
-        let why = shorten(route.fault.as_ref()?);
-        let message = format!("no request can match {:?}: {why}", shorten(route.written()));
+    let routes = parsed.domains.values().flat_map(|claim| &claim.routes).filter(|route| !route.merged);
+    // The limit is exceeded only after invalid regexes or by an oversized Ingress, and those are reported.
+    routes.filter(|route| !route.expression.as_ref().is_some_and(|one| one.is_over_limit())).filter_map(|route| {
+        let message = match &route.fault {
+            Some(why) => format!("no request can match {:?}: {}", shorten(route.written()), shorten(why)),
+            None => format!("use-regex or rewrite-target makes this path a regex: {}", route.regex_fault()?),
+        };
         Some(Finding::warning(reasons::PATH_INVALID, format!("{}.path", route.field), message))
     })
 }

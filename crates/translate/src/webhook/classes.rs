@@ -1,4 +1,4 @@
-//! The webhook knows nothing of the cluster but the IngressClasses of this controller.
+//! Whether an object is denied depends on nothing in the cluster but the IngressClasses of this controller.
 
 use std::collections::BTreeMap;
 

@@ -1,17 +1,19 @@
 //! The validating webhook turns an AdmissionReview request into its response (ADR 0083).
 //!
-//! The endpoint is unauthenticated, so a response depends only on the request and on [`Classes`].
+//! Any pod can call the webhook, so [`review`] depends only on the request and on [`Classes`]. For the API server,
+//! [`References::look_up`] and [`Response::warn`] add warnings that depend on other objects.
 
 mod checks;
 mod classes;
-
-use std::collections::BTreeMap;
+mod references;
+mod update;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use self::checks::Checked;
 pub use self::classes::Classes;
+pub use self::references::{Lookup, References};
 use crate::model::Finding;
 
 /// The maximum size of a request in bytes, including the previous version of the object.
@@ -52,6 +54,17 @@ pub struct Response {
 }
 
 impl Response {
+    /// Adds the warnings about missing objects and lost hosts.
+    pub fn warn(&mut self, lookup: Lookup) {
+        // The cache may not have an object yet that the same `kubectl apply` has just written.
+        let findings = lookup.findings().into_iter().map(|finding| Finding {
+            message: format!("as last seen by the controller, {}", finding.message),
+            ..finding
+        });
+        self.warnings.extend(messages(findings));
+        self.warnings.truncate(MESSAGES_MAX);
+    }
+
     /// Returns the `admission.k8s.io/v1` AdmissionReview.
     pub fn to_json(&self) -> String {
         let mut response = json!({ "uid": self.uid, "allowed": self.faults.is_empty(), "warnings": self.warnings });
@@ -64,7 +77,9 @@ impl Response {
 }
 
 /// Reviews a request. Returns `None` if `body` is not an AdmissionReview or exceeds [`REQUEST_BYTES_MAX`].
-pub fn review(classes: &Classes, body: &[u8]) -> Option<Response> {
+///
+/// An allowed Ingress of our classes also has [`References`], which only an authenticated client may have looked up.
+pub fn review(classes: &Classes, body: &[u8]) -> Option<(Response, Option<References>)> {
     if body.len() > REQUEST_BYTES_MAX {
         return None;
     }
@@ -75,34 +90,13 @@ pub fn review(classes: &Classes, body: &[u8]) -> Option<Response> {
     // Removing a finalizer is an update.
     let is_terminating = !object["metadata"]["deletionTimestamp"].is_null();
     if is_terminating || !matches!(operation.as_str(), "CREATE" | "UPDATE") {
-        return Some(Response { uid, ..Response::default() });
+        return Some((Response { uid, ..Response::default() }, None));
     }
-    let Checked { faults, warnings } = checks::check(classes, object);
-    let before = if faults.is_empty() { Vec::new() } else { checks::check(classes, old_object).faults };
-    let (counts, counts_before) = (count_by_field(&faults), count_by_field(&before));
-    let (added, kept): (Vec<_>, Vec<_>) = faults.into_iter().partition(|fault| {
-        let field = without_indices(&fault.field);
-        counts.get(&field) > counts_before.get(&field)
-    });
-    Some(Response { uid, faults: messages(added), warnings: messages(kept.into_iter().chain(warnings)) })
-}
-
-/// Messages cannot be compared: they quote only the first invalid entry of a list, so a partial fix changes them.
-fn count_by_field(faults: &[Finding]) -> BTreeMap<String, usize> {
-    let mut counts = BTreeMap::new();
-    for fault in faults {
-        *counts.entry(without_indices(&fault.field)).or_default() += 1;
-    }
-    counts
-}
-
-/// Removes the list indices from a field path, because inserting a rule moves the faults after it.
-fn without_indices(field: &str) -> String {
-    let parts = field.split_inclusive('[').map(|part| match part.split_once(']') {
-        Some((index, rest)) if index.bytes().all(|byte| byte.is_ascii_digit()) => rest,
-        _ => part,
-    });
-    parts.collect()
+    let Checked { faults, warnings, ingress, .. } = checks::check(classes, object.clone());
+    let (added, kept) = update::partition(classes, faults, object, &old_object);
+    let references = ingress.filter(|_| added.is_empty()).map(|(ingress, parsed)| References::new(ingress, parsed));
+    let (faults, warnings) = (messages(added), messages(kept.into_iter().chain(warnings)));
+    Some((Response { uid, faults, warnings }, references))
 }
 
 fn messages(findings: impl IntoIterator<Item = Finding>) -> Vec<String> {

@@ -7,7 +7,7 @@ use config::{ClientVerify, Cors, Domain, ExternalAuth, Limits, Network, Piece, R
 use super::grammar::Networks;
 use super::reader::Reader;
 use super::table::{self as a, Annotation};
-use crate::objects::{GlobalAuth, IngressSettings, NamespacedName, StringMap};
+use crate::objects::{BadSetting, GlobalAuth, IngressSettings, NamespacedName, StringMap};
 use crate::references::pool::Server;
 
 /// The access control of one Ingress, without that of the fleet.
@@ -141,22 +141,32 @@ impl External {
         Some(AuthService { host, path: AuthPath { text: config::compared(&path).to_ascii_lowercase(), is_open } })
     }
 
-    /// Parses `globalAuth` with the rules of the `auth-*` annotations.
-    pub(crate) fn global(global: &GlobalAuth) -> Result<External, String> {
+    /// Parses `globalAuth` with the rules of the `auth-*` annotations. The error has at least one setting.
+    pub(crate) fn global(global: &GlobalAuth) -> Result<External, Vec<BadSetting>> {
         let settings = IngressSettings::default();
-        let texts = [
-            (a::AUTH_URL.entry.name, global.url.clone()),
-            (a::AUTH_METHOD.entry.name, global.method.clone()),
-            (a::AUTH_SIGNIN.entry.name, global.signin.clone()),
-            (a::AUTH_SIGNIN_REDIRECT_PARAM.entry.name, global.signin_redirect_param.clone()),
-            (a::AUTH_RESPONSE_HEADERS.entry.name, global.response_headers.join(",")),
+        let fields = [
+            ("url", a::AUTH_URL.entry.name, global.url.clone()),
+            ("method", a::AUTH_METHOD.entry.name, global.method.clone()),
+            ("signin", a::AUTH_SIGNIN.entry.name, global.signin.clone()),
+            ("signinRedirectParam", a::AUTH_SIGNIN_REDIRECT_PARAM.entry.name, global.signin_redirect_param.clone()),
+            ("responseHeaders", a::AUTH_RESPONSE_HEADERS.entry.name, global.response_headers.join(",")),
         ];
-        let texts = texts.map(|(name, text)| (format!("{}/{name}", settings.annotations_prefix), text));
-        let texts = StringMap::from(BTreeMap::from(texts));
+        let key = |name: &str| format!("{}/{name}", settings.annotations_prefix);
+        let texts: BTreeMap<_, _> = fields.iter().map(|(_, name, text)| (key(name), text.clone())).collect();
+        let texts = StringMap::from(texts);
         let mut reader = Reader::new(&texts, "", &settings);
         let read = external(&mut reader);
-        let faults: Vec<String> = reader.finish().0.into_iter().map(|rejection| rejection.why).collect();
-        read.filter(|_| faults.is_empty()).ok_or_else(|| faults.join("; "))
+        let bad =
+            |field: &str, why| BadSetting { field: format!("spec.ingress.globalAuth.{field}"), why, guards: true };
+        let faults = reader.finish().0.into_iter().map(|rejection| {
+            let field = fields.iter().find(|(_, name, _)| key(name) == rejection.annotation);
+            bad(field.map_or("url", |(field, ..)| field), rejection.why)
+        });
+        let faults: Vec<_> = faults.collect();
+        match faults.is_empty() {
+            true => read.ok_or_else(|| vec![bad("url", "must be set".to_owned())]),
+            false => Err(faults),
+        }
     }
 }
 

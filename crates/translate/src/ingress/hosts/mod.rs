@@ -12,7 +12,7 @@ pub(crate) use modes::{Closure, Modes, NAMES_MAX, SIZE_MAX};
 pub(crate) use requests::{AliasKind, AuthUsers, HostRequests, Mode, ModeRequest, ProtectedPath, RequestIndex};
 use reservations::Reservations;
 
-use super::rules::FleetView;
+use super::rules::{FleetView, Rules};
 use crate::collections::SmallSet;
 use crate::model::{HostKey, SharedResources};
 use crate::objects::NamespacedName;
@@ -50,6 +50,11 @@ impl std::ops::Deref for HostState {
 impl HostState {
     pub(crate) fn modes(&self) -> &Modes {
         self.modes.as_deref().unwrap_or(Modes::NONE)
+    }
+
+    /// Returns whether other namespaces may add paths to the host.
+    pub(crate) fn admits_non_owners(&self, rules: &Rules) -> bool {
+        rules.settings.tenancy.cross_namespace_paths && self.has_rule
     }
 
     /// Gives a port to the Gateway API.

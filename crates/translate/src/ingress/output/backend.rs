@@ -7,9 +7,9 @@ use config::Transport;
 use super::Builder;
 use crate::ingress::parse::Route;
 use crate::model::{BackendRef, Finding, reasons};
-use crate::objects::NamespacedName;
-use crate::references::address;
-use crate::references::backend::{Target, default_port};
+use crate::objects::{NamespacedName, PortRef};
+use crate::references::backend::{PortMatch, ServiceInfo, Target, default_port};
+use crate::references::{ReferenceView, address};
 
 impl Builder<'_> {
     /// Resolves the backend of a route and reports a failure.
@@ -67,16 +67,8 @@ impl Builder<'_> {
             ));
         };
         let field = || format!("{}.service.name", route.backend_field());
-        let Some(info) = self.view.backend(name) else {
-            let message = format!("Service {name} does not exist");
-            return Err(Finding::warning(reasons::SERVICE_NOT_FOUND, field(), message));
-        };
         let port_field = || format!("{}.service.port", route.backend_field());
-        let Some(found) = info.find(wanted) else {
-            let ports: Vec<String> = info.ports.iter().map(describe).collect();
-            let message = format!("Service {name} has no TCP port {wanted} (available: {})", ports.join(", "));
-            return Err(Finding::warning(reasons::PORT_NOT_FOUND, port_field(), message));
-        };
+        let (info, found) = service_port(self.view, route, name, wanted)?;
         if found.by_target {
             let message =
                 format!("Service {name} has no port {wanted}; using port {}, whose targetPort matches", found.port);
@@ -94,6 +86,26 @@ impl Builder<'_> {
             .for_each(|finding| self.report(finding));
         Ok(Target { service: name.clone(), info: Arc::clone(info), port: found.port })
     }
+}
+
+/// Resolves the Service `name` of a route and its port `wanted`.
+pub(crate) fn service_port<'a>(
+    view: &'a dyn ReferenceView,
+    route: &Route,
+    name: &NamespacedName,
+    wanted: &PortRef,
+) -> Result<(&'a Arc<ServiceInfo>, PortMatch), Finding> {
+    let field = |name| format!("{}.service.{name}", route.backend_field());
+    let Some(info) = view.backend(name) else {
+        let message = format!("Service {name} does not exist");
+        return Err(Finding::warning(reasons::SERVICE_NOT_FOUND, field("name"), message));
+    };
+    let Some(found) = info.find(wanted) else {
+        let ports: Vec<String> = info.ports.iter().map(describe).collect();
+        let message = format!("Service {name} has no TCP port {wanted} (available: {})", ports.join(", "));
+        return Err(Finding::warning(reasons::PORT_NOT_FOUND, field("port"), message));
+    };
+    Ok((info, found))
 }
 
 fn describe(port: &crate::objects::ServicePort) -> String {

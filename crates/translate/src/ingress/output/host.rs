@@ -26,8 +26,7 @@ impl Builder<'_> {
         // An alias is served and reported with its host.
         let Some(host) = self.view.host(key).filter(|_| claim.field != Field::Alias) else { return };
         let non_owner = host.namespace() != &*self.parsed.key.namespace;
-        let allows_sharing = self.rules.is_some_and(|rules| rules.settings.tenancy.cross_namespace_paths);
-        if non_owner && !(allows_sharing && host.has_rule && !claim.weak) {
+        if non_owner && !self.rules.is_some_and(|rules| host.admits_non_owners(rules) && !claim.weak) {
             self.host_conflict(&key.domain, host, claim);
             return;
         }

@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use config::{Domain, HostTls, ObjectRef, Resource, ResourceId};
 
+pub(crate) use self::backend::service_port;
 use super::annotations::Rejection;
 use super::canary::{Candidate, Decisions};
 use super::hosts::{AliasState, HostView};

@@ -27,7 +27,7 @@ impl Parsed {
         Some(AcmeHost { fleet: self.fleet.clone()?, namespace: self.key.namespace.to_string(), host: host.clone() })
     }
 
-    pub(super) fn acme_hosts(&self, settings: &Settings, rules: &Rules, annotations: &StringMap) -> Option<AcmeHosts> {
+    pub(crate) fn acme_hosts(&self, settings: &Settings, rules: &Rules, annotations: &StringMap) -> Option<AcmeHosts> {
         let fleet = self.fleet.as_ref().filter(|_| settings.acme_namespace.is_some())?;
         let listed = self.tls.iter().flat_map(|entry| &entry.hosts).filter(|host| self.domains.contains(host));
         let secrets: BTreeMap<_, _> = listed

@@ -5,26 +5,30 @@ use std::sync::Arc;
 
 use config::Domain;
 
-use super::{DomainClaim, Field, Parsed};
+use super::{DomainClaim, Field, Parsed, Route};
 use crate::ingress::annotations::Rejection;
 use crate::ingress::hosts::AliasKind;
 use crate::model::{Finding, reasons, shorten};
 use crate::objects::StringMap;
 
+impl Route {
+    /// Returns the path and the problem, if the path is an invalid regular expression.
+    pub(crate) fn regex_fault(&self) -> Option<String> {
+        let why = self.expression.as_ref()?.text.as_ref().err()?;
+        Some(format!(
+            "{:?}: {why}; use a valid regex without backreferences, and lookaround only as (?!...) after a literal prefix",
+            shorten(&self.path)
+        ))
+    }
+}
+
 impl Parsed {
     /// Rejects the Ingress if an expression is invalid, because it is unknown which requests it should match.
     pub(super) fn reject_invalid_regex(&mut self, texts: &StringMap, prefix: &str) {
         let mut routes = self.domains.values().flat_map(|claim| &claim.routes);
-        let Some((route, why)) =
-            routes.find_map(|route| Some((route, route.expression.as_ref()?.text.as_ref().err()?)))
-        else {
+        let Some(why) = routes.find_map(|route| Some(format!("{}.path {}", route.field, route.regex_fault()?))) else {
             return;
         };
-        let why = format!(
-            "{}.path {:?}: {why}; use a valid regex without backreferences, and lookaround only as (?!...) after a literal prefix",
-            route.field,
-            shorten(&route.path)
-        );
         let rewrite = format!("{prefix}/rewrite-target");
         let annotation =
             if texts.iter().any(|(name, _)| *name == *rewrite) { rewrite } else { format!("{prefix}/use-regex") };

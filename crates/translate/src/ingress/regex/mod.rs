@@ -11,6 +11,9 @@ const PREFIX_BYTES_MAX: usize = 256;
 /// The cost charged for an invalid expression, which may take as long to reject as the largest takes to compile.
 const FAILURE_BYTES: usize = 1 << 20;
 
+/// The error of every expression after those that use up the memory limit.
+const OVER_LIMIT: &str = "the regexes of the Ingress exceed their combined memory limit";
+
 /// A path that is a regular expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Expression {
@@ -25,6 +28,11 @@ pub(crate) struct Expression {
 }
 
 impl Expression {
+    /// Returns whether the expression is rejected only because of the others.
+    pub(crate) fn is_over_limit(&self) -> bool {
+        self.text.as_ref().is_err_and(|why| why == OVER_LIMIT)
+    }
+
     /// Replaces a compiled expression with its literal prefix, which costs a proxy nothing.
     pub(crate) fn disable(&mut self) {
         self.text = Err("the Ingress is too large".to_owned());
@@ -58,7 +66,7 @@ impl Expressions {
             built.map_err(|why| why.replace(&format!(" {text:?}"), ""))?;
         }
         if self.bytes > FRAGMENT_PATTERN_BYTES_MAX {
-            return Err("the regexes of the Ingress exceed their combined memory limit".to_owned());
+            return Err(OVER_LIMIT.to_owned());
         }
         Ok(text)
     }

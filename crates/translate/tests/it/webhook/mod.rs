@@ -1,10 +1,13 @@
-//! The webhook denies only faults that a request adds, and its response reveals nothing of any namespace.
+//! The webhook denies only faults that a request adds, and without a lookup it reveals nothing of any namespace.
 
-use std::sync::Arc;
+mod references;
+mod updates;
+
+use std::sync::{Arc, LazyLock};
 
 use serde_json::{Value, json};
 use translate::webhook::{Classes, MESSAGES_MAX, REQUEST_BYTES_MAX, Response, review};
-use translate::{Change, ClusterState, INGRESS_CONTROLLER, Object, Settings};
+use translate::{Change, Engine, INGRESS_CONTROLLER, Object, Settings};
 
 const ALLOW: &str = "allowlist-source-range";
 
@@ -28,19 +31,26 @@ fn own(kind: &str, mut spec: Value) -> Value {
     json!({ "apiVersion": "scalws.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec })
 }
 
-/// Returns the classes `ours` (the default), `orphan` and `theirs`, given the fleet's settings and other objects.
-fn classes(settings: &Value, others: &[Value]) -> Classes {
-    let mut cluster = ClusterState::new(Settings::local(80, 443));
+fn put(object: &Value) -> Change {
+    Change::Put(Arc::new(Object::from_value(object.clone()).unwrap()))
+}
+
+/// Returns an engine with the classes `ours` (the default), `orphan` and `theirs`, given the fleet's settings and other
+/// objects.
+fn engine(settings: &Value, others: &[Value]) -> Engine {
+    let mut engine = Engine::new(Settings { acme_namespace: Some("acme".to_owned()), ..Settings::local(80, 443) });
     let objects = [
         class("ours", INGRESS_CONTROLLER, "edge"),
         class("orphan", INGRESS_CONTROLLER, "missing"),
         class("theirs", "example.com/other", "edge"),
         own("ProxyFleet", json!({ "ingress": settings })),
     ];
-    for object in objects.iter().chain(others) {
-        cluster.apply(&Change::Put(Arc::new(Object::from_value(object.clone()).unwrap())));
-    }
-    Classes::of(&cluster)
+    engine.apply(objects.iter().chain(others).map(put).collect());
+    engine
+}
+
+fn classes(settings: &Value, others: &[Value]) -> Classes {
+    Classes::of(engine(settings, others).cluster())
 }
 
 fn ingress(annotations: &[(&str, &str)], paths: &[&str]) -> Value {
@@ -66,7 +76,8 @@ fn request(operation: &str, object: &Value, old: &Value) -> Vec<u8> {
 }
 
 fn send(operation: &str, object: &Value, old: &Value) -> Response {
-    review(&classes(&json!({}), &[]), &request(operation, object, old)).unwrap()
+    static CLASSES: LazyLock<Classes> = LazyLock::new(|| classes(&json!({}), &[]));
+    review(&CLASSES, &request(operation, object, old)).unwrap().0
 }
 
 fn create(object: &Value) -> Response {
@@ -88,7 +99,7 @@ fn an_object_that_is_invalid_in_itself_is_denied() {
         (ingress(&[], &["/", "/a?b"]), "spec.rules[0].http.paths[1].path"),
         (ingress(&[], &many.iter().map(String::as_str).collect::<Vec<_>>()), "split the Ingress"),
         (own("ProxyFleet", json!({ "ingress": { "blockedSources": ["10.0.0.0/33"] } })), "blockedSources"),
-        (own("ProxyFleet", json!({ "ingress": { "globalAuth": { "url": "http://a.test/$typo" } } })), "globalAuth"),
+        (own("ProxyFleet", json!({ "ingress": { "globalAuth": { "url": "http://a.test/$typo" } } })), "Auth.url:"),
         (own("ProxyFleet", json!({ "extraPorts": [{ "port": 80, "protocol": "TCP" }] })), "spec.extraPorts[0]"),
         (own("ProxyFleet", json!({ "addresses": ["not a name"] })), "spec.addresses[0]"),
         (own("ProxyFleetTemplate", json!({ "limits": { "addresses": ["10.0.0.0/33"] } })), "spec.limits.addresses"),
@@ -100,7 +111,7 @@ fn an_object_that_is_invalid_in_itself_is_denied() {
 }
 
 #[test]
-fn missing_references_and_other_controllers_get_neither_a_denial_nor_a_warning() {
+fn without_a_lookup_missing_references_and_other_controllers_get_neither_a_denial_nor_a_warning() {
     let invalid = ingress(&[(ALLOW, "10.0.0.0/33")], &["/"]);
     let references = json!({ "tls": { "defaultCertificate": "missing" }, "defaultBackend": { "service": "missing" } });
     for object in [
@@ -141,7 +152,7 @@ fn only_an_update_that_adds_a_fault_is_denied() {
         // A partial fix, and a path that has moved.
         (&bad, &ingress(&[(ALLOW, "10.0.0.0/8,10.0.0.0/34")], &["/", "/a?b"]), 0, 2),
         (&bad, &ingress(&[("denylist-source-range", "x")], &["/a?b"]), 1, 1),
-        (&bad, &ingress(&[], &["/a?b", "/c?d"]), 2, 0),
+        (&bad, &ingress(&[], &["/a?b", "/c?d"]), 1, 1),
         (&ingress(&[], &["/"]), &terminating, 0, 0),
     ] {
         let response = send("UPDATE", new, old);
@@ -159,7 +170,7 @@ fn the_annotation_prefix_is_all_that_the_webhook_knows_of_a_fleet_or_namespace()
     let classes = classes(&json!({ "annotationsPrefix": "example.com" }), &[]);
     let mut object = ingress(&[(ALLOW, "10.0.0.0/33")], &["/"]);
     object["metadata"]["annotations"]["example.com/denylist-source-range"] = "10.0.0.0/34".into();
-    let faults = review(&classes, &request("CREATE", &object, &Value::Null)).unwrap().faults;
+    let faults = review(&classes, &request("CREATE", &object, &Value::Null)).unwrap().0.faults;
     assert!(matches!(&faults[..], [fault] if fault.contains("/34")), "{faults:?}");
 }
 
@@ -168,10 +179,10 @@ fn requests_and_responses_are_bounded() {
     let mut body = request("CREATE", &ingress(&[], &["/a?b"; 100]), &Value::Null);
     let classes = classes(&json!({}), &[]);
     body.resize(REQUEST_BYTES_MAX, b' ');
-    assert_eq!(review(&classes, &body).unwrap().faults.len(), MESSAGES_MAX);
+    assert_eq!(review(&classes, &body).unwrap().0.faults.len(), MESSAGES_MAX);
     body.push(b' ');
     let nested = format!(r#"{{"request":{{"uid":"1","operation":"CREATE","object":{}"#, "[".repeat(100_000));
     for body in [&body[..], b"", b"{}", nested.as_bytes()] {
-        assert_eq!(review(&classes, body), None);
+        assert!(review(&classes, body).is_none());
     }
 }
