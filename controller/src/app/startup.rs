@@ -167,7 +167,7 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
             let authenticator = PodAuthenticator::new(
                 args.api_server.client().await?,
                 Arc::clone(&pod_index),
-                declared.clone(),
+                Arc::clone(fleets),
                 enrollments.clone(),
             );
             let expected = expected_pods::publish(Arc::clone(&pod_index), Arc::clone(fleets), Arc::clone(report));

@@ -46,6 +46,8 @@ pub enum Rejection {
     NoWorkload,
     #[error("no ProxyFleet or Gateway in the pod's namespace declares its workload")]
     NotDeclared,
+    #[error("the controller has not completed its initial sync; see its /readyz")]
+    NotSynced,
     #[error("the pod's Deployment is not controlled by the Gateway that it is named after")]
     OtherGateway,
     #[error("several ProxyFleets declare the pod's workload")]
@@ -76,7 +78,7 @@ impl Rejection {
             Rejection::Ambiguous => "ambiguous",
             Rejection::NoConsent => "no_consent",
             Rejection::Throttled => "throttled",
-            Rejection::Unavailable => "unavailable",
+            Rejection::Unavailable | Rejection::NotSynced => "unavailable",
         }
     }
 

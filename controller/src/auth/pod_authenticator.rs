@@ -21,8 +21,8 @@ use super::metrics::Enrollments;
 use super::pod_index::PodIndex;
 use super::review_limiter::ReviewLimiter;
 use super::signing_keys::SigningKeys;
-use crate::fleets::convert;
 use crate::fleets::declared::{Declared, Workload, WorkloadKind};
+use crate::fleets::{Fleets, convert};
 
 /// The timeout for all API requests of one enrollment.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,6 +30,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Resolves bound tokens to agent identities.
 pub(crate) struct PodAuthenticator {
     client: Client,
+    fleets: Arc<Fleets>,
     declared: watch::Receiver<Arc<Declared>>,
     pod_index: Arc<PodIndex>,
     enrollments: Enrollments,
@@ -43,7 +44,7 @@ impl PodAuthenticator {
     pub(crate) fn new(
         client: Client,
         pod_index: Arc<PodIndex>,
-        declared: watch::Receiver<Arc<Declared>>,
+        fleets: Arc<Fleets>,
         enrollments: Enrollments,
     ) -> PodAuthenticator {
         let keys = Arc::new(SigningKeys::default());
@@ -51,7 +52,8 @@ impl PodAuthenticator {
             _key_refresh: AbortOnDropHandle::new(tokio::spawn(Arc::clone(&keys).run(client.clone()))),
             keys,
             client,
-            declared,
+            declared: fleets.declared(),
+            fleets,
             pod_index,
             enrollments,
             limiter: Mutex::new(ReviewLimiter::new(Instant::now())),
@@ -87,6 +89,9 @@ impl PodAuthenticator {
     }
 
     async fn agent(&self, bound: &BoundToken) -> Result<AgentIdentity, Rejection> {
+        if !self.fleets.is_published() {
+            return Err(Rejection::NotSynced);
+        }
         let namespace = &*bound.namespace;
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         let pod = pods.get_opt(&bound.pod).await.map_err(unavailable)?;
