@@ -102,7 +102,8 @@ async fn overview(State(api): State<Api>) -> Response {
     if api.is_starting() {
         return failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING);
     }
-    blocking(move || json(StatusCode::OK, &Overview { stale_reason: api.watch_error(), ..api.status.overview() })).await
+    let stale_reason = api.watches.errors().lines().next().map(str::to_owned);
+    blocking(move || json(StatusCode::OK, &Overview { stale_reason, ..api.status.overview() })).await
 }
 
 async fn object(State(api): State<Api>, uri: Uri) -> Response {
@@ -115,9 +116,14 @@ async fn object(State(api): State<Api>, uri: Uri) -> Response {
     if shared.read(Report::leads) && !fleets.is_published() {
         return failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING);
     }
+    let exclusion = api.watches.exclusion(namespace);
+    let error = exclusion.clone().or(error);
     match shared.read(|report| report.leads().then(|| report.why(&object, error, fleets, shared.now_us()))) {
         None => api.not_leading(),
-        Some(None) => blocking(move || not_found(&object, &api.status.similar(&object))).await,
+        Some(None) => match exclusion {
+            Some(why) => failure(StatusCode::NOT_FOUND, format!("the controller has no status for {object}: {why}")),
+            None => blocking(move || not_found(&object, &api.status.similar(&object))).await,
+        },
         Some(Some(why)) => json(StatusCode::OK, &why),
     }
 }
@@ -233,9 +239,9 @@ impl Api {
         !self.status.fleets.is_published() && self.watch_error().is_none() && self.status.report.read(leads_unpaused)
     }
 
-    /// Describes the first failing watch.
+    /// Describes the first failing watch. An excluded namespace does not make the objects of others stale.
     fn watch_error(&self) -> Option<String> {
-        self.watches.errors().lines().next().map(str::to_owned)
+        self.watches.failures().lines().next().map(str::to_owned)
     }
 
     fn not_leading(&self) -> Response {

@@ -197,7 +197,9 @@ fn listen(flag: &str, address: Option<SocketAddr>) -> anyhow::Result<Option<TcpL
 
 async fn open_source(args: &Args, states: &Arc<WatchStates>) -> anyhow::Result<Source> {
     if args.source == SourceKind::Cluster {
-        let settings = WatchSettings { acme_namespace: args.acme.namespace(), ..args.cluster.settings() };
+        let own_namespace = Some(args.replica.lease.namespace.clone());
+        let settings =
+            WatchSettings { own_namespace, acme_namespace: args.acme.namespace(), ..args.cluster.settings() };
         let cluster = Cluster::start(&args.api_server.connections().await?, &settings, states);
         return Ok(cluster.context("failed to start the watches")?.into());
     }

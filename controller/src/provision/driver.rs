@@ -130,12 +130,18 @@ impl Provisioner {
                 Ok(()) = desired.changed() => {}
                 Ok(()) = ca_bundle.changed() => reconcilers.clear(),
             }
-            let (desired, ca_bundle) = (desired.borrow_and_update().clone(), ca_bundle.borrow().clone());
-            if let Some(refusal) = unlisted.values().flatten().next() {
-                let fail = |it| self.report.update(|report| report.set_provisioned(it, Some(refusal.clone())));
-                desired.values().for_each(fail);
-            }
-            let Some(ca_bundle) = ca_bundle.filter(|_| unlisted.is_empty()) else { continue };
+            let (mut desired, ca_bundle) = (desired.borrow_and_update().clone(), ca_bundle.borrow().clone());
+            // A Gateway waits only for the watches of its own namespace.
+            desired.retain(|_, infrastructure| {
+                let covers =
+                    |watched: &Option<Arc<str>>| watched.iter().all(|it| **it == *infrastructure.gateway.namespace);
+                let awaited = unlisted.iter().filter(|((_, watched), _)| covers(watched));
+                if let Some(refusal) = awaited.clone().find_map(|(_, refusal)| refusal.as_ref()) {
+                    self.report.update(|report| report.set_provisioned(infrastructure, Some(refusal.clone())));
+                }
+                awaited.count() == 0
+            });
+            let Some(ca_bundle) = ca_bundle else { continue };
             // A changed Gateway gets a new reconciler, which also resets its backoff.
             reconcilers.retain(|gateway, (old, _)| desired.get(gateway).is_some_and(|new| Arc::ptr_eq(old, new)));
             for (gateway, infrastructure) in desired {

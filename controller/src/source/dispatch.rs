@@ -51,7 +51,7 @@ impl Source {
     pub fn wake_at(&self) -> Option<Instant> {
         match self {
             Source::Directory(directory, _) => directory.wake_at(),
-            Source::Cluster(_) => None,
+            Source::Cluster(cluster) => cluster.wake_at(),
         }
     }
 

@@ -105,10 +105,19 @@ pub(super) async fn find_events(
         [] => vec![Api::all(client.clone())],
         some => some.iter().map(|namespace| Api::namespaced(client.clone(), namespace)).collect(),
     };
+    let mut result = Ok(());
     for api in apis {
         let mut query = ListParams::default().labels(&format!("{}={FIELD_MANAGER}", event::LABEL)).limit(PAGE);
         for _ in 0..PAGES {
-            let page = response(api.list_metadata(&query)).await?;
+            let page = match response(api.list_metadata(&query)).await {
+                Ok(page) => page,
+                // The other namespaces may still be readable.
+                Err(error @ WriteError::Refused(_)) => {
+                    result = Err(error);
+                    break;
+                }
+                Err(error) => return Err(error),
+            };
             found.extend(page.items.iter().filter_map(|event| EventId::in_name(event.metadata.name.as_deref()?)));
             query.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
             if query.continue_token.is_none() {
@@ -116,5 +125,5 @@ pub(super) async fn find_events(
             }
         }
     }
-    Ok(())
+    result
 }

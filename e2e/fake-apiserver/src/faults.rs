@@ -25,6 +25,8 @@ pub struct Fault {
     pub verb: Option<Verb>,
     /// Only this resource, such as `ingresses.networking.k8s.io`; None for all.
     pub resource: Option<String>,
+    /// Only requests in this namespace; None for all.
+    pub namespace: Option<String>,
     /// The number of requests to affect, or `None` for no limit. A hang does not decrement it.
     pub times: Option<u32>,
     /// The effect.
@@ -34,7 +36,7 @@ pub struct Fault {
 impl Fault {
     /// Creates a fault for all requests.
     pub fn of_all(effect: Effect) -> Fault {
-        Fault { verb: None, resource: None, times: None, effect }
+        Fault { verb: None, resource: None, namespace: None, times: None, effect }
     }
 
     /// Creates a fault for one resource.
@@ -45,6 +47,11 @@ impl Fault {
     /// Restricts the fault to one verb.
     pub fn verb(self, verb: Verb) -> Fault {
         Fault { verb: Some(verb), ..self }
+    }
+
+    /// Restricts the fault to one namespace.
+    pub fn namespace(self, namespace: &str) -> Fault {
+        Fault { namespace: Some(namespace.to_owned()), ..self }
     }
 
     /// Restricts the fault to the next matching request.
@@ -120,7 +127,13 @@ impl Faults {
         self.paused
     }
 
-    pub(crate) fn admit(&mut self, verb: Verb, resource: &str, triggered: &mut Triggered) -> Admission {
+    pub(crate) fn admit(
+        &mut self,
+        verb: Verb,
+        resource: &str,
+        namespace: &str,
+        triggered: &mut Triggered,
+    ) -> Admission {
         if self.paused {
             return Admission::Blocked;
         }
@@ -128,6 +141,7 @@ impl Faults {
         for (id, fault) in &mut self.faults {
             let matches = fault.verb.is_none_or(|one| one == verb)
                 && fault.resource.as_ref().is_none_or(|one| one == resource)
+                && fault.namespace.as_ref().is_none_or(|one| one == namespace)
                 && (fault.effect != Effect::EmptyList || verb == Verb::List);
             if !matches || fault.times == Some(0) || triggered.triggered.contains(id) {
                 continue;
@@ -165,7 +179,7 @@ mod tests {
         faults.add(Fault::of("secrets", Effect::Reject(403, None)).verb(Verb::List).once());
         let mut code = |verb, resource| {
             let mut triggered = Triggered::default();
-            faults.admit(verb, resource, &mut triggered);
+            faults.admit(verb, resource, "", &mut triggered);
             triggered.rejection.map(|failure| failure.code)
         };
         assert_eq!(code(Verb::Get, "secrets"), None);
@@ -180,10 +194,10 @@ mod tests {
         faults.add(Fault::of_all(Effect::Delay(5)));
         let hang = faults.add(Fault::of_all(Effect::Hang));
         let mut triggered = Triggered::default();
-        assert_eq!(faults.admit(Verb::Get, "pods", &mut triggered), Admission::After(5));
-        assert_eq!(faults.admit(Verb::Get, "pods", &mut triggered), Admission::Blocked);
-        assert_eq!(faults.admit(Verb::Get, "pods", &mut triggered), Admission::Blocked);
+        assert_eq!(faults.admit(Verb::Get, "pods", "", &mut triggered), Admission::After(5));
+        assert_eq!(faults.admit(Verb::Get, "pods", "", &mut triggered), Admission::Blocked);
+        assert_eq!(faults.admit(Verb::Get, "pods", "", &mut triggered), Admission::Blocked);
         faults.remove(hang);
-        assert_eq!(faults.admit(Verb::Get, "pods", &mut triggered), Admission::Proceed);
+        assert_eq!(faults.admit(Verb::Get, "pods", "", &mut triggered), Admission::Proceed);
     }
 }

@@ -10,6 +10,7 @@ mod failure;
 mod kind_watch;
 mod kinds;
 mod metrics;
+mod namespace_gate;
 mod parse;
 mod policy_gate;
 mod requests;

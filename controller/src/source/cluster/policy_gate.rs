@@ -91,9 +91,11 @@ impl PolicyWatch {
         }
     }
 
-    /// Publishes the state of `kind`, whose outputs must have been sent, and starts a requested check.
-    pub(super) fn update(&mut self, kind: &mut KindWatch, moment: Moment) {
+    /// Publishes the state of `kind`, whose outputs must have been sent, and starts a requested check. Routes do not wait
+    /// for an excluded namespace, whose Services are withdrawn.
+    pub(super) fn update(&mut self, kind: &mut KindWatch, moment: Moment, is_excluded: bool) {
         let known = match kind.state() {
+            _ if is_excluded => Policies::Watched,
             State::Watching if kind.last_error().is_none() => Policies::Watched,
             State::Absent => Policies::Absent { check: self.check },
             _ => Policies::Unknown,

@@ -4,7 +4,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::future::OptionFuture;
 use manifests::FileFinding;
@@ -14,11 +14,13 @@ use tokio::task::JoinSet;
 use translate::{NamespacedName, ObjectId};
 
 use super::cache::reference;
+use super::failure::FailureKind;
 use super::kinds::{KINDS, Kind};
+use super::namespace_gate::NamespaceGate;
 use super::policy_gate::{PolicyGate, PolicyWatch};
 use super::requests::Scope;
-use super::state::{Update, WatchStates};
-use super::types::{Output, Timing};
+use super::state::{EXCLUSION_FIX, Update, WatchStates};
+use super::types::{Output, State, Timing};
 use super::watcher::Watcher;
 use crate::fleets::declared::Declared;
 use crate::source::Seen;
@@ -37,6 +39,8 @@ pub struct WatchSettings {
     pub kinds: Vec<&'static Kind>,
     /// The namespaces; empty for all.
     pub namespaces: Vec<String>,
+    /// The controller's own namespace. Like `acme_namespace`, it is never excluded for a 403.
+    pub own_namespace: Option<String>,
     /// The label selector of Secrets; none for all.
     pub secrets: Option<Arc<str>>,
     /// The label selector of ConfigMaps; none for all.
@@ -54,6 +58,7 @@ impl Default for WatchSettings {
         WatchSettings {
             kinds: KINDS.iter().collect(),
             namespaces: Vec::new(),
+            own_namespace: None,
             secrets: None,
             config_maps: None,
             fleets: None,
@@ -87,13 +92,25 @@ impl WatchSettings {
         }
         scopes
     }
+
+    /// Returns the namespace of a watch if the controller can work without it.
+    fn tenant(&self, scope: &Scope) -> Option<Arc<str>> {
+        let required = [self.own_namespace.as_deref(), self.acme_namespace.as_deref()];
+        scope.namespace.clone().filter(|namespace| !required.contains(&Some(&**namespace)))
+    }
+}
+
+/// What the pipeline tells a watch.
+#[derive(Clone, Copy, Debug, Default)]
+struct Control {
+    ticket: u64,
+    is_excluded: bool,
 }
 
 #[derive(Debug)]
 struct WatchHandle {
     kind: &'static str,
-    requested_ticket: watch::Sender<u64>,
-    synced_ticket: u64,
+    control: watch::Sender<Control>,
     /// `None` until the first list completes.
     objects: Option<usize>,
 }
@@ -102,6 +119,9 @@ struct WatchHandle {
 #[derive(Debug)]
 pub struct Cluster {
     watches: Vec<WatchHandle>,
+    namespaces: NamespaceGate,
+    states: Arc<WatchStates>,
+    started: Instant,
     updates: mpsc::Receiver<Update>,
     wake: Arc<OwnedFd>,
     last_ticket: u64,
@@ -124,12 +144,14 @@ impl Cluster {
         let mut tasks = JoinSet::new();
         let mut watches = Vec::new();
         let (scopes, mut gate) = (settings.scopes(), PolicyGate::default());
+        let tenants = scopes.iter().map(|scope| (scope.kind.name, settings.tenant(scope)));
+        let namespaces = NamespaceGate::new(tenants, settings.timing.access_check_ms);
         let policies: Vec<_> =
             scopes.iter().map(|scope| (scope.kind.name == "BackendTLSPolicy").then(|| gate.add_watch())).collect();
         for (number, (scope, mut policies)) in scopes.into_iter().zip(policies).enumerate() {
             let mut gate = PolicyGate::applies_to(scope.kind.name).then(|| gate.clone());
-            let (requested_ticket, mut tickets) = watch::channel(0);
-            watches.push(WatchHandle { kind: scope.kind.name, requested_ticket, synced_ticket: 0, objects: None });
+            let (control, mut controls) = watch::channel(Control::default());
+            watches.push(WatchHandle { kind: scope.kind.name, control, objects: None });
             let longest = if Declared::depends_on(scope.kind.name) { Timing::SHORT_WATCH_S } else { u32::MAX };
             let timing = Timing { watch_s: settings.timing.watch_s.min(longest), ..settings.timing };
             let place = (scope.kind.name, scope.namespace.as_deref().unwrap_or_default().to_owned());
@@ -137,15 +159,36 @@ impl Cluster {
             let (sender, wake, states) = (sender.clone(), Arc::clone(&wake), Arc::clone(states));
             states.set(&place, &watcher.kind, watcher.last_activity);
             tasks.spawn(async move {
+                let (mut control, mut forbidden) = (Control::default(), None);
+                let wake_pipeline = || {
+                    // Fails only after the pipeline has exited.
+                    let _ = rustix::io::write(&wake, &1u64.to_ne_bytes());
+                };
                 loop {
                     tokio::select! {
                         () = watcher.step() => {}
-                        Ok(()) = tickets.changed() => {
-                            watcher.kind.verify(watcher.moment(), *tickets.borrow_and_update());
+                        Ok(()) = controls.changed() => {
+                            control = *controls.borrow_and_update();
+                            watcher.kind.verify(watcher.moment(), control.ticket);
                         }
                         Some(()) = OptionFuture::from(policies.as_mut().map(PolicyWatch::requested)) => {}
                     }
                     let (outputs, at) = (watcher.kind.take(), watcher.events_at.take().unwrap_or_else(Instant::now));
+                    let reported = forbidden;
+                    forbidden = match watcher.kind.last_error().map(|failure| failure.class) {
+                        // A ticket ends the backoff, so this request was sent after it.
+                        Some(FailureKind::Forbidden) if watcher.kind.state() == State::Waiting => Some(control.ticket),
+                        Some(FailureKind::Forbidden) => reported,
+                        _ => None,
+                    };
+                    // Sent separately, because the outputs may wait at the policy gate.
+                    if forbidden != reported {
+                        let update = Update { scope: number, outputs: Vec::new(), seen: Seen::at(at), forbidden };
+                        if sender.send(update).await.is_err() {
+                            return;
+                        }
+                        wake_pipeline();
+                    }
                     if let Some(gate) = &mut gate {
                         // Only the watch that the gate waits for may be reported as failing.
                         states.set(&place, &watcher.kind, watcher.last_activity);
@@ -154,26 +197,31 @@ impl Cluster {
                     if !outputs.is_empty() {
                         let written = watcher.kind.cache.take_written();
                         let seen = Seen::written(at, SystemTime::now() - at.elapsed(), written);
-                        if sender.send(Update { scope: number, outputs, seen }).await.is_err() {
+                        if sender.send(Update { scope: number, outputs, seen, forbidden }).await.is_err() {
                             return;
                         }
-                        // Fails only after the pipeline has exited.
-                        let _ = rustix::io::write(&wake, &1u64.to_ne_bytes());
+                        wake_pipeline();
                     }
                     states.set(&place, &watcher.kind, watcher.last_activity);
                     if let Some(policies) = &mut policies {
                         let moment = watcher.moment();
-                        policies.update(&mut watcher.kind, moment);
+                        policies.update(&mut watcher.kind, moment, control.is_excluded);
                     }
                 }
             });
         }
-        Ok(Cluster { watches, updates, wake, last_ticket: 0, tasks })
+        let (states, started) = (Arc::clone(states), Instant::now());
+        Ok(Cluster { watches, namespaces, states, started, updates, wake, last_ticket: 0, tasks })
     }
 
     /// Returns a descriptor that is readable when [`Cluster::step`] has work.
     pub fn fd(&self) -> BorrowedFd<'_> {
         self.wake.as_fd()
+    }
+
+    /// Returns when [`Cluster::step`] is due even without input.
+    pub fn wake_at(&self) -> Option<Instant> {
+        self.started.checked_add(Duration::from_millis(self.namespaces.wake_at()?))
     }
 
     /// Returns the watched kinds.
@@ -192,15 +240,42 @@ impl Cluster {
         // The eventfd is empty if something else woke the pipeline.
         let _ = rustix::io::read(&self.wake, &mut count);
         let mut batches = Vec::new();
-        while let Ok(Update { scope, outputs, seen }) = self.updates.try_recv() {
+        while let Ok(Update { scope, outputs, seen, forbidden }) = self.updates.try_recv() {
+            self.namespaces.set_forbidden(scope, forbidden);
             for out in outputs {
+                let Some(out) = self.namespaces.pass(scope, out) else { continue };
                 batches.extend(self.batch(scope, out).map(|batch| Batch { seen: Some(seen), ..batch }));
             }
         }
+        batches.extend(self.check_access());
         match self.tasks.try_join_next() {
             None => Ok(batches),
             Some(ended) => Err(io::Error::other(format!("a watch task exited unexpectedly: {ended:?}"))),
         }
+    }
+
+    /// Admits and excludes namespaces, and returns the resulting changes.
+    fn check_access(&mut self) -> Vec<Batch> {
+        let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let decision = self.namespaces.decide(now_ms, self.last_ticket + 1);
+        if decision.verify {
+            self.request_sync(None);
+        }
+        for (namespace, is_excluded) in &decision.changed {
+            let namespace = &**namespace;
+            self.states.set_excluded(namespace, *is_excluded);
+            if *is_excluded {
+                tracing::warn!(namespace, fix = EXCLUSION_FIX, "access to a namespace is forbidden; not serving it");
+            } else {
+                tracing::info!(namespace, "access to a namespace is restored; serving it");
+            }
+        }
+        if !decision.changed.is_empty() {
+            for (index, watch) in self.watches.iter().enumerate() {
+                watch.control.send_modify(|control| control.is_excluded = self.namespaces.is_excluded(index));
+            }
+        }
+        decision.outputs.into_iter().filter_map(|(scope, out)| self.batch(scope, out)).collect()
     }
 
     fn batch(&mut self, scope: usize, out: Output) -> Option<Batch> {
@@ -216,10 +291,7 @@ impl Cluster {
                 let stored = stored.into_iter().map(|(key, stored)| (ObjectId::new(part, key), stored)).collect();
                 Some(Batch { part, stored, ..Batch::default() })
             }
-            Output::Synced(ticket) => {
-                watch.synced_ticket = ticket;
-                None
-            }
+            Output::Synced(_) => None,
             Output::Listed { changes, objects, missing } => {
                 watch.objects = Some(objects);
                 // A kind counts as listed once every namespace is.
@@ -239,14 +311,15 @@ impl Cluster {
         self.last_ticket += 1;
         for watch in self.watches.iter().filter(|watch| part.is_none_or(|part| part == watch.kind)) {
             // If the task has exited, the next step reports it.
-            watch.requested_ticket.send_replace(self.last_ticket);
+            watch.control.send_modify(|control| control.ticket = self.last_ticket);
         }
         self.last_ticket
     }
 
-    /// Returns the latest ticket for which [`Cluster::step`] has returned all changes of all kinds.
+    /// Returns the latest ticket for which [`Cluster::step`] has returned all changes of all kinds, except in excluded
+    /// namespaces.
     pub fn synced_ticket(&self) -> u64 {
-        self.watches.iter().map(|watch| watch.synced_ticket).min().unwrap_or(u64::MAX)
+        self.namespaces.synced_ticket()
     }
 }
 

@@ -1,6 +1,6 @@
 //! Shares the status of every watch with `/readyz` and metrics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::sync::OnceLock;
 use std::time::Instant;
@@ -12,6 +12,10 @@ use super::kind_watch::KindWatch;
 use super::types::{Counts, Output, State};
 use crate::source::Seen;
 
+/// What an administrator can do about an excluded namespace.
+pub(super) const EXCLUSION_FIX: &str = "run `helm upgrade` to recreate the controller's RoleBinding there, \
+    or remove it from controller.watchNamespaces";
+
 /// The output of one watch, queued for the pipeline.
 #[derive(Debug)]
 pub(super) struct Update {
@@ -19,6 +23,8 @@ pub(super) struct Update {
     pub(super) scope: usize,
     pub(super) outputs: Vec<Output>,
     pub(super) seen: Seen,
+    /// While the watch fails with 403, the latest ticket that was requested before a failure.
+    pub(super) forbidden: Option<u64>,
 }
 
 /// The status of one watch.
@@ -45,6 +51,7 @@ pub type WatchKey = (&'static str, String);
 #[derive(Debug, Default)]
 pub struct WatchStates {
     watches: Mutex<BTreeMap<WatchKey, WatchStatus>>,
+    excluded: Mutex<BTreeSet<String>>,
     queue: OnceLock<WeakSender<Update>>,
 }
 
@@ -61,6 +68,15 @@ impl WatchStates {
         self.watches.lock().insert(place.clone(), state);
     }
 
+    pub(super) fn set_excluded(&self, namespace: &str, is_excluded: bool) {
+        let mut excluded = self.excluded.lock();
+        if is_excluded {
+            excluded.insert(namespace.to_owned());
+        } else {
+            excluded.remove(namespace);
+        }
+    }
+
     pub(super) fn set_queue(&self, queue: &Sender<Update>) {
         self.queue.get_or_init(|| queue.downgrade());
     }
@@ -75,10 +91,28 @@ impl WatchStates {
         self.watches.lock().clone()
     }
 
-    /// Returns one line, with the cause, for each watch that is failing or has not listed.
+    /// Returns [`WatchStates::failures`], followed by one line for each excluded namespace.
     pub fn errors(&self) -> String {
-        let mut text = String::new();
-        for ((kind, namespace), state) in self.all() {
+        let excluded = self.excluded.lock().clone();
+        let lines = excluded.iter().filter_map(|namespace| self.exclusion(namespace));
+        lines.fold(self.failures(), |text, line| text + &line + "\n")
+    }
+
+    /// Returns the cause and the fix if a namespace is excluded.
+    pub fn exclusion(&self, namespace: &str) -> Option<String> {
+        if !self.excluded.lock().contains(namespace) {
+            return None;
+        }
+        let watches = self.watches.lock();
+        let mut errors = watches.iter().filter(|((_, of), _)| of == namespace).flat_map(|(_, it)| &it.last_error);
+        let why = errors.next().map_or("access is being checked again", String::as_str);
+        Some(format!("namespace {namespace} is not served; {EXCLUSION_FIX}: {why}"))
+    }
+
+    /// Returns one line, with the cause, for each watch that is failing or has not listed, except in excluded namespaces.
+    pub fn failures(&self) -> String {
+        let (mut text, excluded) = (String::new(), self.excluded.lock().clone());
+        for ((kind, namespace), state) in self.all().into_iter().filter(|((_, of), _)| !excluded.contains(of)) {
             let place = if namespace.is_empty() { kind.to_owned() } else { format!("{kind} in {namespace}") };
             let what = match (state.listed, state.state) {
                 (true, State::Waiting) => "is not watched; using cached objects",

@@ -26,6 +26,8 @@ pub struct Timing {
     pub verify_interval_ms: u64,
     /// How long events have to resolve a mismatch before a relist.
     pub mismatch_grace_ms: u64,
+    /// The interval between the access checks that exclude or admit a namespace.
+    pub access_check_ms: u64,
     /// The maximum `timeoutSeconds` of a watch.
     pub watch_s: u32,
 }
@@ -46,6 +48,7 @@ impl Default for Timing {
             absent_retry_ms: 30_000,
             verify_interval_ms: 600_000,
             mismatch_grace_ms: 500,
+            access_check_ms: 10_000,
             watch_s: 180,
         }
     }

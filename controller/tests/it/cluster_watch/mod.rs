@@ -5,3 +5,4 @@
 mod faults;
 mod fixture;
 mod missed_events;
+mod namespaces;

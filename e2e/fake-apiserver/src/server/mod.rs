@@ -119,7 +119,10 @@ impl Server {
 
     /// Applies faults and returns whether the request may be executed.
     pub fn admit(&mut self, call: &mut Call) -> Admission {
-        self.faults.admit(call.route.verb, &call.resource(), &mut call.triggered)
+        // Taken from the path, because authorization also applies to kinds that are not served.
+        let scoped = call.request.target.split_once("/namespaces/").and_then(|(_, rest)| rest.split_once('/'));
+        let namespace = scoped.map_or("", |(namespace, _)| namespace);
+        self.faults.admit(call.route.verb, &call.resource(), namespace, &mut call.triggered)
     }
 
     /// Executes a request. `now` is in Unix milliseconds.

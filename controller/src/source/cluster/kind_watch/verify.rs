@@ -83,7 +83,8 @@ impl<T: Watched> KindWatch<T> {
     /// Handles a failure of the metadata list.
     pub fn verification_failed(&mut self, moment: Moment, failure: &Failure) {
         let Some(verification) = &mut self.verification else { return };
-        if failure.class == FailureKind::NotServed {
+        // RBAC does not end an established watch, so only a new list reports the 403.
+        if matches!(failure.class, FailureKind::NotServed | FailureKind::Forbidden) {
             return self.list(moment);
         }
         let grown = self.timing.initial_backoff_ms.saturating_mul(1 << verification.failures.min(20));

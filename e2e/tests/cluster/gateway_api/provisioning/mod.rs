@@ -2,6 +2,7 @@
 
 mod enrollment;
 mod fixture;
+mod namespaces;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
