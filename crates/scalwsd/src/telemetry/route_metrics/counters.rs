@@ -6,7 +6,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use http::StatusCode;
-use tokio::sync::OwnedSemaphorePermit;
+
+use super::limit::Permit;
 
 /// The upper bounds in microseconds and as `le` labels. They are the defaults of ingress-nginx, so SLOs carry over.
 const BUCKETS: [(u64, &str); 12] = [
@@ -70,11 +71,11 @@ pub(super) struct Counters {
     pub(super) received: AtomicU64,
     pub(super) sent: AtomicU64,
     /// `None` for the overflow series, which does not count toward the limit.
-    permit: Option<OwnedSemaphorePermit>,
+    permit: Option<Permit>,
 }
 
 impl Counters {
-    pub(super) fn new([kind, namespace, name, backend]: [&str; 4], permit: Option<OwnedSemaphorePermit>) -> Counters {
+    pub(super) fn new([kind, namespace, name, backend]: [&str; 4], permit: Option<Permit>) -> Counters {
         Counters {
             // Prometheus would rename `namespace` and `service`, which its operator sets on targets.
             labels: format!(

@@ -7,11 +7,13 @@ use std::sync::{Arc, OnceLock, Weak};
 use config::Name;
 
 use super::counters::Counters;
+use super::limit::NamespaceUsage;
 
 /// The requests of one object to one backend. It exists as long as a fragment or a request refers to it.
 #[derive(Debug)]
 pub struct Series {
     key: Key,
+    pub(super) namespace: Arc<NamespaceUsage>,
     pub(super) counters: OnceLock<Box<Counters>>,
 }
 
@@ -86,6 +88,7 @@ impl FragmentSeries {
 #[derive(Debug, Default)]
 pub(crate) struct SeriesIndex {
     series: HashMap<Key, Weak<Series>>,
+    namespaces: HashMap<String, Arc<NamespaceUsage>>,
     /// The size at which the entries of dropped series are removed.
     purge_at: usize,
 }
@@ -111,11 +114,14 @@ impl SeriesIndex {
     fn get_or_create(&mut self, key: Key) -> Arc<Series> {
         if self.series.len() >= self.purge_at {
             self.series.retain(|_, series| series.strong_count() > 0);
+            self.namespaces.retain(|_, usage| Arc::strong_count(usage) > 1);
             self.purge_at = (self.series.len() * 2).max(64);
         }
         let entry = self.series.entry(key.clone()).or_default();
         entry.upgrade().unwrap_or_else(|| {
-            let series = Arc::new(Series { key, counters: OnceLock::new() });
+            let namespace = namespace_of(key.fragment.as_str()).unwrap_or_default();
+            let namespace = Arc::clone(self.namespaces.entry(namespace.to_owned()).or_default());
+            let series = Arc::new(Series { key, namespace, counters: OnceLock::new() });
             *entry = Arc::downgrade(&series);
             series
         })
@@ -123,6 +129,6 @@ impl SeriesIndex {
 
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
-        self.series.len()
+        self.series.len().max(self.namespaces.len())
     }
 }

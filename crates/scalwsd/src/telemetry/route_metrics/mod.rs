@@ -1,30 +1,31 @@
 //! Counts requests per source object and backend Service (ADR 0082).
 //!
 //! A reload assigns each fragment its [`Series`] (`index`), so a request neither hashes labels nor takes a lock. The
-//! first request of a series allocates its values (`counters`), and a scrape encodes them in small chunks (`encode`).
+//! first request of a series allocates its values (`counters`) if the `limit` allows it, and a scrape encodes them in
+//! small chunks (`encode`).
 
 mod counters;
 mod encode;
 mod index;
+mod limit;
 
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 
 use counters::Counters;
 pub use counters::Sample;
 pub(crate) use index::SeriesIndex;
 pub use index::{FragmentSeries, Series, namespace_of};
+use limit::Limit;
 
 /// The series that have received a request.
 #[derive(Debug)]
 pub struct RouteMetrics {
     /// Locked only by the first request of a series and at the start of a scrape.
     active: Mutex<Vec<Weak<Series>>>,
-    limit: usize,
-    /// Each active series holds one permit until it is dropped.
-    permits: Arc<Semaphore>,
+    max_series: usize,
+    limit: Limit,
     overflow: Arc<Counters>,
 }
 
@@ -33,23 +34,27 @@ impl RouteMetrics {
     pub const DEFAULT_LIMIT: u32 = 10_000;
 
     pub(super) fn new(limit: u32) -> RouteMetrics {
-        let limit = (limit as usize).min(Semaphore::MAX_PERMITS);
-        let permits = Arc::new(Semaphore::new(limit));
-        RouteMetrics { active: Mutex::default(), limit, permits, overflow: Arc::new(Counters::overflow()) }
+        let max_series = limit as usize;
+        RouteMetrics {
+            active: Mutex::default(),
+            max_series,
+            limit: Limit::new(max_series),
+            overflow: Arc::new(Counters::overflow()),
+        }
     }
 
-    /// Counts a finished request, in the overflow series if `series` is new and the limit is reached.
+    /// Counts a finished request, in the overflow series if `series` is new and its namespace may have no more.
     pub fn record(&self, series: &Arc<Series>, sample: &Sample) {
         series.counters.get().map(|counters| &**counters).unwrap_or_else(|| self.activate(series)).add(sample);
     }
 
     #[cold]
     fn activate<'a>(&'a self, series: &'a Arc<Series>) -> &'a Counters {
-        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else { return &self.overflow };
+        let Some(permit) = self.limit.try_acquire(&series.namespace) else { return &self.overflow };
         series.counters.get_or_init(|| {
             let mut active = self.active.lock();
             // Scrapes remove dropped series, but there may be no scrapes.
-            if active.len() / 2 >= self.limit {
+            if active.len() / 2 >= self.max_series {
                 active.retain(|series| series.strong_count() > 0);
             }
             active.push(Arc::downgrade(series));
@@ -76,7 +81,11 @@ mod tests {
     const OK: Sample = Sample { status: 200, duration: Duration::from_millis(5), upstream: None, received: 0, sent: 0 };
 
     fn series(index: &mut SeriesIndex, name: &str) -> Arc<Series> {
-        Arc::clone(index.of_fragment(&Name::from_wire(format!("Ingress/t/{name}/host")), []).local())
+        series_in(index, "t", name)
+    }
+
+    fn series_in(index: &mut SeriesIndex, namespace: &str, name: &str) -> Arc<Series> {
+        Arc::clone(index.of_fragment(&Name::from_wire(format!("Ingress/{namespace}/{name}/host")), []).local())
     }
 
     /// Returns the sample lines of an object, without the prefix and the labels that all of them share.
@@ -135,15 +144,29 @@ mod tests {
     }
 
     #[test]
+    fn a_namespace_leaves_room_for_the_others_and_gets_its_share_back() {
+        let (metrics, mut index) = (RouteMetrics::new(400), SeriesIndex::default());
+        let mut flood = |namespace| {
+            let all: Vec<_> = (0..500).map(|number| series_in(&mut index, namespace, &number.to_string())).collect();
+            all.iter().for_each(|series| metrics.record(series, &OK));
+            (all.iter().filter(|series| series.counters.get().is_some()).count(), all)
+        };
+        let [first, second, third] = ["a", "b", "c"].map(&mut flood);
+        assert_eq!([first.0, second.0, third.0], [300, 75, 19]);
+        drop((first, second, third));
+        assert_eq!(flood("a").0, 300);
+    }
+
+    #[test]
     fn dropped_series_do_not_accumulate_without_scrapes() {
         let (metrics, mut index) = (RouteMetrics::new(2), SeriesIndex::default());
-        (0..1_000).for_each(|number| metrics.record(&series(&mut index, &number.to_string()), &OK));
+        (0..1_000).for_each(|number| metrics.record(&series_in(&mut index, &number.to_string(), "a"), &OK));
         assert!(metrics.active.lock().len() <= 4 && index.len() <= 64, "{metrics:?} {index:?}");
     }
 
     #[test]
     fn a_scrape_of_5000_series_comes_in_small_chunks_and_holds_no_lock_between_them() {
-        let (metrics, mut index) = (RouteMetrics::new(5_001), SeriesIndex::default());
+        let (metrics, mut index) = (RouteMetrics::new(RouteMetrics::DEFAULT_LIMIT), SeriesIndex::default());
         let all: Vec<_> = (0..=5_000).map(|number| series(&mut index, &number.to_string())).collect();
         all[1..].iter().for_each(|series| metrics.record(series, &OK));
         let mut counted = 0;
