@@ -59,6 +59,8 @@ impl Report {
             objects: self.drafts.len(),
             troubled: unserved + warned.len() + self.unreadable_files().count(),
             unserved,
+            unavailable: self.empty_backends.len(),
+            unavailable_backends: self.empty_backends.iter().take(MAX_LISTED).map(ToString::to_string).collect(),
             push_lag_us: self.lag_history.recent(now_us),
             troubles: self.unreadable_files().take(MAX_LISTED).collect(),
         };

@@ -132,6 +132,8 @@ pub struct Report {
     /// Objects whose last change made the translation panic.
     pub(crate) faults: BTreeSet<ObjectId>,
     backends: BTreeMap<BackendRef, Members>,
+    /// The keys of `backends` that have no members.
+    empty_backends: BTreeSet<BackendRef>,
     certificates: certificates::Certificates,
     /// File findings by path, relative to the manifest directory.
     files: BTreeMap<String, Vec<FileFinding>>,
@@ -326,6 +328,10 @@ impl Report {
             match members {
                 Some(members) => self.backends.insert(backend.clone(), Arc::clone(members)),
                 None => self.backends.remove(backend),
+            };
+            match members.as_deref() {
+                Some([]) => self.empty_backends.insert(backend.clone()),
+                _ => self.empty_backends.remove(backend),
             };
         }
         if !delta.is_empty() {

@@ -79,6 +79,10 @@ pub struct Overview {
     pub unserved: usize,
     /// The first 100 objects with a warning: unreadable files, refused objects, partly served ones, then the rest.
     pub troubles: Vec<ObjectStatus>,
+    /// The number of Service ports that a route uses and that have no ready endpoint.
+    pub unavailable: usize,
+    /// The first 100 of those, as `namespace/name:port`.
+    pub unavailable_backends: Vec<String>,
     /// The longest [`AgentStatus::lag_us`] in each of the last 60 intervals of 10 s, oldest first; `None` without an ACK.
     pub push_lag_us: Vec<Option<u64>>,
 }

@@ -114,6 +114,12 @@ function objectItem(object, hosts = []) {
     object.not_ours && reason("NotOurs", object.not_ours));
 }
 
+function backendSection({ unavailable, unavailable_backends: names }) {
+  return unavailable > 0 && section("Backends without a ready endpoint",
+    unavailable > names.length && note(`The first ${names.length} of ${count(unavailable, "backend", "backends")}. Run scalwsctl status for all.`),
+    firstFew(names, "backend", "backends", (some) => el("ul", {}, some.map((name) => el("li", {}, name)))));
+}
+
 function troubleSection({ troubles, troubled }) {
   return troubled > 0 && section("Objects with warnings",
     troubled > troubles.length && note(`The ${troubles.length} most severe of ${count(troubled, "object", "objects")}. Search for others, or run scalwsctl status.`),
@@ -132,7 +138,7 @@ function lagSection({ push_lag_us }) {
 const named = (names, total = names.length) => names.slice(0, NAMED).join(", ") + (total > NAMED ? ` and ${(total - NAMED).toLocaleString("en")} more` : "");
 
 /** Screen readers announce every change, so the banner omits times and counts that change in normal operation. */
-function overallBanner({ fleets, paused, stale_reason, troubles, troubled, unserved }) {
+function overallBanner({ fleets, paused, stale_reason, troubles, troubled, unserved, unavailable, unavailable_backends }) {
   if (paused) return { tone: "bad", title: "Mass deletion paused", detail: paused };
   if (stale_reason) return { tone: "bad", title: "A watch is failing", detail: stale_reason };
   const stuck = fleets.flatMap((fleet) => fleet.agents).filter((agent) => agent.state !== "current");
@@ -142,6 +148,7 @@ function overallBanner({ fleets, paused, stale_reason, troubles, troubled, unser
   const problems = [
     ["bad", unserved, "object is not fully served", "objects are not fully served", objects(false)],
     ["bad", stuck.length, "proxy is not current", "proxies are not current", stuck.map(({ name, node }) => (node ? `${name} on ${node}` : name))],
+    ["warn", unavailable, "backend has no ready endpoint", "backends have no ready endpoint", unavailable_backends],
     ["warn", empty.length, "fleet has no proxy", "fleets have no proxy", empty],
     ["warn", unserved > 0 ? 0 : troubled, "object has a warning", "objects have a warning", objects(true)],
   ].filter(([, total]) => total > 0);
@@ -167,7 +174,7 @@ export function overview(response) {
   const isHealthy = ({ agents }) => agents.length > 0 && agents.every((agent) => agent.state === "current");
   const fleets = response.fleets.toSorted((a, b) => isHealthy(a) - isHealthy(b));
   const [lag, ofFleets] = [lagSection(response), firstFew(fleets, "fleet", "fleets", (some) => some.map(fleetSection))];
-  const sections = [troubleSection(response), ...(fleets.every(isHealthy) ? [lag, ...ofFleets] : [...ofFleets, lag]), about];
+  const sections = [troubleSection(response), backendSection(response), ...(fleets.every(isHealthy) ? [lag, ...ofFleets] : [...ofFleets, lag]), about];
   return { banner: overallBanner(response), sections: sections.filter(Boolean) };
 }
 
@@ -181,9 +188,10 @@ export function search({ total, results }) {
   };
 }
 
-function objectBanner({ object, agents, live, stale_reason }) {
+function objectBanner({ object, agents, backends, live, stale_reason }) {
   const where = `${agents.filter((agent) => agent.live).length} of ${count(agents.length, "proxy", "proxies")}`;
-  const reasons = [...new Set(warnings(object).map((event) => event.reason))].join(", ");
+  const unavailable = backends.filter(({ endpoints }) => endpoints.length === 0).map(({ service }) => `${service} has no ready endpoint`);
+  const reasons = named([...new Set(warnings(object).map((event) => event.reason)), ...unavailable]);
   if (stale_reason) return { tone: "warn", title: "This status may be out of date", detail: stale_reason };
   if (live) return { tone: reasons ? "warn" : "good", title: `Live on ${where}`, detail: reasons };
   if (object.served === "full") return { tone: "bad", title: "Not live everywhere", detail: `Accepted, and live on ${where}.` };

@@ -69,6 +69,13 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
     browser.shows("#banner", "Every proxy is current")?;
     browser.value("window.neverReloaded = true")?;
 
+    let idle = "{apiVersion: v1, kind: Service, metadata: {name: idle, namespace: shop}, spec: {ports: [{port: 80}]}}";
+    shop.write("shop/idle.yaml", &format!("{}---\n{idle}\n", ingress("shop", "idle", "idle.example.com", "idle", 80)))?;
+    browser.shows("#banner strong", "1 backend has no ready endpoint")?;
+    browser.shows("#view section", "shop/idle:80")?;
+    shop.remove("shop/idle.yaml")?;
+    browser.shows("#banner", "Every proxy is current")?;
+
     // Updates must preserve the focus and expanded sections.
     browser.tab_to("summary")?;
     browser.press("Enter")?;
