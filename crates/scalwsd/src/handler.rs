@@ -320,7 +320,12 @@ async fn run_action(
             record.set_reason("the route does not serve HTTP");
             local_response(record, StatusCode::MISDIRECTED_REQUEST)
         }
-        Action::Respond(status) => local_response(record, *status),
+        Action::Respond(status) => {
+            if status.is_server_error() {
+                record.set_reason("the rule is invalid or has no usable backend; see the status of its object");
+            }
+            local_response(record, *status)
+        }
         Action::Redirect { redirect: change, status } => {
             redirected(record, *status, redirect::location(change, &info, found.covered, origin.port))
         }

@@ -122,6 +122,7 @@ async fn tunnel(mut in_flight: InFlight, client: OnUpgrade, member: OnUpgrade, i
     };
     telemetry.metrics.tunnels_active.dec();
     in_flight.record.set_sent(outcome.sent, true);
+    in_flight.record.tunnel_received = outcome.received;
     if let Some(why) = outcome.why {
         in_flight.record.set_reason(why);
     }

@@ -57,6 +57,8 @@ pub struct RequestRecord {
     pub tries: u32,
     /// The progress of the request body.
     pub progress: Option<Arc<Progress>>,
+    /// The bytes that the client sent after an upgrade.
+    pub tunnel_received: u64,
     why: Option<String>,
     status: Option<StatusCode>,
     bytes: u64,
@@ -113,6 +115,7 @@ impl RequestRecord {
             tries: 0,
             slots: Vec::new(),
             progress: None,
+            tunnel_received: 0,
             why: None,
             status: None,
             bytes: 0,
@@ -224,7 +227,7 @@ impl Drop for RequestRecord {
         metrics.requests_active.dec();
         metrics.duration.observe(duration.as_secs_f64());
         metrics.bytes_sent.inc_by(self.bytes);
-        let received = self.progress.as_ref().map_or(0, |p| p.bytes());
+        let received = self.progress.as_ref().map_or(0, |p| p.bytes()) + self.tunnel_received;
         metrics.bytes_received.inc_by(received);
         if let Some(status) = self.status {
             metrics.count_response(status);

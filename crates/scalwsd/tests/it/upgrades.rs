@@ -6,6 +6,7 @@ use tokio::net::TcpStream;
 use crate::backend::{read_head, scripted};
 use crate::client::{connect, read_reply, send, within};
 use crate::fixture::Fixture;
+use crate::telemetry::Log;
 
 pub(crate) const UPGRADE_REQUEST: &str = "GET /ws HTTP/1.1\r\nHost: a.example\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
                    Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
@@ -29,8 +30,8 @@ async fn member(response: &'static str) -> String {
 }
 
 #[tokio::test]
-async fn bytes_go_both_ways_after_the_handshake() {
-    let mut fixture = Fixture::new().await;
+async fn bytes_go_both_ways_after_the_handshake_and_are_logged() {
+    let (mut fixture, mut log) = Log::fixture().await;
     fixture.serve("a.example", &[&member(ACCEPT).await], |_| {}).await;
     let mut stream = connect(fixture.http).await;
     let reply = send(&mut stream, UPGRADE_REQUEST).await;
@@ -45,6 +46,8 @@ async fn bytes_go_both_ways_after_the_handshake() {
     }
     drop(stream);
     within(fixture.worker.proxy.connections.all_closed()).await;
+    let line = log.next_json().await;
+    assert!(line["bytes"].as_u64() > Some(0) && line["request_bytes"] == line["bytes"], "{line}");
 }
 
 #[tokio::test]
