@@ -246,7 +246,9 @@ spec:
                         maxItems: 4096
                         type: array
                       enableOpentelemetry:
-                        description: Record a span per request (`enable-opentelemetry`).
+                        description: >-
+                          Record a span per request, also on HTTPRoutes and GRPCRoutes
+                          (`enable-opentelemetry`).
                         type: boolean
                       forceSslRedirect:
                         description: Redirect to HTTPS even if the host has no TLS (`force-ssl-redirect`).
@@ -603,6 +605,11 @@ spec:
                         description: >-
                           Allow other namespaces to add paths to a host. The owner still controls
                           certificates, TLS mode and regex mode.
+                        type: boolean
+                      disableExternalName:
+                        description: >-
+                          Refuse ExternalName Services as backends of Ingresses. One can point at another
+                          namespace's Service and so bypass its access control.
                         type: boolean
                       globalAuthOptOut:
                         description: "Namespaces that may set `enable-global-auth: \"false\"`, and where `auth-url` replaces global authentication."
@@ -1070,7 +1077,9 @@ spec:
                         maxItems: 4096
                         type: array
                       enableOpentelemetry:
-                        description: Record a span per request (`enable-opentelemetry`).
+                        description: >-
+                          Record a span per request, also on HTTPRoutes and GRPCRoutes
+                          (`enable-opentelemetry`).
                         type: boolean
                       forceSslRedirect:
                         description: Redirect to HTTPS even if the host has no TLS (`force-ssl-redirect`).
@@ -1427,6 +1436,11 @@ spec:
                         description: >-
                           Allow other namespaces to add paths to a host. The owner still controls
                           certificates, TLS mode and regex mode.
+                        type: boolean
+                      disableExternalName:
+                        description: >-
+                          Refuse ExternalName Services as backends of Ingresses. One can point at another
+                          namespace's Service and so bypass its access control.
                         type: boolean
                       globalAuthOptOut:
                         description: "Namespaces that may set `enable-global-auth: \"false\"`, and where `auth-url` replaces global authentication."

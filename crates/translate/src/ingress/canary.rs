@@ -10,8 +10,8 @@ use super::path_claims::{PathKind, PathSlot};
 use crate::collections::{SmallMap, Table};
 use crate::model::HostKey;
 use crate::objects::NamespacedName;
+use crate::references::ReferenceView;
 use crate::references::backend::Target;
-use crate::references::{ReferenceView, address};
 
 /// A canary route whose Service exists.
 #[derive(Clone, Debug)]
@@ -69,7 +69,7 @@ pub(crate) fn candidates(view: &dyn ReferenceView, canary: &Arc<Parsed>) -> Vec<
         return candidates;
     };
     for (at, (domain, route)) in canary.canary_routes.iter().enumerate() {
-        let Some(target) = target(view, route) else { continue };
+        let Some(target) = target(view, canary, route) else { continue };
         let candidate = Candidate { canary: Arc::clone(canary), at, target };
         let as_text = route.slot(HostKey { fleet: fleet.clone(), domain: domain.clone() });
         let path = config::compared(route.written()).into_owned();
@@ -135,9 +135,9 @@ impl Canaries {
 }
 
 /// Resolves the backend of a route without reporting findings.
-pub(crate) fn target(view: &dyn ReferenceView, route: &Route) -> Option<Target> {
+pub(crate) fn target(view: &dyn ReferenceView, ingress: &Parsed, route: &Route) -> Option<Target> {
     let (service, wanted) = route.service.as_ref()?;
     let info =
-        view.backend(service).filter(|info| info.external.as_deref().and_then(address::refused_name).is_none())?;
+        view.backend(service).filter(|info| info.refused_external_name(ingress.refuses_external_names).is_none())?;
     Some(Target { service: service.clone(), info: Arc::clone(info), port: info.find(wanted)?.port })
 }

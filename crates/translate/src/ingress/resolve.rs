@@ -84,8 +84,9 @@ impl<'a> Resolver<'a> {
         self.policies();
         if routing.passthrough && self.parsed.annotations.rejections.is_empty() {
             let hosts = self.parsed.domains.iter();
-            let hosts =
-                hosts.filter(|(_, claim)| claim.root().is_some_and(|root| canary::target(self.view, root).is_none()));
+            let hosts = hosts.filter(|(_, claim)| {
+                claim.root().is_some_and(|root| canary::target(self.view, self.parsed, root).is_none())
+            });
             self.found.hosts_without_passthrough_backend = hosts.map(|(domain, _)| domain.clone()).collect();
         }
         if routing.passthrough && access.global_auth && self.settings.global_auth.is_some() {

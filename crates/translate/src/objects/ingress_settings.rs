@@ -190,12 +190,14 @@ pub struct GlobalAuth {
     pub response_headers: Vec<String>,
 }
 
-/// Permissions and limits of namespaces. By default none can weaken security or add paths to another's host.
+/// Permissions and limits of namespaces. By default none can weaken its security settings or add paths to another's host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Tenancy {
     /// Allow other namespaces to add paths to a host. The owner still controls certificates, TLS mode and regex mode.
     pub cross_namespace_paths: bool,
+    /// Refuse ExternalName Services as backends of Ingresses. One can point at another namespace's Service and so bypass its access control.
+    pub disable_external_name: bool,
     /// Namespaces that may set `proxy-ssl-verify: "off"`.
     #[schemars(schema_with = "namespaces")]
     pub unverified_backends: Namespaces,

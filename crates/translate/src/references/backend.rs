@@ -52,6 +52,14 @@ pub(crate) struct PortMatch {
 }
 
 impl ServiceInfo {
+    /// Returns the target of an ExternalName Service that may not be used, and the reason.
+    pub(crate) fn refused_external_name(&self, refuses_all: bool) -> Option<(&str, &'static str)> {
+        let name = self.external.as_deref()?;
+        let of_fleet =
+            refuses_all.then_some("the fleet sets tenancy.disableExternalName; use a Service with endpoints");
+        Some((name, address::refused_name(name).or(of_fleet)?))
+    }
+
     /// Finds a port by number or name. Like ingress-nginx, falls back to `targetPort`, which many manifests use.
     pub(crate) fn find(&self, wanted: &PortRef) -> Option<PortMatch> {
         let tcp = || self.ports.iter().filter(|port| port.is_tcp());
@@ -113,6 +121,7 @@ impl ServiceInfo {
 pub(crate) fn default_port(
     info: Option<&Arc<ServiceInfo>>,
     number: Option<u16>,
+    refuses_external_names: bool,
 ) -> Result<(&Arc<ServiceInfo>, u16), (&'static str, &'static str)> {
     let info = info.ok_or((reasons::SERVICE_NOT_FOUND, "does not exist"))?;
     let port = match number {
@@ -120,7 +129,7 @@ pub(crate) fn default_port(
         None => info.ports.iter().find(|port| port.is_tcp()).map(|port| port.port),
     };
     let port = port.ok_or((reasons::PORT_NOT_FOUND, "has no matching TCP port"))?;
-    if info.external.as_deref().and_then(address::refused_name).is_some() {
+    if info.refused_external_name(refuses_external_names).is_some() {
         return Err((reasons::EXTERNAL_NAME_REFUSED, "has an external name that is not allowed"));
     }
     Ok((info, port))

@@ -8,8 +8,8 @@ use super::Builder;
 use crate::ingress::parse::Route;
 use crate::model::{BackendRef, Finding, reasons};
 use crate::objects::{NamespacedName, PortRef};
+use crate::references::ReferenceView;
 use crate::references::backend::{PortMatch, ServiceInfo, Target, default_port};
-use crate::references::{ReferenceView, address};
 
 impl Builder<'_> {
     /// Resolves the backend of a route and reports a failure.
@@ -31,16 +31,23 @@ impl Builder<'_> {
             let what = "ignored: no backend serves error pages; set default-backend";
             self.report_annotation("custom-http-errors", Finding::warning, reasons::ANNOTATION_IGNORED, what);
         }
-        let own = upstream.default_backend.as_ref().and_then(|name| self.pages("default-backend", name, None));
+        let refuses = self.parsed.refuses_external_names;
+        let own = upstream.default_backend.as_ref().and_then(|name| self.pages("default-backend", name, None, refuses));
         own.map(|target| (target, true)).or_else(|| {
             let (name, port) = upstream.fleet_backend.as_ref()?;
-            Some((self.pages("custom-http-errors", name, *port)?, false))
+            Some((self.pages("custom-http-errors", name, *port, false)?, false))
         })
     }
 
     /// Resolves an error page Service, by default to its first port.
-    fn pages(&mut self, annotation: &str, name: &NamespacedName, number: Option<u16>) -> Option<Target> {
-        let found = default_port(self.view.backend(name), number).map_err(|(reason, why)| {
+    fn pages(
+        &mut self,
+        annotation: &str,
+        name: &NamespacedName,
+        number: Option<u16>,
+        refuses_external_names: bool,
+    ) -> Option<Target> {
+        let found = default_port(self.view.backend(name), number, refuses_external_names).map_err(|(reason, why)| {
             self.report_annotation(
                 annotation,
                 Finding::warning,
@@ -75,9 +82,7 @@ impl Builder<'_> {
             self.report(Finding::note(reasons::PORT_BY_TARGET, port_field(), message));
         }
         self.refers_to(name, found.port);
-        if let Some(external) = &info.external
-            && let Some(why) = address::refused_name(external)
-        {
+        if let Some((external, why)) = info.refused_external_name(self.parsed.refuses_external_names) {
             let message = format!("Service {name} points to {external:?}, which is not allowed: {why}");
             return Err(Finding::warning(reasons::EXTERNAL_NAME_REFUSED, field(), message));
         }

@@ -29,6 +29,8 @@ pub(crate) struct Parsed {
     pub(crate) created: i64,
     /// Whether the Ingress only solves ACME challenges.
     is_solver: bool,
+    /// Whether the fleet refuses ExternalName Services as backends.
+    pub(crate) refuses_external_names: bool,
     /// `None` if the fleet of the class is missing or invalid.
     pub(crate) fleet: Option<FleetName>,
     pub(crate) domains: SmallMap<Domain, DomainClaim>,
@@ -271,6 +273,7 @@ pub(crate) fn read(
     let decides_tls = annotations.routing.passthrough || annotations.access.client_certificates.is_some();
     let mut parsed = Parsed {
         is_solver: !decides_tls && domains.values().all(solves),
+        refuses_external_names: rules.is_some_and(|rules| rules.settings.tenancy.disable_external_name),
         key: key.clone(),
         created: ingress.metadata.creation_timestamp,
         fleet,
