@@ -258,7 +258,10 @@ pub struct LintArguments {
     /// Assume that the controller orders certificates with ACME and has none yet.
     #[arg(long)]
     pub acme: bool,
-    /// Also fail on warnings: an unknown field, kind or class, or a degraded object.
+    /// Check Ingresses of this class too, unless the directory defines it. The chart names its class after the release.
+    #[arg(long, value_name = "NAME", default_value = "scalws")]
+    pub ingress_class: Vec<String>,
+    /// Also fail on warnings: an unknown field, kind, class or annotation prefix, or a degraded object.
     #[arg(long)]
     pub strict: bool,
     /// Output format.

@@ -9,14 +9,14 @@ use std::sync::Arc;
 use config::ObjectRef;
 use manifests::{FileFinding, FilePath, Index, display_path};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use status::{
     AcmeState, AcmeStatus, ConditionStatus, Event, EventType, FileFindingStatus, FileStatus, ListenerStatus,
     ObjectStatus,
 };
 use translate::{
-    Change, ClusterState, Condition, Draft, ForeignClass, GatewayStatus, Object, Served, Settings, Severity, reasons,
-    translate,
+    Change, ClusterState, Condition, DecodeError, Draft, ForeignClass, GatewayStatus, INGRESS_CONTROLLER, Object,
+    Served, Settings, Severity, reasons, translate,
 };
 
 use crate::cli::{ACME_NAMESPACE, LintArguments};
@@ -57,7 +57,14 @@ pub(super) fn run(arguments: &LintArguments) -> u8 {
         acme_namespace: arguments.acme.then(|| ACME_NAMESPACE.to_owned()),
         ..Settings::local(PORTS.0, PORTS.1)
     };
-    let report = examine(&mut read, values, settings);
+    let mut cluster = cluster_state(&read, settings);
+    for name in &arguments.ingress_class {
+        if let Err(error) = assume_class(&mut cluster, name) {
+            print_error(&format!("--ingress-class: {error}"));
+            return FAILED;
+        }
+    }
+    let report = examine(&mut read, values, &cluster);
     if let Err(error) = show(arguments.output, &report, |_, paint| render(&report, read.files(), paint)) {
         print_error(&format!("failed to serialize the report: {error}"));
         return FAILED;
@@ -104,10 +111,25 @@ pub(super) fn cluster_state(directory: &Index, settings: Settings) -> ClusterSta
     cluster_state
 }
 
+/// Adds an IngressClass of this controller, unless one of that name exists.
+fn assume_class(cluster: &mut ClusterState, name: &str) -> Result<(), DecodeError> {
+    let class = Object::from_value(json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
+        "metadata": { "name": name }, "spec": { "controller": INGRESS_CONTROLLER },
+    }))?;
+    if !cluster.iter().any(|object| object.id() == class.id()) {
+        cluster.apply(&Change::Put(Arc::new(class)));
+    }
+    Ok(())
+}
+
 /// `values` are the undecoded objects of the same directory.
-fn examine(directory: &mut Index, values: Vec<(FilePath, Result<Value, String>)>, settings: Settings) -> Report {
-    let cluster_state = cluster_state(directory, settings);
-    let drafts = translate(&cluster_state).drafts;
+fn examine(
+    directory: &mut Index,
+    values: Vec<(FilePath, Result<Value, String>)>,
+    cluster_state: &ClusterState,
+) -> Report {
+    let drafts = translate(cluster_state).drafts;
     let mut objects: Vec<ObjectStatus> = drafts.iter().map(|(id, draft)| status_of(&id.reference(), draft)).collect();
     let foreign = cluster_state.iter().filter(|object| !drafts.contains_key(&object.id()));
     let foreign =
@@ -116,7 +138,7 @@ fn examine(directory: &mut Index, values: Vec<(FilePath, Result<Value, String>)>
         reference: object.id().to_string(),
         served: Some(status::Served::NotOurs),
         not_ours: match &**object {
-            Object::Ingress(ingress) => ForeignClass::of(&cluster_state, ingress).map(|class| class.to_string()),
+            Object::Ingress(ingress) => ForeignClass::of(cluster_state, ingress).map(|class| class.to_string()),
             _ => None,
         },
         ..ObjectStatus::default()
@@ -124,7 +146,7 @@ fn examine(directory: &mut Index, values: Vec<(FilePath, Result<Value, String>)>
     let files = directory.take_findings().into_iter().filter(|(_, findings)| !findings.is_empty()).map(file_status);
     // Unparsable documents are among the file findings.
     let values = values.into_iter().filter_map(|(path, value)| Some((display_path(&path), value.ok()?)));
-    let warnings = values.flat_map(|(path, value)| typos::find(&path, value, &cluster_state)).collect();
+    let warnings = values.flat_map(|(path, value)| typos::find(&path, value, cluster_state)).collect();
     Report { files: files.collect(), objects, warnings, unused: directory.ignored() }
 }
 
@@ -261,7 +283,8 @@ mod tests {
         let files = texts.iter().enumerate().map(|(i, text)| (PathBuf::from(format!("{i}.yaml")), content(text)));
         let mut directory = Index::default();
         directory.replace_all(files.collect(), BTreeMap::new());
-        examine(&mut directory, Vec::new(), settings)
+        let cluster = cluster_state(&directory, settings);
+        examine(&mut directory, Vec::new(), &cluster)
     }
 
     #[test]
@@ -285,7 +308,7 @@ mod tests {
         let summary =
             "\nobjects in 2 files: 1 accepted, 0 not ours, 0 degraded, 0 refused; 2 file errors, 0 warnings\n";
         assert!(text.ends_with(summary), "{text}");
-        let json = &serde_json::json!(report)["files"][1]["findings"][0];
+        let json = &json!(report)["files"][1]["findings"][0];
         assert!(json["object"] == "Ingress/a/bad" && json["document"] == 2 && json["line"] == 5, "{json}");
         assert_eq!(report.objects[0].reference, "Ingress/a/web");
     }
@@ -318,6 +341,12 @@ mod tests {
         let valid = format!("{SERVICE}---\n{INGRESS}");
         let class = "apiVersion: networking.k8s.io/v1\nkind: IngressClass\nmetadata: {name: nginx}\n\
             spec: {controller: example.com/other}";
+        // This one has the chart's class.
+        let annotated = |prefix: &str, network: &str| {
+            let end = "}\nspec:\n";
+            let added = format!(", annotations: {{{prefix}/allowlist-source-range: {network}}}{end}");
+            valid.replace("nginx", "scalws").replace(end, &added)
+        };
         for (text, codes) in [
             ("kind: [".to_owned(), [FAILED, FAILED]),
             (valid.clone(), [SUCCESS, SUCCESS]),
@@ -326,6 +355,10 @@ mod tests {
             (valid.replace("host:", "hots:"), [SUCCESS, FAILED]),
             (valid.replace("kind: Ingress", "kind: Ingres"), [SUCCESS, FAILED]),
             (valid.replace("nginx", "ngnix"), [SUCCESS, FAILED]),
+            (annotated("nginx.ingress.kubernetes.io", "10.0.0.0/8"), [SUCCESS, SUCCESS]),
+            (annotated("nginx.ingress.kubernetes.io", "10.0.0.0/33"), [FAILED, FAILED]),
+            (annotated("ngnix.ingress.kubernetes.io", "10.0.0.0/8"), [SUCCESS, FAILED]),
+            (annotated("alb.ingress.kubernetes.io", "10.0.0.0/8"), [SUCCESS, SUCCESS]),
         ] {
             let directory = tempfile::tempdir().unwrap();
             std::fs::write(directory.path().join("a.yaml"), &text).unwrap();
@@ -336,6 +369,7 @@ mod tests {
                     echo: false,
                     cross_namespace_paths: false,
                     acme: false,
+                    ingress_class: vec!["scalws".to_owned()],
                     strict,
                     output,
                 })

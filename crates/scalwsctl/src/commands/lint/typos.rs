@@ -1,4 +1,4 @@
-//! Finds the unknown fields, kinds and classes that translation ignores, and that are probably typos.
+//! Finds the unknown fields, kinds, classes and annotation prefixes that translation ignores, and that are probably typos.
 
 use config::text::sanitize;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret, Service};
@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_ignored::Path;
 use serde_json::Value;
-use translate::objects::{FleetTemplateSpec, GatewayObjectSpec, ProxyFleetSpec, supported_kinds};
+use translate::objects::{FleetTemplateSpec, GatewayObjectSpec, IngressSettings, ProxyFleetSpec, supported_kinds};
 use translate::{
     BUILTIN_GATEWAY_CLASSES, ClusterState, DecodeError, ForeignClass, NamespacedName, Object, ObjectId, spelling,
 };
@@ -21,7 +21,7 @@ pub(super) struct Typo {
     pub(super) path: String,
     /// `Kind/namespace/name`.
     pub(super) object: String,
-    /// `UnknownField`, `UnknownKind` or `UnknownClass`.
+    /// `UnknownField`, `UnknownKind`, `UnknownClass` or `UnknownPrefix`.
     pub(super) reason: &'static str,
     pub(super) message: String,
 }
@@ -39,7 +39,9 @@ pub(super) fn find(path: &str, value: Value, cluster: &ClusterState) -> Vec<Typo
             let id = object.id();
             let fields = unknown_fields(&object, value).into_iter();
             let fields = fields.map(|field| typo(&id, "UnknownField", format!("{field}: unknown field")));
-            fields.chain(unknown_class(&object, cluster).map(|message| typo(&id, "UnknownClass", message))).collect()
+            let class = unknown_class(&object, cluster).map(|message| typo(&id, "UnknownClass", message));
+            let prefixes = mistyped_prefixes(&object).map(|message| typo(&id, "UnknownPrefix", message));
+            fields.chain(class).chain(prefixes).collect()
         }
         Err(DecodeError::UnknownKind { api_version, kind }) => {
             let text = |key: &str| sanitize(value["metadata"][key].as_str().unwrap_or("default"), 253);
@@ -59,6 +61,16 @@ fn mistyped_kind(api_version: &str, kind: &str) -> Option<String> {
     let is_kubernetes = !group.contains('.') || group.ends_with(".k8s.io");
     (is_kubernetes || spelling::distance(group, meant_group).is_some())
         .then(|| format!("{} {kind} is ignored; did you mean {version} {meant}?", sanitize(api_version, 253)))
+}
+
+/// Describes the annotations whose prefix resembles the default one. Such a typo can switch off access control.
+fn mistyped_prefixes(object: &Object) -> impl Iterator<Item = String> {
+    let meant = IngressSettings::default().annotations_prefix;
+    object.metadata().annotations.iter().filter_map(move |(key, _)| {
+        let (prefix, name) = key.split_once('/')?;
+        spelling::distance(prefix, &meant).filter(|_| prefix != meant)?;
+        Some(sanitize(&format!("annotation {key} is ignored; did you mean {meant}/{name}?"), 253))
+    })
 }
 
 /// Describes a class that the directory does not define. The object is not checked any further in that case.
