@@ -67,6 +67,19 @@ tests:
         summary: No controller is the leader, or the leader is not scraped.
         description: Proxies keep their last configuration and new ones stay unready. Run `scalwsctl check`.
   - {alertname: ScalwsNoLeader, eval_time: 5m, exp_alerts: []}
+- name: one of two installations has no leader
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_leader{namespace="a"}', values: 1x5}
+  - {series: 'scalws_controller_leader{namespace="b"}', values: 0 0 stale}
+  alert_rule_test:
+  - alertname: ScalwsNoLeader
+    eval_time: 3m
+    exp_alerts:
+    - exp_labels: {severity: critical, namespace: b}
+      exp_annotations:
+        summary: No controller is the leader, or the leader is not scraped.
+        description: Proxies keep their last configuration and new ones stay unready. Run `scalwsctl check`.
 - name: all controllers are gone
   interval: 1m
   input_series:

@@ -26,7 +26,10 @@ groups:
       summary: Changes of {{ $labels.lane }} take over a second to become live in fleet {{ $labels.fleet }}.
       description: The dashboard shows the slow stage.
   - alert: ScalwsNoLeader
-    expr: (sum(scalws_controller_leader) or vector(0)) == 0
+    # Each installation has its own namespace. One whose pods are all gone is remembered for an hour.
+    expr: >-
+      (sum by (namespace) (scalws_controller_leader) or 0 * sum by (namespace) (max_over_time(scalws_controller_leader[1h]))
+      or absent(sum(max_over_time(scalws_controller_leader[1h]))) - 1) == 0
     for: 2m
     labels: {severity: critical}
     annotations:
