@@ -98,7 +98,7 @@ fleet:
   replicas: 2
   # Like controller.image, for scalws-proxy.
   image: {repository: "", tag: "", digest: ""}
-  # Container ports of the proxies.
+  # Container ports of the proxies. A change refuses connections until the Service has followed, or with hostPort until the pod is replaced.
   ports: {http: 80, https: 443}
   # Use the node's network. Ports below 1024 then need a privilege, and ports 9446 and 9447 are open on the node (examples/bare-metal.yaml).
   hostNetwork: false
@@ -120,7 +120,7 @@ fleet:
     # Make this the default IngressClass.
     default: false
   # Settings for all Ingresses: spec.ingress of the ProxyFleet (docs/reference/proxy-fleet.md). `scalwsctl migrate --print-values` generates
-  # them from the ingress-nginx ConfigMap. publicPorts defaults to the ports of the Service.
+  # them from the ingress-nginx ConfigMap. publicPorts defaults to the ports of the Service or, if that is a ClusterIP, to those on the node.
   ingress: {}
   # The Service that exposes the proxies.
   service:

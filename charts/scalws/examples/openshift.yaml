@@ -5,6 +5,10 @@ fleet:
   podSecurityContext: {sysctls: []}
   # Without a cloud or MetalLB:
   # service: {type: NodePort, nodePorts: {http: 30080, https: 30443}}
+gatewayFleets:
+  # These proxies listen on the ports of their Gateway, so they keep the chart's sysctl, which is a safe one.
+  pod:
+    podSecurityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
 networkPolicies:
   metricsFrom:
   - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: openshift-user-workload-monitoring}}

@@ -5,6 +5,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: edge-default
+  namespace: "proxies"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
@@ -18,7 +19,7 @@ spec:
       app.kubernetes.io/component: proxy
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: http}, {port: https}]
+  - ports: [{port: 8080}, {port: 8443}]
   - ports: [{port: metrics}, {port: 9447}]
     from:
     - namespaceSelector:
@@ -30,6 +31,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: edge-default
+  namespace: "proxies"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
@@ -49,6 +51,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: edge-default
+  namespace: "proxies"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
@@ -62,6 +65,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: edge-default-ca-bundle
+  namespace: "proxies"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
@@ -78,6 +82,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: edge-default-ca-bundle
+  namespace: "proxies"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
@@ -92,6 +97,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: edge-default
+  namespace: "proxies"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
@@ -106,14 +112,15 @@ spec:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/component: proxy
   ports:
-  - {name: http, port: 80, targetPort: http}
-  - {name: https, port: 443, targetPort: https}
+  - {name: http, port: 80, targetPort: 8080}
+  - {name: https, port: 443, targetPort: 8443}
 ---
 # Source: scalws/templates/fleet.yaml
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: edge-default
+  namespace: "proxies"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
@@ -301,6 +308,7 @@ apiVersion: scalws.io/v1alpha1
 kind: ProxyFleet
 metadata:
   name: default
+  namespace: "proxies"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge

@@ -4,6 +4,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -23,6 +24,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: scalws-default
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -35,6 +37,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -105,7 +108,7 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
 rules:
-# Publishes the CA bundle. The admission policy of the same name denies any other change.
+# Publishes the CA bundle and the token. The admission policy of the same name denies any other change.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingwebhookconfigurations]
   resourceNames: [scalws-system-scalws-webhook]
@@ -144,6 +147,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -180,6 +184,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: scalws-operator
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -215,6 +220,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -230,6 +236,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: scalws-agents
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -253,6 +260,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: scalws-default
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -269,14 +277,15 @@ spec:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/component: proxy
   ports:
-  - {name: http, port: 80, targetPort: http, nodePort: 30080}
-  - {name: https, port: 443, targetPort: https}
+  - {name: http, port: 80, targetPort: 80, nodePort: 30080}
+  - {name: https, port: 443, targetPort: 443}
 ---
 # Source: scalws/templates/webhook.yaml
 apiVersion: v1
 kind: Service
 metadata:
   name: scalws-webhook
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -295,6 +304,7 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: scalws-default
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -468,6 +478,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -608,6 +619,7 @@ apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -619,6 +631,7 @@ apiVersion: scalws.io/v1alpha1
 kind: ProxyFleet
 metadata:
   name: default
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -659,12 +672,13 @@ spec:
   - {name: new, expression: 'dyn(object).?webhooks.orValue([])'}
   - {name: old, expression: 'dyn(oldObject).?webhooks.orValue([])'}
   validations:
-  - message: the controller may change only caBundle
+  - message: the controller may change only caBundle and service.path
     expression: >-
       ["labels", "annotations", "finalizers", "ownerReferences"].all(key, dyn(object).metadata[?key] == dyn(oldObject).metadata[?key]) &&
       size(variables.new) == size(variables.old) && variables.new.all(new, variables.old.exists(old,
         size(new) == size(old) && new.all(key, key == "clientConfig" || new[?key] == old[?key]) &&
-        new.clientConfig.?service == old.clientConfig.?service && new.clientConfig.?url == old.clientConfig.?url))
+        ["namespace", "name", "port"].all(key, new.clientConfig.?service[?key] == old.clientConfig.?service[?key]) &&
+        new.clientConfig.?url == old.clientConfig.?url))
 ---
 # Source: scalws/templates/webhook.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -681,7 +695,7 @@ spec:
   validationActions: [Deny]
 ---
 # Source: scalws/templates/webhook.yaml
-# caBundle is left to the controllers, so that applying this object again does not reset it.
+# caBundle and service.path are left to the controllers, so that applying this object again does not reset them.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:

@@ -6,6 +6,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -39,6 +40,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: scalws-default
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -52,7 +54,7 @@ spec:
       app.kubernetes.io/component: proxy
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: http}, {port: https}]
+  - ports: [{port: 80}, {port: 443}]
   - ports: [{port: metrics}, {port: 9447}]
     from:
     - namespaceSelector:
@@ -64,6 +66,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -82,6 +85,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: scalws-default
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -101,6 +105,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: scalws-default
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -113,6 +118,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -196,7 +202,7 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
 rules:
-# Publishes the CA bundle. The admission policy of the same name denies any other change.
+# Publishes the CA bundle and the token. The admission policy of the same name denies any other change.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingwebhookconfigurations]
   resourceNames: [scalws-system-scalws-webhook]
@@ -235,6 +241,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -271,6 +278,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: scalws-operator
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -306,6 +314,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -321,6 +330,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: scalws-agents
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -344,6 +354,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: scalws-default
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -358,14 +369,15 @@ spec:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/component: proxy
   ports:
-  - {name: http, port: 80, targetPort: http}
-  - {name: https, port: 443, targetPort: https}
+  - {name: http, port: 80, targetPort: 80}
+  - {name: https, port: 443, targetPort: 443}
 ---
 # Source: scalws/templates/webhook.yaml
 apiVersion: v1
 kind: Service
 metadata:
   name: scalws-webhook
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -384,6 +396,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -506,6 +519,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: scalws-default
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -694,6 +708,7 @@ apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -705,6 +720,7 @@ apiVersion: scalws.io/v1alpha1
 kind: ProxyFleet
 metadata:
   name: default
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -744,12 +760,13 @@ spec:
   - {name: new, expression: 'dyn(object).?webhooks.orValue([])'}
   - {name: old, expression: 'dyn(oldObject).?webhooks.orValue([])'}
   validations:
-  - message: the controller may change only caBundle
+  - message: the controller may change only caBundle and service.path
     expression: >-
       ["labels", "annotations", "finalizers", "ownerReferences"].all(key, dyn(object).metadata[?key] == dyn(oldObject).metadata[?key]) &&
       size(variables.new) == size(variables.old) && variables.new.all(new, variables.old.exists(old,
         size(new) == size(old) && new.all(key, key == "clientConfig" || new[?key] == old[?key]) &&
-        new.clientConfig.?service == old.clientConfig.?service && new.clientConfig.?url == old.clientConfig.?url))
+        ["namespace", "name", "port"].all(key, new.clientConfig.?service[?key] == old.clientConfig.?service[?key]) &&
+        new.clientConfig.?url == old.clientConfig.?url))
 ---
 # Source: scalws/templates/webhook.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -766,7 +783,7 @@ spec:
   validationActions: [Deny]
 ---
 # Source: scalws/templates/webhook.yaml
-# caBundle is left to the controllers, so that applying this object again does not reset it.
+# caBundle and service.path are left to the controllers, so that applying this object again does not reset them.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:

@@ -20,6 +20,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -59,6 +60,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: scalws-edge
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -73,7 +75,7 @@ spec:
       app.kubernetes.io/component: proxy
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: http}, {port: https}, {port: 18080}, {port: 9443}, {port: 853}, {port: 53}, {port: 53, protocol: UDP}]
+  - ports: [{port: 8080}, {port: 8443}, {port: 18080}, {port: 9443}, {port: 853}, {port: 53}, {port: 53, protocol: UDP}]
     from:
     - ipBlock:
         cidr: 192.0.2.0/24
@@ -88,6 +90,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -107,6 +110,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: scalws-edge
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -128,6 +132,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: scalws-edge
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -141,6 +146,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -153,6 +159,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: scalws-acme-ca
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -301,7 +308,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 rules:
-# Publishes the CA bundle. The admission policy of the same name denies any other change.
+# Publishes the CA bundle and the token. The admission policy of the same name denies any other change.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingwebhookconfigurations]
   resourceNames: [scalws-system-scalws-webhook]
@@ -358,6 +365,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -395,6 +403,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: scalws-operator
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -527,6 +536,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -543,6 +553,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: scalws-agents
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -567,6 +578,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: scalws-edge
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -592,8 +604,8 @@ spec:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/component: proxy
   ports:
-  - {name: http, port: 80, targetPort: http, nodePort: 30080}
-  - {name: https, port: 443, targetPort: http}
+  - {name: http, port: 80, targetPort: 8080, nodePort: 30080}
+  - {name: https, port: 443, targetPort: 8080}
   - {name: http-8080, port: 8080, targetPort: 18080}
   - {name: https-9443, port: 9443, targetPort: 9443, nodePort: 30943}
   - {name: tls-853, port: 853, targetPort: 853}
@@ -605,6 +617,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: scalws-edge-internal
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -627,8 +640,8 @@ spec:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/component: proxy
   ports:
-  - {name: http, port: 81, targetPort: http}
-  - {name: https, port: 443, targetPort: http}
+  - {name: http, port: 81, targetPort: 8080}
+  - {name: https, port: 443, targetPort: 8080}
   - {name: http-8080, port: 8080, targetPort: 18080}
   - {name: https-9443, port: 9443, targetPort: 9443}
   - {name: tls-853, port: 853, targetPort: 853}
@@ -640,6 +653,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: scalws-webhook
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -659,6 +673,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -759,8 +774,6 @@ spec:
         - --namespace=scalws-system
         - "--secret-selector=scalws.io/use=true"
         - "--config-map-selector=tier in (edge)"
-        - --trace-endpoint=http://collector.monitoring:4317
-        - --trace-sample-ratio=0.5
         - "--acme-directory=https://ca.example.com/directory"
         - --acme-accept-terms
         - --acme-namespace=certificates
@@ -779,6 +792,18 @@ spec:
           value: info,controller=debug,kube_client::client::builder=off
         - name: HTTPS_PROXY
           value: http://proxy.example.com:3128
+        - name: OTEL_EXPORTER_OTLP_CERTIFICATE
+          value: /etc/scalws/tracing/ca.crt
+        - name: OTEL_EXPORTER_OTLP_ENDPOINT
+          value: https://collector.monitoring:4317
+        - name: OTEL_EXPORTER_OTLP_PROTOCOL
+          value: grpc
+        - name: OTEL_RESOURCE_ATTRIBUTES
+          value: deployment.environment.name=east%2C%20west
+        - name: OTEL_TRACES_SAMPLER
+          value: parentbased_traceidratio
+        - name: OTEL_TRACES_SAMPLER_ARG
+          value: "0.5"
         ports:
         - {name: enrollment, containerPort: 9443}
         - {name: push, containerPort: 9444}
@@ -814,6 +839,9 @@ spec:
         - {name: acme-eab, mountPath: /etc/scalws/acme-eab, readOnly: true}
         - mountPath: /scratch
           name: scratch
+        - mountPath: /etc/scalws/tracing
+          name: tracing
+          readOnly: true
       - image: shipper:1
         name: shipper
       volumes:
@@ -825,12 +853,22 @@ spec:
         secret: {secretName: "eab", items: [{key: "hmac", path: key}]}
       - emptyDir: {}
         name: scratch
+      - name: tracing
+        projected:
+          sources:
+          - configMap:
+              items:
+              - key: ca.crt
+                path: ca.crt
+              name: collector-ca
+              optional: true
 ---
 # Source: scalws/templates/fleet.yaml
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: scalws-edge
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -958,6 +996,20 @@ spec:
               key: key
               name: settings
               optional: false
+        - name: OTEL_EXPORTER_OTLP_CERTIFICATE
+          value: /etc/scalws/tracing/ca.crt
+        - name: OTEL_EXPORTER_OTLP_ENDPOINT
+          value: https://collector.monitoring:4317
+        - name: OTEL_EXPORTER_OTLP_PROTOCOL
+          value: grpc
+        - name: OTEL_RESOURCE_ATTRIBUTES
+          value: deployment.environment.name=east%2C%20west
+        - name: OTEL_SERVICE_NAME
+          value: edge
+        - name: OTEL_TRACES_SAMPLER
+          value: parentbased_traceidratio
+        - name: OTEL_TRACES_SAMPLER_ARG
+          value: "0.5"
         ports:
         - {name: http, containerPort: 8080}
         - {name: https, containerPort: 8443}
@@ -1000,6 +1052,9 @@ spec:
         - mountPath: /etc/ssl/certs
           name: roots
           readOnly: false
+        - mountPath: /etc/scalws/tracing
+          name: tracing
+          readOnly: true
       - name: agent
         image: registry.example.com/scalws/scalws-proxy:0.1.0
         imagePullPolicy: IfNotPresent
@@ -1080,12 +1135,22 @@ spec:
         name: labels
       - emptyDir: {}
         name: scratch
+      - name: tracing
+        projected:
+          sources:
+          - configMap:
+              items:
+              - key: ca.crt
+                path: ca.crt
+              name: collector-ca
+              optional: true
 ---
 # Source: scalws/templates/fleet.yaml
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
   name: scalws-edge
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -1168,6 +1233,7 @@ apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -1180,6 +1246,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: scalws-edge
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -1215,6 +1282,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: scalws-per-gateway
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -1246,18 +1314,21 @@ spec:
     - action: replace
       replacement: east
       targetLabel: cluster
+    scrapeTimeout: 5s
+    # A tenant can give any pod these labels. It must not be able to silence an alert with a controller's metrics.
     metricRelabelings:
+    - {action: drop, sourceLabels: [__name__], regex: scalws_controller_.*}
     - action: drop
       regex: process_.*
       sourceLabels:
       - __name__
-    scrapeTimeout: 5s
 ---
 # Source: scalws/templates/alerts.yaml
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: scalws
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -1303,7 +1374,8 @@ spec:
         description: Proxies keep their last configuration and new ones stay unready.
           Run `scalwsctl check`.
         summary: No controller is the leader, or the leader is not scraped.
-      expr: (sum(scalws_controller_leader) or vector(0)) == 0
+      expr: (sum by (namespace) (scalws_controller_leader) or 0 * sum by (namespace) (max_over_time(scalws_controller_leader[1h]))
+        or absent(sum(max_over_time(scalws_controller_leader[1h]))) - 1) == 0
       for: 2m
       labels:
         severity: critical
@@ -1405,6 +1477,7 @@ apiVersion: scalws.io/v1alpha1
 kind: ProxyFleet
 metadata:
   name: edge
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -1447,6 +1520,7 @@ apiVersion: scalws.io/v1alpha1
 kind: ProxyFleetTemplate
 metadata:
   name: scalws-per-gateway
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -1622,6 +1696,20 @@ spec:
               optional: false
         - name: SCALWS_ROUTE_METRICS_LIMIT
           value: "0"
+        - name: OTEL_EXPORTER_OTLP_CERTIFICATE
+          value: /etc/scalws/tracing/ca.crt
+        - name: OTEL_EXPORTER_OTLP_ENDPOINT
+          value: https://collector.monitoring:4317
+        - name: OTEL_EXPORTER_OTLP_PROTOCOL
+          value: grpc
+        - name: OTEL_RESOURCE_ATTRIBUTES
+          value: deployment.environment.name=east%2C%20west
+        - name: OTEL_SERVICE_NAME
+          value: edge
+        - name: OTEL_TRACES_SAMPLER
+          value: parentbased_traceidratio
+        - name: OTEL_TRACES_SAMPLER_ARG
+          value: "0.5"
         livenessProbe:
           failureThreshold: 4
           httpGet:
@@ -1661,6 +1749,9 @@ spec:
         - mountPath: /etc/ssl/certs
           name: roots
           readOnly: false
+        - mountPath: /etc/scalws/tracing
+          name: tracing
+          readOnly: true
       - name: agent
         image: registry.example.com/scalws/scalws-proxy:0.1.0
         imagePullPolicy: IfNotPresent
@@ -1741,12 +1832,22 @@ spec:
         name: labels
       - emptyDir: {}
         name: scratch
+      - name: tracing
+        projected:
+          sources:
+          - configMap:
+              items:
+              - key: ca.crt
+                path: ca.crt
+              name: collector-ca
+              optional: true
 ---
 # Source: scalws/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: scalws-controller
+  namespace: "scalws-system"
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
@@ -1887,14 +1988,14 @@ spec:
       "terminationGracePeriodSeconds": dyn(50),
       "tolerations": dyn([dyn({"key": dyn("dedicated"), "operator": dyn("Exists")})]),
       "topologySpreadConstraints": dyn([dyn({"labelSelector": dyn({"matchLabels": dyn({"scalws.io/gateway-fleet": dyn(variables.name)})}), "maxSkew": dyn(1), "topologyKey": dyn("kubernetes.io/hostname"), "whenUnsatisfiable": dyn("ScheduleAnyway")}), dyn({"labelSelector": dyn({"matchLabels": dyn({"scalws.io/gateway-fleet": dyn(variables.name)})}), "maxSkew": dyn(1), "topologyKey": dyn("topology.kubernetes.io/zone"), "whenUnsatisfiable": dyn("ScheduleAnyway")})]),
-      "volumes": dyn([dyn({"emptyDir": dyn({"medium": dyn("Memory"), "sizeLimit": dyn("1Gi")}), "name": dyn("volume")}), dyn({"emptyDir": dyn({"sizeLimit": dyn("4160Mi")}), "name": dyn("request-buffer")}), dyn({"configMap": dyn({"defaultMode": dyn(420), "name": dyn(variables.name)}), "name": dyn("ca-bundle")}), dyn({"name": dyn("token"), "projected": dyn({"defaultMode": dyn(420), "sources": dyn([dyn({"serviceAccountToken": dyn({"audience": dyn("scalws.io/agent"), "expirationSeconds": dyn(3600), "path": dyn("token")})})])})}), dyn({"configMap": dyn({"defaultMode": dyn(420), "name": dyn("roots")}), "name": dyn("roots")}), dyn({"name": dyn("settings"), "secret": dyn({"defaultMode": dyn(420), "secretName": dyn("settings")})}), dyn({"downwardAPI": dyn({"defaultMode": dyn(420), "items": dyn([dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.labels")}), "path": dyn("labels")})])}), "name": dyn("labels")}), dyn({"emptyDir": dyn({}), "name": dyn("scratch")})]),}
+      "volumes": dyn([dyn({"emptyDir": dyn({"medium": dyn("Memory"), "sizeLimit": dyn("1Gi")}), "name": dyn("volume")}), dyn({"emptyDir": dyn({"sizeLimit": dyn("4160Mi")}), "name": dyn("request-buffer")}), dyn({"configMap": dyn({"defaultMode": dyn(420), "name": dyn(variables.name)}), "name": dyn("ca-bundle")}), dyn({"name": dyn("token"), "projected": dyn({"defaultMode": dyn(420), "sources": dyn([dyn({"serviceAccountToken": dyn({"audience": dyn("scalws.io/agent"), "expirationSeconds": dyn(3600), "path": dyn("token")})})])})}), dyn({"configMap": dyn({"defaultMode": dyn(420), "name": dyn("roots")}), "name": dyn("roots")}), dyn({"name": dyn("settings"), "secret": dyn({"defaultMode": dyn(420), "secretName": dyn("settings")})}), dyn({"downwardAPI": dyn({"defaultMode": dyn(420), "items": dyn([dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.labels")}), "path": dyn("labels")})])}), "name": dyn("labels")}), dyn({"emptyDir": dyn({}), "name": dyn("scratch")}), dyn({"name": dyn("tracing"), "projected": dyn({"defaultMode": dyn(420), "sources": dyn([dyn({"configMap": dyn({"items": dyn([dyn({"key": dyn("ca.crt"), "path": dyn("ca.crt")})]), "name": dyn("collector-ca"), "optional": dyn(true)})})])})})]),}
   - name: containers
     expression: >-
       {
       "scalwsd": {
         "args": dyn([dyn("run"), dyn("--volume=/run/scalws"), dyn("--admin=/run/scalws/admin.sock"), dyn("--drain-timeout=30s"), dyn("--buffer-dir=/var/cache/scalws"), dyn("--buffer-size-mib=4096"), dyn("--service-fallback"), dyn("--probe-port=9447"), dyn("--access-log=stdout"), dyn("--log=json"), dyn("--route-metrics-limit=1000")]),
         "command": dyn([dyn("/usr/local/bin/scalwsd")]),
-        "env": dyn([dyn({"name": dyn("SCALWS_NODE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("spec.nodeName")})})}), dyn({"name": dyn("SCALWS_ZONE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.labels['topology.kubernetes.io/zone']")})})}), dyn({"name": dyn("SCALWS_LOG"), "value": dyn("warn")}), dyn({"name": dyn("EMPTY")}), dyn({"name": dyn("CPUS"), "valueFrom": dyn({"resourceFieldRef": dyn({"divisor": dyn("0"), "resource": dyn("limits.cpu")})})}), dyn({"name": dyn("KEY"), "valueFrom": dyn({"secretKeyRef": dyn({"key": dyn("key"), "name": dyn("settings"), "optional": dyn(false)})})}), dyn({"name": dyn("SCALWS_ROUTE_METRICS_LIMIT"), "value": dyn("0")})]),
+        "env": dyn([dyn({"name": dyn("SCALWS_NODE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("spec.nodeName")})})}), dyn({"name": dyn("SCALWS_ZONE"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.labels['topology.kubernetes.io/zone']")})})}), dyn({"name": dyn("SCALWS_LOG"), "value": dyn("warn")}), dyn({"name": dyn("EMPTY")}), dyn({"name": dyn("CPUS"), "valueFrom": dyn({"resourceFieldRef": dyn({"divisor": dyn("0"), "resource": dyn("limits.cpu")})})}), dyn({"name": dyn("KEY"), "valueFrom": dyn({"secretKeyRef": dyn({"key": dyn("key"), "name": dyn("settings"), "optional": dyn(false)})})}), dyn({"name": dyn("SCALWS_ROUTE_METRICS_LIMIT"), "value": dyn("0")}), dyn({"name": dyn("OTEL_EXPORTER_OTLP_CERTIFICATE"), "value": dyn("/etc/scalws/tracing/ca.crt")}), dyn({"name": dyn("OTEL_EXPORTER_OTLP_ENDPOINT"), "value": dyn("https://collector.monitoring:4317")}), dyn({"name": dyn("OTEL_EXPORTER_OTLP_PROTOCOL"), "value": dyn("grpc")}), dyn({"name": dyn("OTEL_RESOURCE_ATTRIBUTES"), "value": dyn("deployment.environment.name=east%2C%20west")}), dyn({"name": dyn("OTEL_SERVICE_NAME"), "value": dyn("edge")}), dyn({"name": dyn("OTEL_TRACES_SAMPLER"), "value": dyn("parentbased_traceidratio")}), dyn({"name": dyn("OTEL_TRACES_SAMPLER_ARG"), "value": dyn("0.5")})]),
         "image": dyn("registry.example.com/scalws/scalws-proxy:0.1.0"),
         "imagePullPolicy": dyn("IfNotPresent"),
         "lifecycle": dyn({"preStop": dyn({"sleep": dyn({"seconds": dyn(10)})})}),
@@ -1905,7 +2006,7 @@ spec:
         "startupProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/"), "port": dyn(9447), "scheme": dyn("HTTP")}), "periodSeconds": dyn(10), "successThreshold": dyn(1), "timeoutSeconds": dyn(1)}),
         "terminationMessagePath": dyn("/dev/termination-log"),
         "terminationMessagePolicy": dyn("File"),
-        "volumeMounts": dyn([dyn({"mountPath": dyn("/run/scalws"), "name": dyn("volume")}), dyn({"mountPath": dyn("/var/cache/scalws"), "name": dyn("request-buffer")}), dyn({"mountPath": dyn("/etc/ssl/certs"), "name": dyn("roots")})]),},
+        "volumeMounts": dyn([dyn({"mountPath": dyn("/run/scalws"), "name": dyn("volume")}), dyn({"mountPath": dyn("/var/cache/scalws"), "name": dyn("request-buffer")}), dyn({"mountPath": dyn("/etc/ssl/certs"), "name": dyn("roots")}), dyn({"mountPath": dyn("/etc/scalws/tracing"), "name": dyn("tracing"), "readOnly": dyn(true)})]),},
       "agent": {
         "args": dyn([dyn("--controller=scalws-agents.scalws-system.svc"), dyn("--ca-file=/etc/scalws/ca-bundle/ca.crt"), dyn("--token=/var/run/secrets/scalws.io/token"), dyn("--volume=/run/scalws"), dyn("--admin=/run/scalws/admin.sock"), dyn("--auto-restart"), dyn("--metrics-listen=[::]:9446"), dyn("--name=$(POD_NAME)"), dyn("--log=json")]),
         "command": dyn([dyn("/usr/local/bin/scalws-agent")]),
@@ -2056,12 +2157,13 @@ spec:
   - {name: new, expression: 'dyn(object).?webhooks.orValue([])'}
   - {name: old, expression: 'dyn(oldObject).?webhooks.orValue([])'}
   validations:
-  - message: the controller may change only caBundle
+  - message: the controller may change only caBundle and service.path
     expression: >-
       ["labels", "annotations", "finalizers", "ownerReferences"].all(key, dyn(object).metadata[?key] == dyn(oldObject).metadata[?key]) &&
       size(variables.new) == size(variables.old) && variables.new.all(new, variables.old.exists(old,
         size(new) == size(old) && new.all(key, key == "clientConfig" || new[?key] == old[?key]) &&
-        new.clientConfig.?service == old.clientConfig.?service && new.clientConfig.?url == old.clientConfig.?url))
+        ["namespace", "name", "port"].all(key, new.clientConfig.?service[?key] == old.clientConfig.?service[?key]) &&
+        new.clientConfig.?url == old.clientConfig.?url))
 ---
 # Source: scalws/templates/acme.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -2109,7 +2211,7 @@ spec:
   validationActions: [Deny]
 ---
 # Source: scalws/templates/webhook.yaml
-# caBundle is left to the controllers, so that applying this object again does not reset it.
+# caBundle and service.path are left to the controllers, so that applying this object again does not reset them.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:

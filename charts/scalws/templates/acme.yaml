@@ -87,6 +87,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ include "scalws.name" $ }}-acme-ca
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" $ | nindent 4 }}
 data:
   ca.crt: {{ quote . }}

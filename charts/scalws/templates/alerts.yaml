@@ -6,6 +6,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ include "scalws.name" . }}
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
     {{- with .Values.prometheusRule.labels }}{{ toYaml . | nindent 4 }}{{- end }}
 spec:

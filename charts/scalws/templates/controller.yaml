@@ -6,6 +6,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ include "scalws.name" . }}-controller
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
     app.kubernetes.io/component: controller
   {{- include "scalws.fields" (list 2 (pick .Values.controller "annotations")) }}
@@ -152,6 +153,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "scalws.name" . }}-controller
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec: {{- include "scalws.budget" .Values.controller.podDisruptionBudget | nindent 2 }}
   selector:
@@ -163,6 +165,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "scalws.name" . }}-agents
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
     app.kubernetes.io/component: controller
 spec:
@@ -179,5 +182,6 @@ apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata:
   name: {{ include "scalws.name" . }}-controller
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 {{- end }}

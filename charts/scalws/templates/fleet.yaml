@@ -11,8 +11,12 @@
 {{- if not (or .Values.controller.ingress .Values.controller.gatewayApi) -}}
 {{- fail "controller.ingress and controller.gatewayApi are both false; enable at least one" -}}
 {{- end -}}
-{{- /* Redirects must use the Service port, not the container port. */ -}}
-{{- $ingress := mergeOverwrite (dict "publicPorts" (deepCopy .Values.fleet.service.ports)) (.Values.fleet.ingress | default dict) -}}
+{{- /* Redirects must use the ports that clients connect to, not the container ports. */ -}}
+{{- $publicPorts := .Values.fleet.service.ports -}}
+{{- with and (eq .Values.fleet.service.type "ClusterIP") .Values.fleet -}}
+{{- if .hostNetwork }}{{ $publicPorts = .ports }}{{ else if .hostPort.enabled }}{{ $publicPorts = .hostPort.ports }}{{ end -}}
+{{- end -}}
+{{- $ingress := mergeOverwrite (dict "publicPorts" (deepCopy $publicPorts)) (.Values.fleet.ingress | default dict) -}}
 {{- /* Maps from each port in use to the value that uses it. */ -}}
 {{- $public := dict -}}
 {{- $container := dict "9446" "the agent's metrics port" "9447" "the probe port of scalwsd" -}}
@@ -30,6 +34,7 @@ apiVersion: scalws.io/v1alpha1
 kind: ProxyFleet
 metadata:
   name: {{ .Values.fleet.name }}
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
     {{- with .Values.controller.name }}
     scalws.io/controller: {{ quote . }}
@@ -79,6 +84,7 @@ apiVersion: apps/v1
 kind: {{ .Values.fleet.kind }}
 metadata:
   name: {{ $name }}
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
     app.kubernetes.io/component: proxy
   {{- include "scalws.fields" (list 2 (pick .Values.fleet "annotations")) }}
@@ -103,6 +109,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec: {{- include "scalws.budget" .Values.fleet.podDisruptionBudget | nindent 2 }}
   selector:
@@ -114,6 +121,7 @@ apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
   name: {{ $name }}
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec:
   scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ $name }}}

@@ -27,6 +27,7 @@ apiVersion: scalws.io/v1alpha1
 kind: ProxyFleetTemplate
 metadata:
   name: {{ $name }}
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec:
   {{- if hasKey $values "replicas" }}

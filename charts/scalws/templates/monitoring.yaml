@@ -4,6 +4,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ include "scalws.name" . }}-controller
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
     {{- with .Values.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{- end }}
 spec:
@@ -19,6 +20,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "scalws.proxies" . }}
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
     {{- with .Values.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{- end }}
 spec:
@@ -39,6 +41,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "scalws.perGateway" . }}
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
     {{- with .Values.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{- end }}
 spec:
@@ -63,6 +66,10 @@ spec:
       replacement: ${1}/gateway_${2}_${3}
     - {action: replace, targetLabel: node, sourceLabels: [__meta_kubernetes_pod_node_name]}
     {{- include "scalws.items" (list 4 .Values.serviceMonitor.relabelings) }}
-    {{- include "scalws.fields" (list 4 (pick .Values.serviceMonitor "metricRelabelings" "scrapeTimeout")) }}
+    {{- include "scalws.fields" (list 4 (pick .Values.serviceMonitor "scrapeTimeout")) }}
+    # A tenant can give any pod these labels. It must not be able to silence an alert with a controller's metrics.
+    metricRelabelings:
+    - {action: drop, sourceLabels: [__name__], regex: scalws_controller_.*}
+    {{- include "scalws.items" (list 4 .Values.serviceMonitor.metricRelabelings) }}
 {{- end }}
 {{- end }}

@@ -6,6 +6,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ include "scalws.name" . }}-controller
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec:
   podSelector:
@@ -32,13 +33,14 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ include "scalws.proxies" . }}
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec:
   podSelector:
     matchLabels: {{- include "scalws.proxySelector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: http}, {port: https}
+  - ports: [{port: {{ .Values.fleet.ports.http }}}, {port: {{ .Values.fleet.ports.https }}}
     {{- range .Values.fleet.extraPorts }}, {port: {{ .containerPort | default .port }}{{ if eq .protocol "UDP" }}, protocol: UDP{{ end }}}{{ end }}]
     {{- include "scalws.fields" (list 4 (dict "from" .Values.networkPolicies.clientsFrom)) }}
   - ports: [{port: metrics}, {port: 9447}]

@@ -3,6 +3,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ include "scalws.proxies" . }}
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 automountServiceAccountToken: false
 ---
@@ -11,6 +12,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ include "scalws.name" . }}-controller
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 ---
 # A test checks that these rules match docs/reference/controller-rights.yaml.
@@ -133,6 +135,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "scalws.name" . }}-controller
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 rules:
 # Leader election.
@@ -163,6 +166,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ include "scalws.name" . }}-controller
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "scalws.name" . }}-controller}
 subjects:
@@ -173,6 +177,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "scalws.name" . }}-operator
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 rules:
 # Finds the controllers and the leader.
@@ -204,6 +209,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "scalws.proxies" . }}-ca-bundle
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 rules:
 - apiGroups: [""]
@@ -215,6 +221,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ include "scalws.proxies" . }}-ca-bundle
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "scalws.proxies" . }}-ca-bundle}
 subjects:

@@ -11,6 +11,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $serviceName }}
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" $ | nindent 4 }}
     app.kubernetes.io/component: proxy
     {{- include "scalws.items" (list 4 .labels) }}
@@ -28,11 +29,12 @@ spec:
   {{- end }}
   selector: {{- include "scalws.proxySelector" $ | nindent 4 }}
   ports:
+  {{- /* By number: running proxies change their ports with the ProxyFleet, but a port name changes only in new pods. */}}
   {{- range $scheme, $port := .ports }}
-  - {name: {{ $scheme }}, port: {{ $port }}, targetPort: {{ get $service.targetPorts $scheme }}
+  {{- $target := get $service.targetPorts $scheme }}
+  - {name: {{ $scheme }}, port: {{ $port }}, targetPort: {{ get $.Values.fleet.ports (toString $target) | default $target }}
     {{- with and $hasNodePorts (get ($service.nodePorts | default dict) $scheme) }}, nodePort: {{ . }}{{ end }}}
   {{- end }}
-  {{- /* By number: a named port would be part of the pod template, so a change would replace the pods. */}}
   {{- range $.Values.fleet.extraPorts }}
   - {name: {{ lower .protocol }}-{{ .port }}, port: {{ .port }}, targetPort: {{ .containerPort | default .port }}
     {{- if eq .protocol "UDP" }}, protocol: UDP{{ end }}

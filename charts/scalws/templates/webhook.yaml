@@ -5,6 +5,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $service }}
+  namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec:
   selector: {{- include "scalws.controllerSelector" . | nindent 4 }}

@@ -322,6 +322,30 @@ fn incomplete_acme_values_and_malformed_domain_policies_are_rejected() -> Result
     Ok(())
 }
 
+/// Running proxies follow the ProxyFleet at once, so a port name would lead to a closed port until they are replaced.
+#[test]
+fn services_and_policies_follow_the_listeners_by_number_and_redirects_use_the_ports_of_clients() -> Result<()> {
+    let base = "--set=fleet.ports.http=8080,fleet.ports.https=8443,fleet.hostPort.ports.https=444";
+    for (values, public) in [
+        ("fleet.hostPort.enabled=true", 443),
+        ("fleet.service.type=ClusterIP", 443),
+        ("fleet.service.type=ClusterIP,fleet.hostPort.enabled=true", 444),
+        ("fleet.service.type=ClusterIP,fleet.hostNetwork=true", 8443),
+    ] {
+        let Some(objects) = release(&[&format!("{base},{values}")]).transpose()? else { return Ok(()) };
+        let spec = |kind: &str, name: &str| {
+            let found = objects.iter().find(|object| object["kind"] == kind && object["metadata"]["name"] == name);
+            found.map_or(&Value::Null, |object| &object["spec"])
+        };
+        let targets = [0, 1].map(|at| &spec("Service", "scalws-default")["ports"][at]["targetPort"]);
+        let allowed = [0, 1].map(|at| &spec("NetworkPolicy", "scalws-default")["ingress"][0]["ports"][at]["port"]);
+        ensure!(targets == [8080, 8443] && allowed == targets, "{values}: {targets:?} {allowed:?}");
+        let ports = &spec("ProxyFleet", "default")["ingress"]["publicPorts"];
+        ensure!(ports["https"] == public, "{values}: {ports}");
+    }
+    Ok(())
+}
+
 #[test]
 fn extra_ports_restart_no_pod_and_must_not_collide() -> Result<()> {
     let with = |ports: &str| {

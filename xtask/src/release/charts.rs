@@ -41,7 +41,7 @@ pub(super) fn package(helm: &Path, registry: &str, scratch: &Path, output: &Path
         command::output(package)?;
         let mut template = program_at_root(helm, ["template", chart, "--namespace", NAMESPACE, KUBERNETES]);
         template.arg(output.join(format!("{chart}-{VERSION}.tgz")));
-        command::output(template).map(|rendered| standalone(&rendered))
+        command::output(template).map(|rendered| without_helm_label(&rendered))
     };
     // kubectl resolves every kind in a file before it applies any object, so a ProxyFleet cannot follow its CRD.
     let header = format!("# ScalWS Controller {VERSION}. Apply crds.yaml, then install.yaml.\n");
@@ -50,40 +50,7 @@ pub(super) fn package(helm: &Path, registry: &str, scratch: &Path, output: &Path
     files::write(&output.join("install.yaml"), &format!("{header}{namespace}{}", render("scalws")?))
 }
 
-/// Adapts the output of `helm template` to kubectl: it sets each object's namespace and removes Helm's label.
-fn standalone(rendered: &str) -> String {
-    let mut result = String::new();
-    for object in format!("\n{rendered}").split("\n---\n") {
-        let Some(kind) = object.lines().find_map(|line| line.strip_prefix("kind: ")) else { continue };
-        let is_cluster_scoped = kind.ends_with("Class")
-            || ["Cluster", "CustomResource", "Namespace", "Validating"].iter().any(|prefix| kind.starts_with(prefix));
-        let metadata = object.lines().skip_while(|line| *line != "metadata:").skip(1);
-        let has_namespace =
-            metadata.take_while(|line| line.starts_with(' ')).any(|line| line.starts_with("  namespace:"));
-        result += "---\n";
-        for line in object.lines().filter(|line| line.trim() != "app.kubernetes.io/managed-by: Helm") {
-            result += &format!("{line}\n");
-            if line == "metadata:" && !is_cluster_scoped && !has_namespace {
-                result += &format!("  namespace: {NAMESPACE}\n");
-            }
-        }
-    }
-    result
-}
-
-#[cfg(test)]
-mod tests {
-    use super::standalone;
-
-    #[test]
-    fn only_namespaced_objects_without_a_namespace_get_one() {
-        let unchanged = "---\nkind: Role\nmetadata:\n  name: a\n  namespace: other\n\
-                         ---\nkind: IngressClass\nmetadata:\n  name: a\n";
-        assert_eq!(standalone(unchanged), unchanged);
-        let rendered = "---\n# empty\n---\nkind: Service\nmetadata:\n  name: a\n  labels:\n    a: b\n    \
-                        app.kubernetes.io/managed-by: Helm\nspec:\n  namespace: other\n";
-        let expected = "---\nkind: Service\nmetadata:\n  namespace: scalws-system\n  name: a\n  labels:\n    a: b\n\
-                        spec:\n  namespace: other\n";
-        assert_eq!(standalone(rendered), expected);
-    }
+/// Removes the label that says that Helm manages the objects.
+fn without_helm_label(rendered: &str) -> String {
+    rendered.split_inclusive('\n').filter(|line| line.trim() != "app.kubernetes.io/managed-by: Helm").collect()
 }
