@@ -3,10 +3,12 @@
 //! An empty kind is accepted only if the cluster's identity is unchanged and no other kind is suspect.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use translate::{Change, ObjectId};
 
 use super::kind::{Baseline, KindGuard};
+use super::saved_counts::ObjectCounts;
 use crate::source::Listing;
 
 /// A cluster is identified by the UID of the Namespace [`CLUSTER_ID_NAME`], which lives as long as the cluster.
@@ -28,6 +30,8 @@ pub struct DeletionGuard {
     cluster_changed: bool,
     /// When Namespaces were last listed.
     namespaces_listed_ms: u64,
+    /// The namespaces that lists omit.
+    excluded: BTreeSet<Arc<str>>,
 }
 
 impl DeletionGuard {
@@ -42,6 +46,7 @@ impl DeletionGuard {
             cluster_id: None,
             cluster_changed: false,
             namespaces_listed_ms: 0,
+            excluded: BTreeSet::new(),
         }
     }
 
@@ -50,9 +55,16 @@ impl DeletionGuard {
         self.open
     }
 
-    /// Returns the number of active objects in each part.
-    pub fn objects(&self) -> BTreeMap<String, usize> {
-        self.guards.iter().map(|(part, guard)| ((*part).to_owned(), guard.objects())).collect()
+    /// Returns the number of active objects by kind and namespace.
+    pub fn objects(&self) -> ObjectCounts {
+        let mut counts = ObjectCounts::default();
+        self.guards.values().flat_map(KindGuard::active).for_each(|object| counts.add(object));
+        counts
+    }
+
+    /// Sets the namespaces that lists omit from now on because they are excluded (decision 0086).
+    pub fn set_excluded(&mut self, namespaces: BTreeSet<Arc<str>>) {
+        self.excluded = namespaces;
     }
 
     /// Returns why updates are paused, if they are.
@@ -112,8 +124,10 @@ impl DeletionGuard {
         self.track_cluster_id(part, &changes);
         let since_ms = self.guards.get(part).and_then(KindGuard::empty_since);
         let known = since_ms.is_some_and(|since_ms| self.namespaces_listed_ms > since_ms) && self.can_trust(part);
-        let guard = self.guards.get_mut(part);
-        let mut passed = guard.map(|guard| guard.listed(now_ms, changes, objects, missing, known)).unwrap_or_default();
+        let mut passed = self.guards.get_mut(part).map_or_else(Vec::new, |guard| {
+            guard.set_excluded(&self.excluded);
+            guard.listed(now_ms, changes, objects, missing, known)
+        });
         if part == CLUSTER_ID_KIND {
             self.namespaces_listed_ms = now_ms;
             // Release the kinds that were waiting for the cluster's identity.
@@ -153,7 +167,6 @@ impl DeletionGuard {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Arc;
     use translate::Object;
 
     fn put(kind: &str, name: usize) -> Change {
@@ -206,7 +219,7 @@ mod tests {
 
     #[test]
     fn a_first_list_far_below_the_baseline_is_paused() {
-        let before = |part: &str| Baseline { objects: if part == "Secret" { 20 } else { 0 } };
+        let before = |part: &str| Baseline { objects: if part == "Secret" { 20 } else { 0 }, ..Baseline::default() };
         let mut guards = DeletionGuard::new(&["Secret", "ConfigMap"], before, false);
         guards.listed(0, "ConfigMap", list(Vec::new(), 0));
         assert!(guards.listed(0, "Secret", list(vec![put("Secret", 1)], 1)).is_empty());
@@ -315,5 +328,68 @@ mod tests {
         guards.listed(11_000, "Namespace", list(Vec::new(), 1));
         assert_eq!(guards.listed(11_000, "Secret", list(Vec::new(), 0)).len(), 1);
         assert_eq!(guards.listed(11_000, "Gateway", list(Vec::new(), 0)).len(), 1);
+    }
+
+    fn secrets(namespace: &str, count: usize) -> Vec<Change> {
+        let secret = |number| {
+            let metadata = serde_json::json!({ "name": format!("o{number}"), "namespace": namespace });
+            let value = serde_json::json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata });
+            Change::Put(Arc::new(Object::from_value(value).unwrap()))
+        };
+        (0..count).map(secret).collect()
+    }
+
+    /// Returns a guard that had these numbers of Secrets, and received an empty list when `blog` was excluded.
+    fn without_blog(blog: usize, shop: usize) -> DeletionGuard {
+        let mut guards = DeletionGuard::new(&["Secret", "Namespace"], |_| Baseline::default(), false);
+        let all = [secrets("blog", blog), secrets("shop", shop)].concat();
+        guards.listed(0, "Namespace", list(vec![namespace("kube-system", "u1")], 1));
+        guards.listed(0, "Secret", list(all.clone(), all.len()));
+        guards.set_excluded(["blog".into()].into());
+        assert!(guards.listed(1_000, "Secret", list(all.iter().map(delete).collect(), 0)).is_empty());
+        guards
+    }
+
+    #[test]
+    fn a_kind_that_an_exclusion_empties_is_released_by_an_identical_list() {
+        for has_returned in [false, true] {
+            let mut guards = without_blog(20, 0);
+            if has_returned {
+                guards.set_excluded(BTreeSet::new());
+            }
+            assert_eq!(guards.due(11_000), ["Secret"]);
+            assert_eq!(guards.listed(11_000, "Secret", list(Vec::new(), 0)).len(), 20);
+            assert_eq!(guards.paused(), None);
+        }
+    }
+
+    #[test]
+    fn an_exclusion_does_not_explain_the_missing_objects_of_other_namespaces() {
+        for (shop, released) in [(9, 29), (10, 0)] {
+            let mut guards = without_blog(20, shop);
+            guards.listed(11_000, "Namespace", list(Vec::new(), 1));
+            assert_eq!(guards.listed(11_000, "Secret", list(Vec::new(), 0)).len(), released);
+        }
+    }
+
+    #[test]
+    fn an_exclusion_that_has_ended_does_not_explain_a_later_empty_list() {
+        let (mut guards, all) = (without_blog(20, 0), secrets("blog", 20));
+        guards.set_excluded(BTreeSet::new());
+        guards.listed(2_000, "Secret", list(all.clone(), 20));
+        guards.listed(3_000, "Secret", list(all.iter().map(delete).collect(), 0));
+        assert!(guards.paused().is_some() && guards.list_again_at().is_none());
+    }
+
+    #[test]
+    fn a_first_list_may_lack_only_the_objects_of_excluded_namespaces() {
+        for (blog, shop, opens) in [(1, 0, true), (20, 0, true), (20, 1, false)] {
+            let namespaces = [("blog".to_owned(), blog), ("shop".to_owned(), shop)];
+            let before = |_: &str| Baseline { objects: blog + shop, namespaces: namespaces.clone().into() };
+            let mut guards = DeletionGuard::new(&["Secret"], before, false);
+            guards.set_excluded(["blog".into()].into());
+            guards.listed(0, "Secret", list(Vec::new(), 0));
+            assert_eq!((guards.is_open(), guards.list_again_at()), (opens, None), "{blog} and {shop}");
+        }
     }
 }

@@ -4,8 +4,10 @@
 //! - A list that drops more than half of at least 10 objects is paused until an identical list arrives 10 s later.
 //! - An empty list is paused until confirmed, unless `--allow-empty` is set. If the kind had fewer than 10 objects and
 //!   the cluster is verified to be the same, an identical list is enough.
+//! - An excluded namespace explains the absence of its own objects, so they never require a confirmation.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
 
 use translate::{Change, ObjectId};
 
@@ -15,17 +17,19 @@ pub const EQUAL_LIST_AFTER_MS: u64 = 10_000;
 pub const GUARDED_FROM: usize = 10;
 
 /// What the first list is compared with.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Baseline {
     /// The number of active objects before the controller restarted, or 0.
     pub objects: usize,
+    /// How many of them were in each namespace, if known.
+    pub namespaces: BTreeMap<String, usize>,
 }
 
 /// A paused set of deletions, or a paused initial list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct PendingDeletion {
     since_ms: u64,
-    /// The list was empty.
+    /// The list was empty, and no exclusion explains that.
     empty: bool,
     /// An identical list releases it; otherwise only a confirmation does.
     auto_release: bool,
@@ -52,6 +56,8 @@ pub struct KindGuard {
     removals: BTreeSet<ObjectId>,
     /// The initial objects, buffered until the guard opens.
     initial: BTreeMap<ObjectId, Change>,
+    /// The namespaces that were excluded at the latest list, or at an earlier list of the same pause.
+    excluded: BTreeSet<Arc<str>>,
 }
 
 impl KindGuard {
@@ -66,6 +72,7 @@ impl KindGuard {
             paused: None,
             removals: BTreeSet::new(),
             initial: BTreeMap::new(),
+            excluded: BTreeSet::new(),
         }
     }
 
@@ -82,6 +89,20 @@ impl KindGuard {
     /// Returns the number of active objects.
     pub fn objects(&self) -> usize {
         self.known.len()
+    }
+
+    /// Returns the active objects.
+    pub fn active(&self) -> impl Iterator<Item = &ObjectId> {
+        self.known.iter()
+    }
+
+    /// Sets the namespaces that the next list omits because they are excluded (decision 0086).
+    pub fn set_excluded(&mut self, namespaces: &BTreeSet<Arc<str>>) {
+        // A namespace can return during the pause without the objects that were withdrawn.
+        if self.paused.is_none() {
+            self.excluded.clear();
+        }
+        self.excluded.extend(namespaces.iter().cloned());
     }
 
     /// Returns why updates are paused, if they are.
@@ -154,9 +175,10 @@ impl KindGuard {
             return passed;
         }
         let total = self.known.len();
-        let empty = objects == 0 && !self.allow_empty;
+        let unexplained = self.removals.iter().filter(|id| !self.excluded.contains(&*id.key().namespace)).count();
+        let empty = objects == 0 && unexplained > 0 && !self.allow_empty;
         let shrinks = total >= GUARDED_FROM && self.removals.len() * 2 > total;
-        let auto_release = !empty || !missing && !self.part.is_empty() && total < GUARDED_FROM;
+        let auto_release = !empty || !missing && !self.part.is_empty() && unexplained < GUARDED_FROM;
         let same =
             self.paused.as_ref().is_some_and(|paused| (paused.empty, paused.auto_release) == (empty, auto_release))
                 && pending_before == self.removals;
@@ -187,11 +209,13 @@ impl KindGuard {
     }
 
     fn first_list(&mut self, now_ms: u64, changes: Vec<Change>, objects: usize, missing: bool) -> Vec<Change> {
+        let excluded = self.excluded.iter().filter_map(|namespace| self.before.namespaces.get(&**namespace));
+        let excluded: usize = excluded.sum();
         // The copy is needed only while paused.
         let before = self.paused.as_ref().map(|_| self.initial.keys().cloned().collect::<BTreeSet<_>>());
         self.buffer(changes);
         let same_objects = before.is_some_and(|before| before.iter().eq(self.initial.keys()));
-        let total = self.before.objects;
+        let total = self.before.objects.saturating_sub(excluded);
         let empty = objects == 0 && total > 0 && !self.allow_empty;
         let shrinks = total >= GUARDED_FROM && objects * 2 < total;
         let equal_later =
@@ -274,7 +298,6 @@ impl KindGuard {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Arc;
     use translate::Object;
 
     fn put(number: usize) -> Change {
@@ -294,6 +317,10 @@ mod tests {
 
     fn deletes(numbers: std::ops::Range<usize>) -> Vec<Change> {
         numbers.map(delete).collect()
+    }
+
+    fn baseline(objects: usize) -> Baseline {
+        Baseline { objects, ..Baseline::default() }
     }
 
     /// Returns an open guard with `count` active objects.
@@ -402,26 +429,26 @@ mod tests {
 
     #[test]
     fn after_a_restart_the_first_list_is_compared_with_the_baseline() {
-        let before = Baseline { objects: 20 };
-        let mut guard = KindGuard::new(before, false);
+        let before = baseline(20);
+        let mut guard = KindGuard::new(before.clone(), false);
         assert!(guard.listed(0, puts(9), 9, false, false).is_empty());
         assert!(!guard.is_open() && guard.paused().is_some());
         assert_eq!(guard.listed(10_000, Vec::new(), 9, false, false).len(), 9);
         let mut guard = KindGuard::new(before, false);
         assert_eq!(guard.listed(0, puts(10), 10, false, false).len(), 10);
-        let mut guard = KindGuard::new(Baseline { objects: 1 }, false);
+        let mut guard = KindGuard::new(baseline(1), false);
         assert!(guard.listed(0, Vec::new(), 0, false, false).is_empty());
         assert!(!guard.is_open());
         assert!(guard.listed(60_000, Vec::new(), 0, false, false).is_empty());
         assert!(guard.confirm().is_empty() && guard.is_open());
-        let mut guard = KindGuard::new(Baseline { objects: 1 }, true);
+        let mut guard = KindGuard::new(baseline(1), true);
         guard.listed(0, Vec::new(), 0, false, false);
         assert!(guard.is_open());
     }
 
     #[test]
     fn a_paused_initial_sync_resumes_when_the_directory_fills() {
-        let mut guard = KindGuard::new(Baseline { objects: 20 }, false);
+        let mut guard = KindGuard::new(baseline(20), false);
         guard.listed(0, puts(3), 3, false, false);
         assert!(guard.observed((3..12).map(put).collect()).is_empty());
         assert_eq!(guard.listed(50, Vec::new(), 12, false, false).len(), 12);

@@ -6,4 +6,4 @@ mod saved_counts;
 
 pub use all_kinds::DeletionGuard;
 pub use kind::{Baseline, EQUAL_LIST_AFTER_MS, GUARDED_FROM, KindGuard};
-pub use saved_counts::SavedCounts;
+pub use saved_counts::{ObjectCounts, SavedCounts};

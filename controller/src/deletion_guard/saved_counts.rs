@@ -7,9 +7,37 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use translate::ObjectId;
 
 use super::kind::Baseline;
 use crate::atomic_file::replace;
+
+/// The number of objects by kind and namespace.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ObjectCounts(BTreeMap<String, BTreeMap<String, usize>>);
+
+impl ObjectCounts {
+    /// Counts a new object.
+    pub fn add(&mut self, object: &ObjectId) {
+        let namespaces = self.0.entry(object.kind().to_owned()).or_default();
+        *namespaces.entry(object.key().namespace.to_string()).or_default() += 1;
+    }
+
+    /// Stops counting an object. Its kind stays, even with no objects.
+    pub fn remove(&mut self, object: &ObjectId) {
+        let Some(namespaces) = self.0.get_mut(object.kind()) else { return };
+        let namespace = &*object.key().namespace;
+        match namespaces.get_mut(namespace) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(namespaces.remove(namespace)),
+        }
+    }
+
+    /// Returns the total of each kind.
+    pub fn by_kind(&self) -> BTreeMap<String, usize> {
+        self.0.iter().map(|(kind, namespaces)| (kind.clone(), namespaces.values().sum())).collect()
+    }
+}
 
 /// The file that stores the object counts.
 #[derive(Clone, Debug)]
@@ -27,6 +55,9 @@ struct Record {
     /// The number per kind.
     #[serde(default)]
     kinds: BTreeMap<String, usize>,
+    /// The number per kind and namespace.
+    #[serde(default)]
+    namespaces: ObjectCounts,
 }
 
 impl SavedCounts {
@@ -44,7 +75,8 @@ impl SavedCounts {
                 "" => record.objects,
                 kind => record.kinds.get(kind).copied().unwrap_or(0),
             });
-            Baseline { objects: objects.unwrap_or(0) }
+            let namespaces = record.as_ref().and_then(|record| record.namespaces.0.get(kind).cloned());
+            Baseline { objects: objects.unwrap_or(0), namespaces: namespaces.unwrap_or_default() }
         }
     }
 
@@ -63,12 +95,13 @@ impl SavedCounts {
         record.ok().filter(|record| record.run == self.run)
     }
 
-    /// Saves the number of active objects of each kind.
+    /// Saves the number of active objects.
     ///
     /// # Errors
     /// Fails if the file cannot be written.
-    pub fn save(&self, kinds: &BTreeMap<String, usize>) -> io::Result<()> {
-        let record = Record { run: self.run.clone(), objects: kinds.values().sum(), kinds: kinds.clone() };
+    pub fn save(&self, counts: &ObjectCounts) -> io::Result<()> {
+        let kinds = counts.by_kind();
+        let record = Record { run: self.run.clone(), objects: kinds.values().sum(), kinds, namespaces: counts.clone() };
         replace(&self.path, &serde_json::to_vec(&record).map_err(io::Error::other)?, false)
     }
 }

@@ -216,6 +216,7 @@ impl Worker {
             self.wait()?;
             let woke = Instant::now();
             let batches = self.source.step(woke)?;
+            self.guard.set_excluded(self.source.excluded());
             self.process(batches, woke);
             loop {
                 match self.commands.try_recv() {

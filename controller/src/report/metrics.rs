@@ -72,7 +72,7 @@ impl Gauges {
         {
             series.clear();
         }
-        for (kind, count) in report.read(|report| report.objects_by_kind().clone()) {
+        for (kind, count) in report.read(|report| report.object_counts().by_kind()) {
             self.objects.of([&kind]).set(count as u64);
         }
         let (findings, paused) = report.read(|report| (report.findings_by_reason(), report.paused().is_some()));

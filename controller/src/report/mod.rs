@@ -36,6 +36,7 @@ use push::server_session::Role;
 use translate::collections::SmallSet;
 use translate::{BackendRef, Change, Delta, Draft, FleetName, GatewayStatus, Members, Object, ObjectId, Served};
 
+use crate::deletion_guard::ObjectCounts;
 pub use agents::{Agent, AgentEvent, ExpectedPods, ProxyPod, Rejection};
 pub use shared::SharedReport;
 use version_times::VersionTimes;
@@ -121,7 +122,7 @@ pub struct Report {
     active: BTreeMap<ObjectId, i64>,
     /// Generations of objects whose translation is not published yet.
     unpublished: Vec<(ObjectId, i64)>,
-    objects_by_kind: BTreeMap<String, usize>,
+    object_counts: ObjectCounts,
     /// The active Ingresses and Gateway API objects, to search their hosts and to explain why one has no draft.
     pub(crate) objects: HashMap<ObjectId, Arc<Object>>,
     /// The settings and the IngressClasses, without any other object.
@@ -218,9 +219,9 @@ impl Report {
         self.fleets.get(fleet)?.agents.contains_key(agent).then_some(*timed_out)
     }
 
-    /// Returns the number of active objects of each kind.
-    pub fn objects_by_kind(&self) -> &BTreeMap<String, usize> {
-        &self.objects_by_kind
+    /// Returns the number of active objects by kind and namespace.
+    pub fn object_counts(&self) -> &ObjectCounts {
+        &self.object_counts
     }
 
     /// Counts the current findings by reason.
@@ -257,10 +258,6 @@ impl Report {
             if let ("IngressClass", Some(classes)) = (id.kind(), &mut self.classes) {
                 classes.apply(change);
             }
-            if !self.objects_by_kind.contains_key(id.kind()) {
-                self.objects_by_kind.insert(id.kind().to_owned(), 0);
-            }
-            let Some(count) = self.objects_by_kind.get_mut(id.kind()) else { continue };
             if let Change::Put(object) = change {
                 if id.kind() == "ProxyFleet" {
                     self.proxy_fleets.insert(id.clone());
@@ -269,14 +266,16 @@ impl Report {
                     self.objects.insert(id.clone(), Arc::clone(object));
                 }
                 self.unpublished.push((id.clone(), object.metadata().generation));
-                self.active.entry(id).or_insert_with(|| {
-                    *count += 1;
+                self.active.entry(id).or_insert_with_key(|id| {
+                    self.object_counts.add(id);
                     0
                 });
             } else {
                 self.proxy_fleets.remove(&id);
                 self.objects.remove(&id);
-                *count -= usize::from(self.active.remove(&id).is_some());
+                if self.active.remove(&id).is_some() {
+                    self.object_counts.remove(&id);
+                }
             }
             self.revision += 1;
         }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::fd::BorrowedFd;
+use std::sync::Arc;
 use std::time::Instant;
 
 use super::batch::Batch;
@@ -98,6 +99,14 @@ impl Source {
         match self {
             Source::Directory(_, ticket) => *ticket,
             Source::Cluster(cluster) => cluster.synced_ticket(),
+        }
+    }
+
+    /// Returns the namespaces that lists omit because the controller may not read them.
+    pub fn excluded(&self) -> BTreeSet<Arc<str>> {
+        match self {
+            Source::Directory(..) => BTreeSet::new(),
+            Source::Cluster(cluster) => cluster.excluded(),
         }
     }
 

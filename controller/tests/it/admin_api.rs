@@ -140,7 +140,7 @@ impl Controller {
     }
 
     fn active_objects(&self) -> usize {
-        self.publisher.report.read(|report| report.objects_by_kind().values().sum())
+        self.publisher.report.read(|report| report.object_counts().by_kind().values().sum())
     }
 
     fn generation(&self) -> u64 {

@@ -27,7 +27,8 @@ pub(crate) struct Pipeline {
 
 impl Pipeline {
     pub(crate) fn new(saved_counts: &SavedCounts) -> Pipeline {
-        let before = |kind: &str| Baseline { objects: saved_counts.get(kind).copied().unwrap_or(0) };
+        let before =
+            |kind: &str| Baseline { objects: saved_counts.get(kind).copied().unwrap_or(0), ..Baseline::default() };
         Pipeline {
             publisher: Publisher::new(manifests::fleets(), 0, &mut Default::default()),
             gates: DeletionGuard::new(&api::KINDS, before, false),
@@ -61,7 +62,7 @@ impl Pipeline {
         if !self.gates.is_open() || (passed.is_empty() && self.published) {
             return None;
         }
-        let saved_counts = (!std::mem::replace(&mut self.published, true)).then(|| self.gates.objects());
+        let saved_counts = (!std::mem::replace(&mut self.published, true)).then(|| self.gates.objects().by_kind());
         let outcome = self.translator.apply(passed);
         assert!(outcome.faults.is_empty(), "the engine panicked on {:?}", outcome.faults);
         self.publisher.changed(&outcome.applied, &outcome.faults);

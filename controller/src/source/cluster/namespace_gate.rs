@@ -3,7 +3,7 @@
 //! A tenant can delete the controller's RoleBinding. Without this gate, its 403 responses would block the initial sync
 //! and the cache verification of a new leader for all tenants. The gate does no I/O and reads no clock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use translate::{Change, NamespacedName, ObjectId};
@@ -167,6 +167,12 @@ impl NamespaceGate {
     /// Returns whether a watch belongs to an excluded namespace.
     pub(super) fn is_excluded(&self, index: usize) -> bool {
         self.watches[index].tenant.is_some_and(|tenant| self.tenants[tenant].admission == Admission::Excluded)
+    }
+
+    /// Returns the excluded namespaces.
+    pub(super) fn excluded(&self) -> BTreeSet<Arc<str>> {
+        let excluded = self.tenants.iter().filter(|tenant| tenant.admission == Admission::Excluded);
+        excluded.map(|tenant| Arc::clone(&tenant.name)).collect()
     }
 
     /// Returns the latest ticket that all watches have completed, except those of excluded namespaces.

@@ -1,5 +1,6 @@
 //! Combines the watches of all kinds into one source for the pipeline.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
@@ -229,6 +230,11 @@ impl Cluster {
         let mut parts: Vec<_> = self.watches.iter().map(|watch| watch.kind).collect();
         parts.dedup();
         parts
+    }
+
+    /// Returns the namespaces that are excluded as of the latest [`Cluster::step`].
+    pub fn excluded(&self) -> BTreeSet<Arc<str>> {
+        self.namespaces.excluded()
     }
 
     /// Takes the queued updates.

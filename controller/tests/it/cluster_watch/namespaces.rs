@@ -1,7 +1,9 @@
 //! Tests that a watched namespace that the controller may not read affects only itself.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
+use controller::deletion_guard::EQUAL_LIST_AFTER_MS;
 use controller::source::cluster::{Timing, WatchSettings};
 use fake_apiserver::changes::SAMPLES;
 use fake_apiserver::http::Running;
@@ -138,18 +140,53 @@ async fn a_403_that_is_not_specific_to_a_tenant_keeps_all_objects() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_mass_deletion_guard_applies_to_an_exclusion() {
+/// Returns a ready controller whose only ConfigMaps are `count` in `blog`.
+async fn config_maps_only_in_blog(count: usize) -> Controller {
     let mut server = two_tenants();
-    (0..20).for_each(|number| server.apply(0, in_blog(config_map(&format!("n{number}"), "1"))).unwrap());
+    (0..count).for_each(|number| server.apply(0, in_blog(config_map(&format!("n{number}"), "1"))).unwrap());
     (0..3).for_each(|number| assert!(server.remove("configmaps", "shop", &format!("m{number}"))));
     let controller = Controller::start(server, &settings()).await;
     controller.ready().await;
+    controller
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_mass_deletion_guard_delays_an_exclusion_and_needs_no_confirmation() {
+    let controller = config_maps_only_in_blog(20).await;
+    let before_exclusion = Instant::now();
     forbid(&controller, [Fault::of_all(FORBIDDEN).namespace("blog")]);
     until_excluded(&controller).await;
+    controller.apply(ingress("new"));
+    controller.until_has("Ingress/shop/new").await;
+    controller.until("the withdrawal is released", async |c| blog_objects(c).await.is_empty()).await;
+    assert!(before_exclusion.elapsed() >= Duration::from_millis(EQUAL_LIST_AFTER_MS - 1), "the guard did not apply");
+    assert_eq!(controller.paused().await, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restart_needs_no_confirmation_if_an_excluded_namespace_had_all_objects_of_a_kind() {
+    for count in [1, 20] {
+        let controller = config_maps_only_in_blog(count).await;
+        // The saved counts include `blog`, as they do until its withdrawal is released.
+        forbid(&controller, [Fault::of_all(FORBIDDEN).namespace("blog")]);
+        let controller = controller.again(&settings());
+        controller.ready().await;
+        assert_eq!(controller.paused().await, None);
+        assert_eq!(blog_objects(&controller).await, BTreeSet::new());
+        controller.apply(ingress("new"));
+        controller.until_has("Ingress/shop/new").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restart_needs_a_confirmation_if_a_readable_namespace_lost_all_objects_of_a_kind() {
+    let controller = Controller::start(two_tenants(), &settings()).await;
+    controller.ready().await;
+    forbid(&controller, [Fault::of_all(FORBIDDEN).namespace("blog")]);
+    // The fixture saves the counts only with the first publication.
+    (0..3).for_each(|number| controller.remove("ingresses.networking.k8s.io", &format!("i{number}")));
+    let controller = controller.again(&settings());
     let paused = controller.paused().await.unwrap();
-    assert!(paused.contains("no ConfigMap objects left"), "{paused}");
-    assert!(controller.has("ConfigMap/blog/n0").await);
-    controller.worker.confirm().await.unwrap();
-    assert_eq!(blog_objects(&controller).await, BTreeSet::new());
+    assert!(paused.contains("no Ingress objects left"), "{paused}");
+    assert!(!controller.publisher.fleets.is_published());
 }
