@@ -649,6 +649,31 @@ spec:
       http: 80
       https: 443
 ---
+# Source: scalws/templates/ingress-status-policy.yaml
+# Unlike that of a custom resource, the status subresource of an Ingress accepts changes to metadata. Without this policy, a stolen
+# token could edit the annotations of any Ingress, or have it deleted through an owner reference.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: scalws-system-scalws-ingress-status
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [networking.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [ingresses/status]}
+  matchConditions:
+  - name: controller
+    expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"
+  validations:
+  - message: the controller may change only the status of an Ingress
+    expression: >-
+      ["labels", "annotations", "finalizers", "ownerReferences"].all(key, dyn(object).metadata[?key] == dyn(oldObject).metadata[?key])
+---
 # Source: scalws/templates/webhook.yaml
 # Otherwise a stolen token could have every write in the cluster sent to its holder, or denied.
 apiVersion: admissionregistration.k8s.io/v1
@@ -679,6 +704,20 @@ spec:
         size(new) == size(old) && new.all(key, key == "clientConfig" || new[?key] == old[?key]) &&
         ["namespace", "name", "port"].all(key, new.clientConfig.?service[?key] == old.clientConfig.?service[?key]) &&
         new.clientConfig.?url == old.clientConfig.?url))
+---
+# Source: scalws/templates/ingress-status-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: scalws-system-scalws-ingress-status
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  policyName: scalws-system-scalws-ingress-status
+  validationActions: [Deny]
 ---
 # Source: scalws/templates/webhook.yaml
 apiVersion: admissionregistration.k8s.io/v1

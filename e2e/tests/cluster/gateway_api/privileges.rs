@@ -39,9 +39,6 @@ fn start(what: &str) -> Result<Option<ControlPlane>> {
 fn install(plane: &ControlPlane, release: &str) -> Result<()> {
     let mut objects = serde_saphyr::from_multiple::<Value>(release)?;
     objects.retain(|object| !object.is_null() && object["apiVersion"] != "monitoring.coreos.com/v1");
-    for object in objects.iter_mut().filter(|object| object["metadata"]["namespace"].is_null()) {
-        object["metadata"]["namespace"] = "scalws-system".into();
-    }
     plane.apply(&json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string())?;
     plane.delete_webhook()
 }
@@ -276,6 +273,29 @@ fn disabled_objects_can_be_deleted_but_not_created(plane: &ControlPlane, objects
     Ok(())
 }
 
+/// The API server itself ignores the metadata in a status update of a custom resource, but not of an Ingress.
+fn the_status_subresource_changes_nothing_else(plane: &ControlPlane) -> Result<()> {
+    plane.kubectl(&["create", "ingress", "web", "-n", "blog", "--rule=a.test/=web:80", "--annotation=kept=yes"])?;
+    let patch = |patch: Value| {
+        let (patch, options) =
+            (format!("--patch={patch}"), ["--subresource=status", "--type=merge", "--dry-run=server"]);
+        plane.kubectl(&[&["patch", "ingress", "web", "-n", "blog", &patch, AS_CONTROLLER][..], &options].concat())
+    };
+    for metadata in [
+        json!({ "annotations": { "kept": null } }),
+        json!({ "annotations": { "added": "yes" } }),
+        json!({ "labels": { "added": "yes" } }),
+        json!({ "finalizers": ["example.com/forever"] }),
+        json!({ "ownerReferences": [{ "apiVersion": "v1", "kind": "ConfigMap", "name": "gone", "uid": "1" }] }),
+    ] {
+        until(TIMEOUT, &format!("{metadata} is denied"), || {
+            Ok(is_denied(&patch(json!({ "metadata": metadata })), "only the status"))
+        })?;
+    }
+    patch(json!({ "status": { "loadBalancer": { "ingress": [{ "ip": "192.0.2.1" }] } } }))?;
+    plane.kubectl(&["delete", "ingress", "web", "-n", "blog"]).map(drop)
+}
+
 /// An administrator's additions must not make the policy deny the controller's updates.
 fn foreign_fields_do_not_block_repairs(plane: &ControlPlane, controller: &Pod, name: &str) -> Result<()> {
     let containers = json!([{ "name": "agent", "image": "edited" }, { "name": "sidecar", "image": "sidecar" }]);
@@ -351,6 +371,7 @@ fn neither_a_gateway_nor_the_controller_can_choose_what_runs() -> Result<()> {
     let Some(plane) = start("attacks on the workloads of Gateways")? else { return Ok(()) };
     let runtime = plane.enter()?;
     ensure!(!can_write(&plane, "shop"), "the controller can write workloads by default");
+    the_status_subresource_changes_nothing_else(&plane)?;
     install(&plane, ENABLED)?;
     // Helm would delete it, because this release watches only some namespaces.
     plane.kubectl(&["delete", "clusterrolebinding", "scalws-system-scalws-controller"])?;
