@@ -25,6 +25,9 @@ const BUCKETS: [(u64, &str); 12] = [
     (u64::MAX, "+Inf"),
 ];
 
+/// An upper bound on the number of values of the `code` label.
+const CODES_MAX: usize = 76;
+
 /// The values of the `code` label. A backend may return any of 900 codes, so unregistered ones count by class.
 struct Codes {
     labels: Vec<String>,
@@ -33,13 +36,16 @@ struct Codes {
 }
 
 static CODES: LazyLock<Codes> = LazyLock::new(|| {
-    let mut labels: Vec<String> = (1..=5).map(|class| format!("{class}xx")).collect();
+    let mut labels: Vec<String> = ["200", "1xx", "2xx", "3xx", "4xx", "5xx"].map(str::to_owned).into();
     let index = |status: u16| {
-        if status == 499 || StatusCode::from_u16(status).is_ok_and(|status| status.canonical_reason().is_some()) {
+        if status == 200 {
+            0
+        } else if status == 499 || StatusCode::from_u16(status).is_ok_and(|status| status.canonical_reason().is_some())
+        {
             labels.push(status.to_string());
             labels.len() - 1
         } else {
-            usize::from(status / 100).clamp(1, 5) - 1
+            usize::from(status / 100).clamp(1, 5)
         }
     };
     let by_status = (0..1_000).map(index).collect();
@@ -61,15 +67,24 @@ pub struct Sample {
     pub sent: u64,
 }
 
+/// One of the two histograms of a series.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Histogram {
+    Request,
+    Upstream,
+}
+
+/// With many routes, cache misses dominate the cost. The layout lets a typical 200 response write two cache lines.
 #[derive(Debug)]
+#[repr(C, align(64))]
 pub(super) struct Counters {
-    /// The encoded labels, without braces.
-    pub(super) labels: String,
-    codes: Box<[AtomicU64]>,
-    pub(super) duration: Histogram,
-    pub(super) upstream: Histogram,
     pub(super) received: AtomicU64,
     pub(super) sent: AtomicU64,
+    sums_us: [AtomicU64; 2],
+    codes: [AtomicU64; CODES_MAX],
+    buckets: [[AtomicU64; 2]; BUCKETS.len()],
+    /// The encoded labels, without braces.
+    pub(super) labels: String,
     /// `None` for the overflow series, which does not count toward the limit.
     permit: Option<Permit>,
 }
@@ -81,9 +96,9 @@ impl Counters {
             labels: format!(
                 r#"route_kind="{kind}",route_namespace="{namespace}",route_name="{name}",backend="{backend}""#
             ),
-            codes: CODES.labels.iter().map(|_| AtomicU64::new(0)).collect(),
-            duration: Histogram::default(),
-            upstream: Histogram::default(),
+            codes: [const { AtomicU64::new(0) }; CODES_MAX],
+            buckets: Default::default(),
+            sums_us: Default::default(),
             received: AtomicU64::new(0),
             sent: AtomicU64::new(0),
             permit,
@@ -104,9 +119,9 @@ impl Counters {
         if let Some(counter) = CODES.by_status.get(usize::from(sample.status)).and_then(|at| self.codes.get(*at)) {
             counter.fetch_add(1, Relaxed);
         }
-        self.duration.observe(sample.duration);
+        self.observe(Histogram::Request, sample.duration);
         if let Some(upstream) = sample.upstream {
-            self.upstream.observe(upstream);
+            self.observe(Histogram::Upstream, upstream);
         }
         if sample.received > 0 {
             self.received.fetch_add(sample.received, Relaxed);
@@ -118,29 +133,33 @@ impl Counters {
     pub(super) fn by_code(&self) -> impl Iterator<Item = (&str, u64)> {
         CODES.labels.iter().zip(&self.codes).map(|(code, count)| (code.as_str(), count.load(Relaxed)))
     }
-}
 
-#[derive(Debug, Default)]
-pub(super) struct Histogram {
-    buckets: [AtomicU64; BUCKETS.len()],
-    pub(super) sum_us: AtomicU64,
-}
-
-impl Histogram {
-    fn observe(&self, duration: Duration) {
+    fn observe(&self, histogram: Histogram, duration: Duration) {
         let us = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         if let Some((_, bucket)) = BUCKETS.iter().zip(&self.buckets).find(|((bound, _), _)| us <= *bound) {
-            bucket.fetch_add(1, Relaxed);
+            bucket[histogram as usize].fetch_add(1, Relaxed);
         }
-        self.sum_us.fetch_add(us, Relaxed);
+        self.sums_us[histogram as usize].fetch_add(us, Relaxed);
+    }
+
+    pub(super) fn sum_us(&self, histogram: Histogram) -> u64 {
+        self.sums_us[histogram as usize].load(Relaxed)
     }
 
     /// Returns each `le` label with its cumulative count. The last is the total.
-    pub(super) fn cumulative(&self) -> [(&'static str, u64); BUCKETS.len()] {
+    pub(super) fn cumulative(&self, histogram: Histogram) -> [(&'static str, u64); BUCKETS.len()] {
         let mut total = 0;
         std::array::from_fn(|at| {
-            total += self.buckets[at].load(Relaxed);
+            total += self.buckets[at][histogram as usize].load(Relaxed);
             (BUCKETS[at].1, total)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_code_has_a_counter() {
+        assert!(super::CODES.labels.len() <= super::CODES_MAX, "{:?}", super::CODES.labels);
     }
 }

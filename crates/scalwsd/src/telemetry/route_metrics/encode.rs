@@ -28,13 +28,13 @@ static FAMILIES: [Family; 5] = [
         name: "scalwsd_route_request_duration_seconds",
         kind: "histogram",
         help: "Time from receiving the request headers to the end of the response",
-        write: |out, name, series| write_histogram(out, name, series, &series.duration),
+        write: |out, name, series| write_histogram(out, name, series, Histogram::Request),
     },
     Family {
         name: "scalwsd_route_upstream_duration_seconds",
         kind: "histogram",
         help: "Time from the first upstream attempt until the response headers or a failure, including retries",
-        write: |out, name, series| write_histogram(out, name, series, &series.upstream),
+        write: |out, name, series| write_histogram(out, name, series, Histogram::Upstream),
     },
     Family {
         name: "scalwsd_route_request_bytes",
@@ -72,9 +72,9 @@ fn write_codes(out: &mut String, name: &str, series: &Counters) -> fmt::Result {
     used.try_for_each(|(code, count)| writeln!(out, "{name}_total{{{},code=\"{code}\"}} {count}", series.labels))
 }
 
-fn write_histogram(out: &mut String, name: &str, series: &Counters, histogram: &Histogram) -> fmt::Result {
-    let (labels, sum_us) = (&series.labels, histogram.sum_us.load(Relaxed));
-    let buckets @ [.., (_, total)] = histogram.cumulative();
+fn write_histogram(out: &mut String, name: &str, series: &Counters, histogram: Histogram) -> fmt::Result {
+    let (labels, sum_us) = (&series.labels, series.sum_us(histogram));
+    let buckets @ [.., (_, total)] = series.cumulative(histogram);
     if total == 0 && !series.is_overflow() {
         return Ok(());
     }
