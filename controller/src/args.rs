@@ -121,6 +121,10 @@ pub struct ReplicaArgs {
     /// with a ProxyFleet.
     #[arg(long, value_name = "NAMESPACE/NAME", requires = "ca_secret")]
     pub ca_configmap: Option<Named>,
+    /// The ConfigMap in which the leader stores the dates of claims that edits added to contested hosts. Without it, a
+    /// restart can give such a host to the edited object.
+    #[arg(long, value_name = "NAMESPACE/NAME")]
+    pub claims_configmap: Option<Named>,
     /// The validity of a generated CA.
     #[arg(long, value_name = "TIME", default_value = "8760h", requires = "ca_secret", value_parser = lifetime)]
     pub ca_lifetime: Duration,

@@ -78,9 +78,9 @@ rules:
 - apiGroups: [""] # --ca-secret: creates the Secret at the first start
   resources: [secrets]
   verbs: [create]
-- apiGroups: [""] # --ca-configmap; the same rule in each other namespace with a ProxyFleet
+- apiGroups: [""] # --ca-configmap, also in each other namespace with a ProxyFleet, and --claims-configmap
   resources: [configmaps]
-  resourceNames: [ca-bundle]
+  resourceNames: [ca-bundle, claims]
   verbs: [get, create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

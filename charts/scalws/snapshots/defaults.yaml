@@ -266,10 +266,10 @@ rules:
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
-# The CA bundle for agents. With server-side apply, resourceNames restricts create as well.
+# The CA bundle for agents, and the dates of edited claims. With server-side apply, resourceNames restricts create as well.
 - apiGroups: [""]
   resources: [configmaps]
-  resourceNames: [scalws-ca-bundle]
+  resourceNames: [scalws-ca-bundle, scalws-claims]
   verbs: [get, create, patch]
 ---
 # Source: scalws/templates/rbac.yaml
@@ -455,6 +455,7 @@ spec:
         - --source=cluster
         - --ca-secret=scalws-system/scalws-ca
         - --ca-configmap=scalws-system/scalws-ca-bundle
+        - --claims-configmap=scalws-system/scalws-claims
         - --ca-lifetime=8760h
         - --certificate-lifetime=24h
         - --agent-auth=pod-token

@@ -391,10 +391,10 @@ rules:
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
-# The CA bundle for agents. With server-side apply, resourceNames restricts create as well.
+# The CA bundle for agents, and the dates of edited claims. With server-side apply, resourceNames restricts create as well.
 - apiGroups: [""]
   resources: [configmaps]
-  resourceNames: [scalws-ca-bundle]
+  resourceNames: [scalws-ca-bundle, scalws-claims]
   verbs: [get, create, patch]
 ---
 # Source: scalws/templates/rbac.yaml
@@ -747,6 +747,7 @@ spec:
         - --source=cluster
         - --ca-secret=scalws-system/scalws-ca
         - --ca-configmap=scalws-system/scalws-ca-bundle
+        - --claims-configmap=scalws-system/scalws-claims
         - --ca-lifetime=8760h
         - --certificate-lifetime=24h
         - --agent-auth=pod-token
@@ -1929,6 +1930,9 @@ spec:
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"
+  # The dates of edited claims belong to no Gateway.
+  - name: not-claims
+    expression: request.kind.kind != "ConfigMap" || request.namespace != "scalws-system" || request.name != "scalws-claims"
   # The ACME store has its own policy.
   - name: not-acme
     expression: request.kind.kind != "Secret" || request.namespace != "certificates"

@@ -23,6 +23,9 @@ spec:
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ include "scalws.name" . }}-controller"
+  # The dates of edited claims belong to no Gateway.
+  - name: not-claims
+    expression: request.kind.kind != "ConfigMap" || request.namespace != "{{ .Release.Namespace }}" || request.name != "{{ include "scalws.name" . }}-claims"
   {{- if .Values.acme.directory }}
   # The ACME store has its own policy.
   - name: not-acme

@@ -38,6 +38,7 @@ spec:
         - --source=cluster
         - --ca-secret={{ .Release.Namespace }}/{{ include "scalws.name" . }}-ca
         - --ca-configmap={{ .Release.Namespace }}/{{ include "scalws.name" . }}-ca-bundle
+        - --claims-configmap={{ .Release.Namespace }}/{{ include "scalws.name" . }}-claims
         - --ca-lifetime={{ .Values.controller.caLifetime }}
         - --certificate-lifetime={{ .Values.controller.certificateLifetime }}
         - --agent-auth=pod-token

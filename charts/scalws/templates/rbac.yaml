@@ -156,10 +156,10 @@ rules:
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
-# The CA bundle for agents. With server-side apply, resourceNames restricts create as well.
+# The CA bundle for agents, and the dates of edited claims. With server-side apply, resourceNames restricts create as well.
 - apiGroups: [""]
   resources: [configmaps]
-  resourceNames: [{{ include "scalws.name" . }}-ca-bundle]
+  resourceNames: [{{ include "scalws.name" . }}-ca-bundle, {{ include "scalws.name" . }}-claims]
   verbs: [get, create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -21,7 +21,7 @@ use crate::auth::Membership;
 use crate::ca::server_certificate;
 use crate::deletion_guard::SavedCounts;
 use crate::leader::leadership::Leadership;
-use crate::pipeline::{Publisher, Worker, WorkerHandle};
+use crate::pipeline::{ClaimStore, Publisher, Worker, WorkerHandle};
 use crate::report::{ProxyPod, WorkloadPods};
 use crate::sessions::Sessions;
 use crate::source::Source;
@@ -35,6 +35,7 @@ pub(crate) struct Service {
     pub(crate) metrics: TaskMetrics,
     registry: Registry,
     pub(crate) worker: WorkerHandle,
+    pub(crate) claims: Option<Arc<ClaimStore>>,
     worker_end: oneshot::Receiver<std::io::Result<()>>,
     saved_counts: SavedCounts,
     socket: UnixListener,
@@ -61,6 +62,11 @@ impl Service {
             let serving = |name: &String| (name.clone(), ProxyPod { node: String::new(), ready: true });
             publisher.expect_agents(&settings.default_fleet, args.expect_agent.iter().map(serving).collect());
         }
+        let claims = match args.replica.claims_configmap.clone() {
+            Some(named) => Some(Arc::new(ClaimStore::new(args.api_server.connections().await?, named))),
+            None => None,
+        };
+        let dates = OptionFuture::from(claims.as_deref().map(ClaimStore::load)).await;
         let source = open_source(args, &metrics.watches).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);
         let saved_counts = SavedCounts::new(&args.state, run);
@@ -68,6 +74,7 @@ impl Service {
             Worker::new(source, settings, saved_counts.clone(), args.allow_empty, publisher.clone())
                 .context("failed to start the pipeline")?;
         worker.queue(acme.map(|acme| acme.attach(&handle)).transpose()?.unwrap_or_default());
+        worker.restore_claim_dates(dates.unwrap_or_default());
         let (worker_ended, worker_end) = oneshot::channel();
         std::thread::Builder::new().name("pipeline".to_owned()).spawn(move || {
             // The receiver is gone during shutdown.
@@ -88,6 +95,7 @@ impl Service {
             metrics,
             registry,
             worker: handle,
+            claims,
             worker_end,
             saved_counts,
             socket,
@@ -113,6 +121,7 @@ impl Service {
             metrics,
             registry,
             worker,
+            claims: _,
             worker_end,
             saved_counts,
             socket,

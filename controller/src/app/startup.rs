@@ -26,7 +26,7 @@ use crate::ca::{self, CaSync, Lifetimes};
 use crate::leader::election::{self, ElectionState, Elector, Lease, Prober, Signals, Term};
 use crate::leader::epoch::{Counter, Epochs};
 use crate::leader::leadership::{self, Leadership};
-use crate::pipeline::Publisher;
+use crate::pipeline::{self, Publisher};
 use crate::provision::Provisioner;
 use crate::report::SharedReport;
 use crate::status_writer::{Writer, field_manager};
@@ -153,6 +153,11 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
             acme.run(service.publisher.status(), service.metrics.acme.clone(), Arc::clone(&term), role.subscribe());
         AbortOnDropHandle::new(tokio::spawn(run))
     });
+    let (dates, claims_term) = (service.worker.claim_dates(), Arc::clone(&term));
+    let claims = AbortOnDropHandle::new(match service.claims.clone() {
+        Some(store) => tokio::spawn(store.save_changes(dates, role.subscribe(), move || claims_term.holds())),
+        None => tokio::spawn(pipeline::warn_without_store(dates)),
+    });
     let (method, membership, pods) = match replica.agent_auth {
         AgentAuth::JoinToken => {
             let ca = Arc::clone(&ca);
@@ -187,7 +192,7 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
         AbortOnDropHandle::new(tokio::spawn(sync))
     });
     let result = service.run(ca, authenticator, (enroll, push), lead, membership, shutdown).await;
-    drop((pods, statuses, provisioner, webhook_ca, acme, ca_sync));
+    drop((pods, statuses, provisioner, webhook_ca, acme, claims, ca_sync));
     result
 }
 
@@ -235,8 +240,13 @@ async fn campaign<S: Future<Output = &'static str>>(
     let role = watch::Sender::new(Role::Standby);
     let (reported, reports) = watch::channel(0);
     let release = CancellationToken::new();
-    let roles =
-        leadership::apply_election(state.subscribe(), role.clone(), service.publisher.clone(), service.worker.clone());
+    let roles = leadership::apply_election(
+        state.subscribe(),
+        role.clone(),
+        service.publisher.clone(),
+        service.worker.clone(),
+        service.claims.clone(),
+    );
     let step_down = Arc::new(Notify::new());
     let agents = leadership::step_down_without_agents(
         role.subscribe(),

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::leader::election::{ElectionState, Term};
 use crate::leader::epoch::Epochs;
-use crate::pipeline::{Publisher, Stopped, WorkerHandle};
+use crate::pipeline::{ClaimStore, Publisher, Stopped, WorkerHandle};
 use crate::report::SharedReport;
 
 /// The retry delay for an agent that is redirected to a known leader.
@@ -81,6 +81,7 @@ pub async fn apply_election(
     role: watch::Sender<Role>,
     publisher: Publisher,
     worker: WorkerHandle,
+    claims: Option<Arc<ClaimStore>>,
 ) {
     let mut barrier = PromotionBarrier::default();
     loop {
@@ -94,8 +95,8 @@ pub async fn apply_election(
         }
         if let Some(epoch) = transition.epoch.filter(|_| transition.verify) {
             tokio::select! {
-                caught_up = worker.rescan() => match caught_up {
-                    Ok(_) => tracing::info!(epoch, "cache verified; serving agents"),
+                caught_up = catch_up(&worker, claims.as_deref()) => match caught_up {
+                    Ok(()) => tracing::info!(epoch, "cache verified; serving agents"),
                     Err(Stopped) => return,
                 },
                 changed = state.changed() => match changed {
@@ -109,6 +110,14 @@ pub async fn apply_election(
             return;
         }
     }
+}
+
+/// Verifies the cache, and then adds the previous leader's claim dates, whose edits this replica may not have seen.
+async fn catch_up(worker: &WorkerHandle, claims: Option<&ClaimStore>) -> Result<(), Stopped> {
+    let Some(claims) = claims else { return worker.rescan().await.map(drop) };
+    let (scan, dates) = tokio::join!(worker.rescan(), claims.load());
+    scan?;
+    worker.restore_claim_dates(dates).await
 }
 
 fn set(report: &SharedReport, role: &watch::Sender<Role>, new: Role) {

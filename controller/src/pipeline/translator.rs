@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use translate::{Change, ClusterState, Delta, Engine, Object, ObjectId, Settings};
+use translate::{Change, ClaimDates, ClusterState, Delta, Engine, Object, ObjectId, Settings};
 
 /// The result of translating a batch of changes.
 #[derive(Debug, Default)]
@@ -21,6 +21,7 @@ pub struct Outcome {
 #[derive(Debug)]
 pub struct Translator {
     engine: Engine,
+    dates_claims: bool,
     /// Tests make the engine panic on objects of this name.
     #[cfg(test)]
     pub(super) poison: Option<&'static str>,
@@ -34,9 +35,20 @@ impl Translator {
     pub fn new(settings: Settings) -> Translator {
         Translator {
             engine: Engine::new(settings),
+            dates_claims: false,
             #[cfg(test)]
             poison: None,
         }
+    }
+
+    /// Dates the claims that edits add. The result then depends on the order of changes, not only on the objects.
+    pub(super) fn dating_claims(self) -> Translator {
+        Translator { dates_claims: true, ..self }
+    }
+
+    /// See [`Engine::restore_claim_dates`].
+    pub(super) fn restore_claim_dates(&mut self, dates: ClaimDates) -> Delta {
+        self.engine.restore_claim_dates(dates)
     }
 
     /// Returns the active objects.
@@ -50,21 +62,22 @@ impl Translator {
 
     /// Applies changes as one batch. After a panic, applies them one at a time and skips those that panic again.
     pub fn apply(&mut self, changes: Vec<Change>) -> Outcome {
-        let before = self.before(&changes);
+        let (before, dates) = (self.before(&changes), Arc::clone(self.cluster().claim_dates()));
         if let Some(delta) = self.attempt(changes.clone()) {
             return Outcome { deltas: vec![delta], applied: changes, faults: Vec::new() };
         }
         tracing::error!(changes = changes.len(), "translation panicked; retrying the changes one at a time");
-        self.rebuild(before.as_ref());
+        self.rebuild(before.as_ref(), &dates);
         let mut outcome = Outcome::default();
         for change in changes {
-            let before = self.before(std::slice::from_ref(&change));
+            let (before, dates) =
+                (self.before(std::slice::from_ref(&change)), Arc::clone(self.cluster().claim_dates()));
             if let Some(delta) = self.attempt(vec![change.clone()]) {
                 outcome.deltas.push(delta);
                 outcome.applied.push(change);
                 continue;
             }
-            self.rebuild(before.as_ref());
+            self.rebuild(before.as_ref(), &dates);
             if let Some(reference) = change.object_id() {
                 tracing::error!(object = %reference, "translation panicked; skipping this change");
                 outcome.faults.push(reference);
@@ -72,6 +85,11 @@ impl Translator {
         }
         if outcome.deltas.is_empty() {
             outcome.deltas.extend(self.attempt(Vec::new()));
+        }
+        if before.is_none() {
+            // The first step has dropped the stored dates of all objects that came after it.
+            let delta = self.restore_claim_dates(ClaimDates::clone(&dates));
+            outcome.deltas.extend(Some(delta).filter(|delta| !delta.is_empty()));
         }
         outcome
     }
@@ -96,12 +114,12 @@ impl Translator {
     fn attempt(&mut self, changes: Vec<Change>) -> Option<Delta> {
         #[cfg(test)]
         let poison = self.poison;
-        let engine = &mut self.engine;
+        let (engine, dates_claims) = (&mut self.engine, self.dates_claims);
         // The engine is discarded after a panic, so its partial state is never published.
         catch_unwind(AssertUnwindSafe(|| {
             #[cfg(test)]
             assert!(!changes.iter().filter_map(Change::object_id).any(|o| Some(&*o.key().name) == poison), "poison");
-            engine.apply(changes)
+            if dates_claims { engine.apply_and_date_claims(changes) } else { engine.apply(changes) }
         }))
         .ok()
     }
@@ -109,9 +127,10 @@ impl Translator {
     /// Rebuilds the engine from the state before the failed changes. Translation is deterministic, so the resulting
     /// delta is already published and can be dropped. An empty state is not applied, because its delta (the listeners)
     /// may not be published yet.
-    fn rebuild(&mut self, before: Option<&Before>) {
+    fn rebuild(&mut self, before: Option<&Before>, dates: &ClaimDates) {
         let state = self.engine.cluster();
         let mut engine = Engine::new(state.settings().clone());
+        engine.restore_claim_dates(dates.clone());
         if let Some(before) = before {
             let untouched = state.iter().filter(|object| !before.contains_key(&object.id()));
             let objects = untouched.chain(before.values().flatten());

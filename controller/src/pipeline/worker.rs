@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use serde_json::{Value, json};
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 use translate::objects::NO_TIME;
 use translate::webhook::{Lookup, References};
-use translate::{Change, ClusterState, FleetName, NamespacedName, Object, ObjectId, Settings};
+use translate::{Change, ClaimDates, ClusterState, FleetName, NamespacedName, Object, ObjectId, Settings};
 
 use super::publisher::Publisher;
 use super::translator::Translator;
@@ -53,6 +53,7 @@ enum Command {
     Confirm(oneshot::Sender<Scan>),
     Debug(DebugView, oneshot::Sender<Value>),
     Apply(Change),
+    RestoreClaimDates(ClaimDates, oneshot::Sender<()>),
     LookUp(Box<References>, OwnedSemaphorePermit, oneshot::Sender<Option<Lookup>>),
 }
 
@@ -66,6 +67,7 @@ pub struct Stopped;
 pub struct WorkerHandle {
     commands: Sender<Command>,
     wake: Arc<OwnedFd>,
+    claim_dates: watch::Receiver<Option<Arc<ClaimDates>>>,
 }
 
 impl WorkerHandle {
@@ -83,6 +85,16 @@ impl WorkerHandle {
     /// Publishes a change to an object that is not from the source.
     pub(crate) fn apply(&self, change: Change) -> Result<(), Stopped> {
         self.send(Command::Apply(change))
+    }
+
+    /// Adds the dates that another replica has stored, and publishes the result.
+    pub(crate) async fn restore_claim_dates(&self, dates: ClaimDates) -> Result<(), Stopped> {
+        self.request(|reply| Command::RestoreClaimDates(dates, reply)).await
+    }
+
+    /// Returns the dates of edited claims, which are `None` before the first publication.
+    pub(crate) fn claim_dates(&self) -> watch::Receiver<Option<Arc<ClaimDates>>> {
+        self.claim_dates.clone()
     }
 
     /// Looks up the references of an Ingress between two batches. `permit` is held while the command is queued.
@@ -146,6 +158,7 @@ pub struct Worker {
     started: Vec<(u64, Waiter)>,
     /// Changes that are not from the source, for the next publication.
     queued: Vec<Change>,
+    claim_dates: watch::Sender<Option<Arc<ClaimDates>>>,
     created: Instant,
     published: bool,
     /// Whether the declared fleets have been published once.
@@ -185,24 +198,41 @@ impl Worker {
             guard: DeletionGuard::new(&source.parts(), saved_counts.load(), allow_empty),
             source,
             saved_counts,
-            translator: Translator::new(settings),
+            translator: Translator::new(settings).dating_claims(),
             publisher,
             commands,
             wake: Arc::clone(&wake),
             waiting: Vec::new(),
             started: Vec::new(),
             queued: Vec::new(),
+            claim_dates: watch::Sender::new(None),
             created: Instant::now(),
             published: false,
             declared: false,
             fleet_services: HashSet::new(),
         };
-        Ok((worker, WorkerHandle { commands: sender, wake }))
+        let claim_dates = worker.claim_dates.subscribe();
+        Ok((worker, WorkerHandle { commands: sender, wake, claim_dates }))
     }
 
     /// Adds objects that are not from the source to the next publication.
     pub(crate) fn queue(&mut self, changes: Vec<Change>) {
         self.queued.extend(changes);
+    }
+
+    /// Adds stored dates. Before the first publication, they become part of it.
+    pub(crate) fn restore_claim_dates(&mut self, dates: ClaimDates) {
+        let delta = self.translator.restore_claim_dates(dates);
+        if !delta.is_empty() {
+            self.publisher.publish_timed(delta, None);
+        }
+        self.announce_claim_dates();
+    }
+
+    fn announce_claim_dates(&self) {
+        let dates = Some(self.translator.cluster().claim_dates()).filter(|_| self.published);
+        // Comparing equal `Arc`s of an `Eq` type compares only the pointers.
+        self.claim_dates.send_if_modified(|known| std::mem::replace(known, dates.cloned()).as_ref() != dates);
     }
 
     /// Runs until all handles are dropped.
@@ -289,6 +319,10 @@ impl Worker {
             Command::Rescan(reply) => self.waiting.push(Waiter::Scan(reply)),
             Command::CatchUp(reply) => self.waiting.push(Waiter::CatchUp(reply)),
             Command::Apply(change) => self.queued.push(change),
+            Command::RestoreClaimDates(dates, reply) => {
+                self.restore_claim_dates(dates);
+                let _ = reply.send(());
+            }
             Command::LookUp(references, _permit, reply) => {
                 drop(reply.send(references.look_up(self.translator.engine())));
             }
@@ -353,6 +387,7 @@ impl Worker {
             }
         }
         let outcome = self.translator.apply(passed);
+        self.announce_claim_dates();
         let mut timer = timed.then(|| self.publisher.timeline.translated(seen.at, seen.after_write, &outcome.applied));
         self.publisher.changed(&outcome.applied, &outcome.faults);
         for delta in outcome.deltas {

@@ -87,10 +87,15 @@ impl Fixture {
     }
 
     fn command(&self, name: &str) -> Command {
+        let mut command = self.command_without_source(name);
+        command.arg("--manifests").arg(self.directory.path().join("manifests"));
+        command
+    }
+
+    fn command_without_source(&self, name: &str) -> Command {
         let directory = self.directory.path().join(name);
         fs::create_dir_all(&directory).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_scalws-controller"));
-        command.arg("--manifests").arg(self.directory.path().join("manifests"));
         command.arg("--kubeconfig").arg(self.directory.path().join("kubeconfig"));
         command.arg("--ca-dir").arg(self.directory.path().join("ca"));
         command.arg("--state").arg(directory.join("state")).arg("--socket").arg(directory.join("c.sock"));
@@ -112,20 +117,28 @@ impl Fixture {
 
     fn replica_with(&self, name: &str, arguments: &[&str]) -> Replica {
         let log = self.directory.path().join(format!("{name}.log"));
-        let child = self.command(name).args(arguments).stderr(fs::File::create(&log).unwrap()).spawn().unwrap();
+        let reads_cluster = arguments.contains(&"--source=cluster");
+        let mut command = if reads_cluster { self.command_without_source(name) } else { self.command(name) };
+        let child = command.args(arguments).stderr(fs::File::create(&log).unwrap()).spawn().unwrap();
         Replica { child, socket: self.directory.path().join(name).join("c.sock"), log }
     }
 }
 
 impl Replica {
     async fn leads(&self) -> bool {
-        let Ok(stream) = UnixStream::connect(&self.socket).await else { return false };
+        self.get("/metrics").await.lines().any(|line| line == "scalws_controller_leader 1")
+    }
+
+    /// Returns a response of the admin API, or an empty string if there is none.
+    async fn get(&self, path: &str) -> String {
+        let Ok(stream) = UnixStream::connect(&self.socket).await else { return String::new() };
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.unwrap();
         tokio::spawn(connection);
-        let request = Request::get("http://c/metrics").header("host", "c").body(Full::<Bytes>::default()).unwrap();
-        let Ok(response) = sender.send_request(request).await else { return false };
+        let request =
+            Request::get(format!("http://c{path}")).header("host", "c").body(Full::<Bytes>::default()).unwrap();
+        let Ok(response) = sender.send_request(request).await else { return String::new() };
         let body = response.into_body().collect().await.unwrap().to_bytes();
-        String::from_utf8_lossy(&body).lines().any(|line| line == "scalws_controller_leader 1")
+        String::from_utf8_lossy(&body).into_owned()
     }
 
     fn stderr(&self) -> String {
@@ -328,4 +341,72 @@ async fn settings_that_cannot_work_end_the_process_with_the_reason() {
     command.args(["--ca-secret=scalws/ca"]);
     let text = String::from_utf8_lossy(&command.output().unwrap().stderr).into_owned();
     assert!(text.contains("--ca-secret") && text.contains("--ca-dir"), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edit_takes_no_host_across_a_failover_and_a_restart() {
+    const CLAIMS: &str = "/api/v1/namespaces/scalws/configmaps/claims";
+    let fixture = Fixture::start().await;
+    let ingress = |namespace: &str, hosts: &[&str]| {
+        let backend = json!({ "service": { "name": "s", "port": { "number": 80 } } });
+        let http = json!({ "paths": [{ "path": "/", "pathType": "Prefix", "backend": backend }] });
+        let rules: Vec<_> = hosts.iter().map(|host| json!({ "host": host, "http": http })).collect();
+        json!({ "metadata": { "namespace": namespace, "name": "i" }, "spec": { "ingressClassName": "c", "rules": rules } })
+    };
+    let ingresses = |namespace: &str| format!("/apis/networking.k8s.io/v1/namespaces/{namespace}/ingresses");
+    let class = json!({ "metadata": { "name": "c" }, "spec": { "controller": translate::INGRESS_CONTROLLER } });
+    fixture.send("POST", "/apis/networking.k8s.io/v1/ingressclasses", &class).await;
+    // The fake API server has no server-side apply, with which the controller would create the ConfigMap.
+    fixture.send("POST", "/api/v1/namespaces/scalws/configmaps", &json!({ "metadata": { "name": "claims" } })).await;
+    // The Ingress in blog is older, or sorts first.
+    for namespace in ["blog", "shop"] {
+        fixture.send("POST", "/api/v1/namespaces", &json!({ "metadata": { "name": namespace } })).await;
+        fixture.send("POST", &ingresses(namespace), &ingress(namespace, &[&format!("{namespace}.test")])).await;
+    }
+    // No Lease expires during the test.
+    let flags = ["--source=cluster", "--claims-configmap=scalws/claims", "--lease-duration=120s"];
+    let start = |name: &str| fixture.replica_with(name, &flags);
+    let assert_shop_keeps_its_host = async |replica: &Replica| {
+        let is_edited = || async { replica.get("/debug/config").await.contains("Ingress/blog/i/new.test") };
+        until("the edit is published", &[replica], is_edited).await;
+        let config = replica.get("/debug/config").await;
+        assert!(
+            config.contains("Ingress/shop/i/shop.test") && !config.contains("Ingress/blog/i/shop.test"),
+            "{config}"
+        );
+    };
+
+    let first = start("first");
+    until("the first leads", &[&first], || first.leads()).await;
+    until("the first has synced", &[&first], || async { first.get("/debug/config").await.contains("shop.test") }).await;
+    fixture.send("PUT", &format!("{}/i", ingresses("blog")), &ingress("blog", &["shop.test", "new.test"])).await;
+    assert_shop_keeps_its_host(&first).await;
+    let stored = || fixture.send("GET", CLAIMS, &Value::Null);
+    until("the date is stored", &[&first], || async { stored().await.to_string().contains("shop.test") }).await;
+
+    // The second replica has missed the edit, and finds the date only when it takes over.
+    let mut claims = stored().await;
+    claims["metadata"] = json!({ "name": "claims" });
+    drop(first);
+    let set_holder = async |holder: &str| loop {
+        let mut lease = fixture.lease().await;
+        lease["spec"] = json!({ "holderIdentity": holder, "leaseDurationSeconds": 120 });
+        // The last renewal of the first replica may still be in flight.
+        if fixture.send("PUT", LEASE, &lease).await["kind"] == "Lease" {
+            break;
+        }
+    };
+    set_holder("other").await;
+    fixture.send("PUT", CLAIMS, &json!({ "metadata": { "name": "claims" } })).await;
+    let second = start("second");
+    until("the second has synced", &[&second], || async { second.get("/debug/config").await.contains("new.test") })
+        .await;
+    fixture.send("PUT", CLAIMS, &claims).await;
+    set_holder("").await;
+    until("the second leads", &[&second], || second.leads()).await;
+    assert_shop_keeps_its_host(&second).await;
+
+    // The third replica remains a follower, so it has only what it read at its start.
+    drop(second);
+    assert_shop_keeps_its_host(&start("third")).await;
 }

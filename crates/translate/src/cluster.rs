@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use config::ObjectRef;
 
+use crate::claim_dates::{ClaimDates, ObjectDates};
 use crate::collections::{SmallSet, Table};
 pub use crate::fleet_name::FleetName;
 use crate::objects::{
@@ -103,6 +104,7 @@ type Objects = Table<NamespacedName, Arc<Object>>;
 #[derive(Clone, Debug)]
 pub struct ClusterState {
     settings: Arc<Settings>,
+    claim_dates: Arc<ClaimDates>,
     ingresses: Objects,
     classes: Objects,
     services: Objects,
@@ -126,6 +128,7 @@ impl ClusterState {
     pub fn new(settings: Settings) -> ClusterState {
         ClusterState {
             settings: Arc::new(settings),
+            claim_dates: Arc::default(),
             ingresses: Objects::default(),
             classes: Objects::default(),
             services: Objects::default(),
@@ -232,6 +235,25 @@ impl ClusterState {
     /// Returns the current settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    /// Returns the dates of edited claims. The pointer of a clone stays equal for as long as they do not change.
+    pub fn claim_dates(&self) -> &Arc<ClaimDates> {
+        &self.claim_dates
+    }
+
+    pub(crate) fn claim_dates_mut(&mut self) -> &mut ClaimDates {
+        Arc::make_mut(&mut self.claim_dates)
+    }
+
+    pub(crate) fn dates_of_ingress(&self, key: &NamespacedName) -> Option<Arc<ObjectDates>> {
+        self.claim_dates.of(self.ingresses.get(key)?)
+    }
+
+    /// Returns whether a namespace has Ingresses or Gateway API objects. Sorts them on every call.
+    pub(crate) fn has_objects_in(&self, namespace: &str) -> bool {
+        let mut keys = self.ingress_keys().chain(self.gateway_objects().map(|object| object.key()));
+        keys.any(|key| *key.namespace == *namespace)
     }
 
     fn tables(&self) -> [&Objects; 9] {

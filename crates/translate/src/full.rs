@@ -8,7 +8,7 @@ use config::CertificateName;
 use crate::cluster::{ClusterState, FleetName};
 use crate::gateway::{class, placement};
 use crate::ingress::claims::Registration;
-use crate::ingress::{admission, canary, hosts, output, parse};
+use crate::ingress::{admission, canary, hosts, output};
 use crate::model::{BackendRef, Draft, FleetConfig, HostKey, Served, SharedResources, Translation};
 use crate::objects::{NamespacedName, ObjectId};
 use crate::references::certificate::{self, CertificateState};
@@ -137,7 +137,7 @@ fn parse_all(cluster: &ClusterState, stages: &mut Stages) {
     for key in cluster.ingress_keys() {
         let unit = Unit::Parse(key.clone());
         let view = View::new(cluster, stages, &unit);
-        let Some(parsed) = parse::parse(&view, key).map(Arc::new) else { continue };
+        let Some(parsed) = view.parse_ingress(key) else { continue };
         match admission::capped_tenant(&view, &parsed) {
             Some(tenant) => drop(stages.admission.or_default(&tenant).insert(parsed.age(), parsed)),
             None => stages.ingresses.or_default(key).parsed = Some(parsed),

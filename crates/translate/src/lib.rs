@@ -6,7 +6,7 @@
 //! - [`collections`]: maps with a deterministic order.
 //! - [`spelling`]: suggestions for misspelled names.
 //! - [`objects`]: Kubernetes types, their validation, and our CRDs.
-//! - `fleet_name` and `cluster`: the input, all objects and the settings.
+//! - `fleet_name`, `claim_dates` and `cluster`: the input, all objects, the settings and the dates of edited claims.
 //! - `model`: host claims, findings, drafts and the output.
 //! - `references`: Services and Secrets as pools, certificates and policies.
 //! - `tenancy`: host ownership and namespace caps, across both inputs.
@@ -17,6 +17,7 @@
 //! - `engine` and `full`: run the changed units, or all of them.
 //! - [`webhook`]: reviews one object for the validating webhook.
 
+mod claim_dates;
 mod cluster;
 pub mod collections;
 mod engine;
@@ -33,6 +34,7 @@ mod stages;
 mod tenancy;
 pub mod webhook;
 
+pub use claim_dates::ClaimDates;
 pub use cluster::{
     BUILTIN_CLASS, BUILTIN_GATEWAY_CLASSES, Change, ClusterState, FleetName, FleetSettings, INGRESS_CONTROLLER,
     Settings,

@@ -1,5 +1,6 @@
 //! The incremental engine turns changes into deltas, at a cost proportional to the change.
 
+mod edits;
 mod ledger;
 mod readers;
 mod refcounts;
@@ -12,6 +13,7 @@ use crate::cluster::{Change, ClusterState, Settings};
 use crate::collections::{SmallSet, Table};
 use crate::model::{Delta, Translation};
 use crate::stages::{Key, Stages, Unit};
+use edits::Edits;
 use ledger::Ledger;
 use refcounts::RefCounts;
 use subdomains::Subdomains;
@@ -30,6 +32,8 @@ pub struct Engine {
     unit_reads: Table<Unit, Box<[Key]>>,
     subdomains: Subdomains,
     queue: BTreeSet<Unit>,
+    /// Set during a step that dates claims, until they are dated.
+    edits: Option<Edits>,
     started: bool,
     units_run: usize,
 }
@@ -46,6 +50,7 @@ impl Engine {
             unit_reads: Table::default(),
             subdomains: Subdomains::default(),
             queue: BTreeSet::new(),
+            edits: None,
             started: false,
             units_run: 0,
         }
@@ -101,12 +106,24 @@ impl Engine {
     }
 
     fn run(&mut self) {
+        if self.edits.is_some() {
+            self.run_while(Unit::precedes_hosts);
+        }
+        if let Some(edits) = self.edits.take() {
+            self.date_claims(&edits);
+        }
+        self.run_while(|_| true);
+        self.refcounts.flush(&self.stages, &mut self.ledger);
+    }
+
+    fn run_while(&mut self, is_due: fn(&Unit) -> bool) {
         // Units invalidate only later units, so each runs once.
-        while let Some(unit) = self.queue.pop_first() {
+        while self.queue.first().is_some_and(is_due)
+            && let Some(unit) = self.queue.pop_first()
+        {
             self.units_run += 1;
             self.run_unit(&unit);
             debug_assert!(self.queue.first().is_none_or(|next| *next > unit), "{unit:?} woke an earlier unit");
         }
-        self.refcounts.flush(&self.stages, &mut self.ledger);
     }
 }

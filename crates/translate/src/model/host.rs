@@ -20,7 +20,7 @@ pub(crate) struct HostKey {
 pub(crate) struct Claimant {
     /// Whether the claim is only implied, by the default backend of an object that also has rules.
     pub(crate) weak: bool,
-    /// Creation time in seconds since 1970.
+    /// The creation time, or the later [date](crate::ClaimDates) of the claim, in seconds since 1970.
     pub(crate) created: i64,
     pub(crate) source: NamespacedName,
 }

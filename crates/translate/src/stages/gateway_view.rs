@@ -5,6 +5,7 @@ use std::sync::Arc;
 use config::ListenerName;
 
 use super::{Key, View};
+use crate::claim_dates::ObjectDates;
 use crate::cluster::{FleetName, Settings};
 use crate::collections::SmallMap;
 use crate::gateway::backend_tls::{self, TlsPolicies, TlsPolicy, TlsPolicyView};
@@ -103,6 +104,11 @@ impl ParentView for View<'_> {
         // A manifest directory need not declare its Namespaces.
         let implicit = || self.cluster.settings().builtin_classes.then(StringMap::default);
         self.cluster.namespace(name).map(|namespace| namespace.metadata.labels.clone()).or_else(implicit)
+    }
+
+    fn claim_dates(&self, id: &ObjectId) -> Option<Arc<ObjectDates>> {
+        self.reads(|| Key::Object(id.clone()));
+        self.cluster.claim_dates().of(self.cluster.object(id)?)
     }
 
     fn fleet_addresses(&self, fleet: &FleetName) -> Vec<String> {

@@ -119,6 +119,13 @@ impl Unit {
         Unit::Host(key.depth(), key)
     }
 
+    /// Returns whether the unit runs before any host is decided. These units register all claims.
+    pub(crate) fn precedes_hosts(&self) -> bool {
+        use Unit::{Backend, Caps, Certificate, Files, Fleet, Listeners, Parent, Parse, Placements, Route, Tls};
+        matches!(self, Placements | Fleet(_) | Parent(_) | Route(_) | Parse(_) | Caps(_))
+            || matches!(self, Backend(_) | Certificate(_) | Files(_) | Tls(_) | Listeners(_))
+    }
+
     pub(crate) fn parent_status(id: ObjectId) -> Unit {
         Unit::ParentStatus(id.kind() == "Gateway", id)
     }

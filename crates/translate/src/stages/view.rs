@@ -13,7 +13,7 @@ use crate::ingress::canary::{Candidate, Decisions};
 use crate::ingress::class::ClassView;
 use crate::ingress::hosts::{AliasClaim, AliasState, AuthUsers, HostRequests, HostState, HostView};
 use crate::ingress::output::OutputView;
-use crate::ingress::parse::{Parsed, Route};
+use crate::ingress::parse::{self, Parsed, Route};
 use crate::ingress::path_claims::{Contender, PathSlot};
 use crate::ingress::rules::{FleetView, Rules};
 use crate::ingress::tls::{self, TlsChoices};
@@ -55,6 +55,15 @@ impl<'a> View<'a> {
         self.reads(|| Key::Slices(key.clone()));
         let Some(service) = self.cluster.service(key) else { return BackendState::default() };
         backend::read(service, self.cluster.slices_of(key), self.settings().allow_loopback_endpoints)
+    }
+
+    /// The dates of an object's claims are read under the key of the object.
+    pub(crate) fn parse_ingress(&self, key: &NamespacedName) -> Option<Arc<Parsed>> {
+        let mut parsed = parse::parse(self, key)?;
+        if let Some((dates, fleet)) = self.cluster.dates_of_ingress(key).zip(parsed.fleet.as_ref()) {
+            parsed.domains.iter_mut().for_each(|(domain, claim)| claim.date = dates.get(fleet, domain, None));
+        }
+        Some(Arc::new(parsed))
     }
 
     pub(crate) fn choose_tls(&self, key: &NamespacedName) -> Option<TlsChoices> {

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use config::{CertificateName, ClientAuth, Domain, ListenerName};
 use gateway_types::FrontendValidation;
 
+use crate::claim_dates::ObjectDates;
+use crate::cluster::FleetName;
 use crate::collections::{SmallMap, Table};
 use crate::model::{Claimant, HostKey, SecretFile};
 use crate::objects::{NamespacedName, ObjectId};
@@ -45,6 +47,26 @@ impl Claim {
     /// Returns the claim of an object that attaches to the source of this one.
     pub(crate) fn attached(&self, kind: ClaimKind, source: ObjectId, created: i64) -> Claim {
         Claim { weak: false, since: self.since.max(created), kind, created, source }
+    }
+
+    /// Returns this claim for one host and port, which is newer if an edit added it.
+    pub(crate) fn dated(
+        &self,
+        dates: Option<&ObjectDates>,
+        fleet: &FleetName,
+        host: &Domain,
+        port: ListenerName,
+    ) -> Claim {
+        let date = dates.and_then(|dates| dates.get(fleet, host, Some(port)));
+        Claim { since: date.map_or(self.since, |date| date.max(self.since)), ..self.clone() }
+    }
+
+    pub(crate) fn since(&self) -> i64 {
+        self.since
+    }
+
+    pub(crate) fn is_weak(&self) -> bool {
+        self.weak
     }
 
     pub(crate) fn namespace(&self) -> &str {

@@ -4,6 +4,7 @@
 mod acme;
 mod annotations;
 mod decode;
+mod edits;
 mod equality;
 mod expansion;
 mod fail_closed;

@@ -376,3 +376,67 @@ fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
     assert!(denied > 1_000 && forwarded > 1_000, "routes denied only {denied} and forwarded {forwarded} requests");
     assert!(ROUTE_KINDS[2..].iter().all(|kind| streams.get(*kind) > Some(&10)), "too few streams: {streams:?}");
 }
+
+#[test]
+fn editing_old_objects_never_admits_or_diverts_a_request() {
+    let mut dated = 0;
+    for seed in 0..testkit::scaled(60, 2_000) {
+        let mut rng = Rng::new(seed);
+        let mut cluster = Cluster::random(&mut rng);
+        let shares_hosts =
+            cluster.0["ProxyFleet/scalws/default"]["spec"]["ingress"]["tenancy"]["crossNamespacePaths"] == true;
+        // The intruder has the oldest object of each kind, and none of them claims anything yet.
+        let mut ingress = manifest("Ingress", INTRUDER, "old", 0, json!({"ingressClassName": "none", "rules": [{}]}));
+        ingress["apiVersion"] = json!("networking.k8s.io/v1");
+        let mut gateway = cluster.generate(&mut rng, "Gateway", INTRUDER, "old", 0);
+        gateway["spec"]["gatewayClassName"] = json!("none");
+        let mut set = cluster.generate(&mut rng, "ListenerSet", INTRUDER, "old", 0);
+        set["spec"]["parentRef"]["name"] = json!("none");
+        let routes = ROUTE_KINDS.map(|kind| manifest(kind, INTRUDER, "old", 0, json!({})));
+        [ingress, gateway, set].into_iter().chain(routes).for_each(|value| drop(cluster.put(value)));
+        let mut engine = Engine::new(Settings::local(80, 443));
+        engine.apply_and_date_claims(cluster.changes());
+        let responses = |engine: &Engine| {
+            let proxy = Proxy::new(&engine.translation());
+            let ports = [ListenerName::tcp(9000), ListenerName::udp(9000)].map(|port| (proxy.connect(port), false));
+            requests(&REQUEST_PATHS).map(|request| (proxy.send(request), shares_hosts)).chain(ports).collect::<Vec<_>>()
+        };
+        let before = responses(&engine);
+        for _ in 0..5 {
+            let kind = *rng.pick(&["Ingress", "Route", "Route", "Gateway", "ListenerSet"]);
+            let edit = cluster.put(cluster.generate(&mut rng, kind, INTRUDER, "old", 0));
+            engine.apply_and_date_claims(vec![edit]);
+            dated += usize::from(!engine.cluster().claim_dates().is_empty());
+            for ((before, is_shared), (after, _)) in before.iter().zip(responses(&engine)) {
+                let Some(kind) = violation(before, &after, *is_shared) else { continue };
+                panic!("seed {seed}: {kind}\n{before:?}\n{after:?}\n{}", cluster.describe());
+            }
+        }
+    }
+    assert!(dated > 50, "only {dated} steps had dated claims");
+}
+
+#[test]
+fn the_engine_matches_the_full_translation_while_it_dates_claims() {
+    let mut dated = 0;
+    for seed in 0..testkit::scaled(20, 1_000) {
+        let mut rng = Rng::new(seed);
+        let mut cluster = Cluster::random(&mut rng);
+        let mut engine = Engine::new(Settings::local(80, 443));
+        let (mut follower, mut step) = (Translation::default(), cluster.changes());
+        for number in 0..20 {
+            follower.apply(&engine.apply_and_date_claims(step));
+            assert!(translate(engine.cluster()) == follower, "seed {seed}, step {number}\n{}", cluster.describe());
+            dated += usize::from(!engine.cluster().claim_dates().is_empty());
+            step = (0..rng.index(3)).filter_map(|_| cluster.change(&mut rng)).collect();
+            let kind = *rng.pick(&["Ingress", "Gateway", "ListenerSet", "HTTPRoute"]);
+            if let Some(old) = cluster.pick(&mut rng, &[kind]) {
+                let [namespace, name] = ["namespace", "name"].map(|key| old["metadata"][key].as_str().unwrap());
+                let mut new = cluster.generate(&mut rng, kind.trim_start_matches("HTTP"), namespace, name, 0);
+                new["metadata"]["creationTimestamp"] = old["metadata"]["creationTimestamp"].clone();
+                step.push(cluster.put(new));
+            }
+        }
+    }
+    assert!(dated > 50, "only {dated} steps had dated claims");
+}

@@ -379,6 +379,10 @@ fn neither_a_gateway_nor_the_controller_can_choose_what_runs() -> Result<()> {
     let probe = json!({ "apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata });
     until(TIMEOUT, "the policy is enforced", || Ok(is_denied(&create_copy(&plane, &probe, "probe"), "")))?;
     ensure!(can_write(&plane, "blog"), "the controller cannot write workloads in a listed namespace");
+    let metadata = json!({ "name": "scalws-claims", "namespace": "scalws-system" });
+    let claims = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": { "dates": "" } });
+    let apply = ["apply", "--server-side", "--filename=-", AS_CONTROLLER];
+    plane.kubectl_stdin(&claims.to_string(), &apply).context("the controller cannot store the dates of claims")?;
     for namespace in ["kube-system", "scalws-system"] {
         ensure!(!can_write(&plane, namespace), "the controller can write workloads in {namespace}");
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::collections::Table;
 use crate::engine::Engine;
+use crate::engine::edits::Entry;
 use crate::gateway::class;
 use crate::gateway::parent::Parent;
 use crate::gateway::route::output::RouteOutput;
@@ -101,6 +102,10 @@ impl Engine {
 
     fn replace_claims(&mut self, old: &[PortEntry], new: &[PortEntry]) {
         if old != new {
+            if let Some(edits) = &mut self.edits {
+                edits
+                    .record([old, new].map(|of| of.iter().map(|entry| (&entry.host, Entry::of_port(entry))).collect()));
+            }
             old.iter().for_each(|entry| self.stages.gateway.claims.remove(entry));
             new.iter().for_each(|entry| self.stages.gateway.claims.add(entry));
             old.iter().chain(new).for_each(|entry| self.invalidate(&Key::Claims(entry.host.clone())));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::engine::Engine;
+use crate::engine::edits::Entry;
 use crate::fleet;
 use crate::gateway::host::ListenerHosts;
 use crate::ingress::claims::Registration;
@@ -27,6 +28,11 @@ impl Engine {
             made.unwrap_or_default()
         };
         let (old, new) = (registration(&std::mem::replace(&mut ingress.registered, new.clone())), registration(&new));
+        if let Some(edits) = &mut self.edits {
+            edits.record([&old, &new].map(|of| {
+                of.hosts.iter().map(|(host, (claim, _))| (host, Entry::of_ingress(&claim.claimant))).collect()
+            }));
+        }
         let mut hosts = BTreeSet::new();
         for (host, claim) in &old.hosts {
             if new.hosts.get(host) != Some(claim) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::engine::Engine;
 use crate::ingress::output::{self, Output};
-use crate::ingress::parse::{self, Parsed};
+use crate::ingress::parse::Parsed;
 use crate::ingress::{admission, canary};
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, ObjectId};
@@ -16,7 +16,7 @@ impl Engine {
         let declared_reads = if exists { unit.declared_reads(&self.cluster, &self.stages) } else { Vec::new() };
         self.declare(unit, declared_reads);
         let view = View::new(&self.cluster, &self.stages, unit);
-        let new = parse::parse(&view, key).map(Arc::new);
+        let new = view.parse_ingress(key);
         if let Some(tenant) = new.as_ref().and_then(|parsed| admission::capped_tenant(&view, parsed)) {
             self.set_pending(key, new.map(|parsed| (tenant, parsed)));
         } else {

@@ -17,6 +17,7 @@ use super::infrastructure::{self, ADDRESS_NOT_USABLE};
 use super::placement::Placement;
 use super::problem::Problem;
 use super::selector::Namespaces;
+use crate::claim_dates::ObjectDates;
 use crate::cluster::FleetName;
 use crate::model::{Finding, Infrastructure, reasons};
 use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId, StringMap};
@@ -31,12 +32,14 @@ pub(crate) trait ParentView: GatewayClassView {
     /// Returns `None` if the Namespace is not known.
     fn namespace_labels(&self, name: &str) -> Option<StringMap>;
     fn fleet_addresses(&self, fleet: &FleetName) -> Vec<String>;
+    fn claim_dates(&self, id: &ObjectId) -> Option<Arc<ObjectDates>>;
 }
 
 /// A Gateway or ListenerSet of this controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Parent {
     pub(crate) claim: Claim,
+    dates: Option<Arc<ObjectDates>>,
     /// The parent itself, or the Gateway that it attaches to.
     pub(crate) gateway: NamespacedName,
     generation: i64,
@@ -139,6 +142,7 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
     let tls = spec.tls.clone().unwrap_or_default();
     Some(Parent {
         claim: Claim::of_gateway(id.clone(), object.metadata.creation_timestamp),
+        dates: view.claim_dates(id),
         gateway: id.key().clone(),
         generation: object.metadata.generation,
         fleet: fleet.ok(),
@@ -211,6 +215,7 @@ fn listener_set(
     };
     let parent = Parent {
         claim: gateway.claim.attached(ClaimKind::ListenerSet, id.clone(), object.metadata.creation_timestamp),
+        dates: view.claim_dates(id),
         gateway: name.clone(),
         generation: object.metadata.generation,
         fleet: gateway.fleet.clone().filter(|_| is_allowed),

@@ -22,6 +22,7 @@ use self::spec::RouteSpec;
 use super::parent::listener::{Listener, hostname};
 use super::parent::{Parent, ParentView};
 use super::problem::Problem;
+use crate::claim_dates::ObjectDates;
 use crate::cluster::FleetName;
 use crate::model::HostKey;
 use crate::objects::{Caps, GatewayObject, NamespacedName, Object, ObjectId};
@@ -33,6 +34,7 @@ use crate::tenancy::port_claims::{Claim, ClaimKind, ClaimedBy, ListenerId, Liste
 pub(crate) struct Route {
     pub(crate) id: ObjectId,
     object: Arc<Object>,
+    dates: Option<Arc<ObjectDates>>,
     pub(crate) attachments: Vec<Attachment>,
     /// The fleets in which a cap applies to the namespace.
     pub(crate) capped: Vec<Tenant>,
@@ -86,7 +88,7 @@ impl Route {
                 entries.extend(hostnames.iter().map(|(domain, precedence)| PortEntry {
                     host: HostKey { fleet: fleet.clone(), domain: domain.clone() },
                     port,
-                    claim: claim.clone(),
+                    claim: claim.dated(self.dates.as_deref(), fleet, domain, port),
                     listener: listener.clone(),
                     claimed_by: ClaimedBy::Route {
                         host: host.clone(),
@@ -159,7 +161,13 @@ pub(crate) fn attach(view: &dyn ParentView, id: &ObjectId, object: &Arc<Object>)
     let tenant = |fleet: &FleetName| Tenant { fleet: fleet.clone(), namespace: namespace.into() };
     let capped = fleets.into_iter().filter(has_caps).map(tenant).collect();
     let is_ours = !attachments.is_empty() || view.controller_settings().builtin_classes;
-    is_ours.then(|| Route { id: id.clone(), object: Arc::clone(object), attachments, capped })
+    is_ours.then(|| Route {
+        id: id.clone(),
+        object: Arc::clone(object),
+        dates: view.claim_dates(id),
+        attachments,
+        capped,
+    })
 }
 
 /// Narrows the listeners of a parent down step by step, so that the error names the step that left none.

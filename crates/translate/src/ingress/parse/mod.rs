@@ -47,6 +47,8 @@ pub(crate) struct Parsed {
 pub(crate) struct DomainClaim {
     /// See [`Claimant::weak`].
     pub(crate) weak: bool,
+    /// Set if an edit added the claim. See [`crate::ClaimDates`].
+    pub(crate) date: Option<i64>,
     pub(crate) wants_tls: bool,
     /// The first field that names the host.
     pub(crate) field: Field,
@@ -111,7 +113,8 @@ pub(crate) struct TlsEntry {
 
 impl Parsed {
     pub(crate) fn claimant(&self, claim: &DomainClaim) -> Claimant {
-        Claimant { weak: claim.weak, created: self.created, source: self.key.clone() }
+        let created = claim.date.map_or(self.created, |date| date.max(self.created));
+        Claimant { weak: claim.weak, created, source: self.key.clone() }
     }
 
     /// Returns a key that sorts oldest first.

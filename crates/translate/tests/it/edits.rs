@@ -1,0 +1,227 @@
+//! An edit of an old object never takes a host from another namespace (ADR 0087).
+
+use serde_json::{Value, json};
+use translate::{Change, ClaimDates, Engine, Settings, translate};
+
+use crate::support::gateway_api::manifest;
+use crate::support::proxy::{Proxy, Request};
+use crate::support::{object, prefixed};
+
+const HOST: &str = "www.x.io";
+
+fn settings() -> Settings {
+    Settings { acme_namespace: Some("acme".to_owned()), ..Settings::local(80, 443) }
+}
+
+fn ingress(namespace: &str, created: usize, hosts: &[&str]) -> Value {
+    let backend = json!({"service": {"name": "s", "port": {"number": 80}}});
+    let http = json!({"paths": [{"path": "/", "pathType": "Prefix", "backend": backend}]});
+    let rules: Vec<_> = hosts.iter().map(|host| json!({"host": host, "http": http})).collect();
+    let spec = json!({"ingressClassName": "nginx", "rules": rules});
+    let mut ingress = manifest("Ingress", namespace, &format!("i{created}"), created, spec);
+    ingress["apiVersion"] = json!("networking.k8s.io/v1");
+    ingress
+}
+
+fn listener(hostname: Option<&str>) -> Value {
+    let all = json!({"namespaces": {"from": "All"}});
+    json!({"name": "l", "port": 80, "protocol": "HTTP", "hostname": hostname, "allowedRoutes": all})
+}
+
+fn gateway(namespace: &str, created: usize, hostname: Option<&str>) -> Value {
+    let all = json!({"namespaces": {"from": "All"}});
+    let spec = json!({"gatewayClassName": "scalws", "listeners": [listener(hostname)], "allowedListeners": all});
+    manifest("Gateway", namespace, "g", created, spec)
+}
+
+/// Returns a route on the Gateway of namespace `infra`.
+fn route(namespace: &str, created: usize, host: &str) -> Value {
+    let spec = json!({"parentRefs": [{"namespace": "infra", "name": "g"}], "hostnames": [host], "rules": [{}]});
+    manifest("HTTPRoute", namespace, "r", created, spec)
+}
+
+fn with(mut value: Value, path: &[&str], new: Value) -> Value {
+    *path.iter().fold(&mut value, |value, key| &mut value[*key]) = new;
+    value
+}
+
+fn puts(objects: &[Value]) -> Vec<Change> {
+    objects.iter().map(|value| Change::Put(object(value.clone()))).collect()
+}
+
+fn step(engine: &mut Engine, changes: Vec<Change>) {
+    engine.apply_and_date_claims(changes);
+    assert_eq!(engine.translation(), translate(engine.cluster()));
+}
+
+fn start(objects: &[Value]) -> Engine {
+    let mut engine = Engine::new(settings());
+    step(&mut engine, puts(objects));
+    engine
+}
+
+/// Returns a new engine with the same objects and the stored form of the dates.
+fn restart(old: &Engine, limit: usize) -> Engine {
+    let mut engine = Engine::new(settings());
+    engine.restore_claim_dates(ClaimDates::decode(&old.cluster().claim_dates().encode(limit)));
+    step(&mut engine, old.cluster().iter().cloned().map(Change::Put).collect());
+    engine
+}
+
+fn owner(engine: &Engine, host: &str) -> String {
+    let response = Proxy::new(&engine.translation()).send(Request { tls: false, host, path: "/", ca: None });
+    response.route.map(|(source, _)| source.namespace).or(response.owner).unwrap_or_default()
+}
+
+/// Each case has the old objects of namespace `thief`, and an edit that claims [`HOST`].
+fn edits() -> Vec<(&'static str, Vec<Value>, Value)> {
+    let (own, taken) = (ingress("thief", 1, &["x.io"]), ingress("thief", 1, &[HOST]));
+    let annotated = |annotations| with(own.clone(), &["metadata", "annotations"], prefixed(&annotations));
+    let (own_gateway, taken_gateway) = (gateway("thief", 1, Some("own.io")), gateway("thief", 1, Some(HOST)));
+    let set = |host| {
+        let spec = json!({"parentRef": {"namespace": "infra", "name": "g"}, "listeners": [listener(Some(host))]});
+        manifest("ListenerSet", "thief", "s", 1, spec)
+    };
+    let (own_route, taken_route) = (route("thief", 1, "own.io"), route("thief", 1, HOST));
+    let only = |namespaces| {
+        let listener = with(listener(None), &["allowedRoutes", "namespaces"], namespaces);
+        with(gateway("infra", 0, None), &["spec", "listeners"], json!([listener]))
+    };
+    let selective = only(
+        json!({"from": "Selector", "selector": {"matchExpressions": [{"key": "out", "operator": "DoesNotExist"}]}}),
+    );
+    let namespace = with(manifest("Namespace", "", "thief", 0, json!({})), &["apiVersion"], json!("v1"));
+    let excluded = with(namespace.clone(), &["metadata", "labels"], json!({"out": "true"}));
+    vec![
+        ("rule", vec![own.clone()], taken.clone()),
+        ("spec.tls", vec![own.clone()], with(own.clone(), &["spec", "tls"], json!([{"hosts": [HOST]}]))),
+        ("server-alias", vec![own.clone()], annotated(json!({"server-alias": HOST}))),
+        ("www redirect", vec![own.clone()], annotated(json!({"from-to-www-redirect": "true"}))),
+        ("wildcard rule", vec![own.clone()], ingress("thief", 1, &["*.x.io"])),
+        ("Ingress class", vec![with(taken.clone(), &["spec", "ingressClassName"], json!("other"))], taken.clone()),
+        ("listener", vec![own_gateway.clone()], taken_gateway.clone()),
+        ("wildcard listener", vec![own_gateway], gateway("thief", 1, Some("*.io"))),
+        (
+            "Gateway class",
+            vec![with(taken_gateway.clone(), &["spec", "gatewayClassName"], json!("other"))],
+            taken_gateway,
+        ),
+        ("ListenerSet", vec![set("own.io")], set(HOST)),
+        ("hostnames", vec![own_route.clone()], taken_route.clone()),
+        ("wildcard route", vec![own_route], route("thief", 1, "*.x.io")),
+        ("parentRefs", vec![with(taken_route.clone(), &["spec", "parentRefs"], json!([]))], taken_route.clone()),
+        ("allowedRoutes", vec![taken_route.clone(), excluded.clone(), selective.clone()], gateway("infra", 0, None)),
+        ("Namespace labels", vec![taken_route, excluded, selective], namespace),
+    ]
+}
+
+#[test]
+fn no_kind_of_edit_takes_a_host_from_any_kind_of_claim_even_after_a_restart() {
+    let holders = [
+        ingress("shop", 5, &[HOST]),
+        ingress("shop", 5, &["*.x.io"]),
+        gateway("shop", 5, Some(HOST)),
+        gateway("shop", 5, Some("*.x.io")),
+        route("shop", 5, HOST),
+    ];
+    for (name, old, edit) in edits() {
+        let mut taken_without_dates = 0;
+        for holder in &holders {
+            let mut engine = start(&[&[gateway("infra", 0, None), holder.clone()], &old[..]].concat());
+            assert_eq!(owner(&engine, HOST), "shop", "before {name} against {holder}");
+            step(&mut engine, puts(std::slice::from_ref(&edit)));
+            assert_eq!(owner(&engine, HOST), "shop", "{name} against {holder}");
+            assert_eq!(restart(&engine, usize::MAX).translation(), engine.translation(), "{name} against {holder}");
+
+            // A replica that started after the edit gets the dates when it becomes the leader.
+            let mut late = Engine::new(settings());
+            step(&mut late, engine.cluster().iter().cloned().map(Change::Put).collect());
+            taken_without_dates += usize::from(owner(&late, HOST) != "shop");
+            let mut published = late.translation();
+            published.apply(&late.restore_claim_dates(ClaimDates::clone(engine.cluster().claim_dates())));
+            assert_eq!(published, engine.translation(), "{name} against {holder}");
+        }
+        assert!(taken_without_dates > 0, "{name} is no attack");
+    }
+}
+
+#[test]
+fn a_default_backend_that_an_edit_adds_does_not_take_the_catch_all() {
+    let backend = json!({"service": {"name": "s", "port": {"number": 80}}});
+    let default = |ingress| with(ingress, &["spec", "defaultBackend"], backend.clone());
+    for (of_shop, of_thief) in [(&[][..], &[][..]), (&[HOST][..], &["own.io"][..])] {
+        let mut engine = start(&[default(ingress("shop", 5, of_shop)), ingress("thief", 1, &["own.io"])]);
+        step(&mut engine, puts(&[default(ingress("thief", 1, of_thief))]));
+        assert_eq!(owner(&engine, "unknown.io"), "shop");
+    }
+}
+
+#[test]
+fn a_listener_on_another_port_does_not_get_the_certificate() {
+    let tls = json!({"options": {"scalws.io/acme": "true"}});
+    let https = json!([{"name": "l", "port": 8443, "protocol": "HTTPS", "hostname": HOST, "tls": tls}]);
+    let shop = with(ingress("shop", 5, &[HOST]), &["spec", "tls"], json!([{"hosts": [HOST]}]));
+    let mut engine = start(&[shop, gateway("thief", 1, Some("own.io"))]);
+    step(&mut engine, puts(&[with(gateway("thief", 1, None), &["spec", "listeners"], https)]));
+    let requests = engine.translation().drafts.into_values().flat_map(|draft| draft.certificate_requests.to_vec());
+    assert_eq!(requests.map(|request| request.host.namespace).collect::<Vec<_>>(), ["shop"]);
+}
+
+#[test]
+fn an_edit_keeps_the_other_hosts_and_waits_behind_earlier_claims() {
+    let (shop, waiting) = (ingress("shop", 5, &[HOST]), ingress("waiting", 7, &[HOST, "own.io"]));
+    let mut engine = start(&[ingress("thief", 1, &["own.io"]), shop.clone(), waiting.clone()]);
+    step(&mut engine, puts(&[ingress("thief", 1, &["own.io", HOST, "free.io"])]));
+    assert_eq!(["own.io", "free.io", HOST].map(|host| owner(&engine, host)), ["thief", "thief", "shop"]);
+    assert_eq!(engine.cluster().claim_dates().encode(usize::MAX).lines().count(), 1);
+    for (deleted, next) in [(shop, "waiting"), (waiting, "thief")] {
+        step(&mut engine, vec![Change::Delete(object(deleted).reference())]);
+        assert_eq!(owner(&engine, HOST), next);
+    }
+}
+
+#[test]
+fn the_holder_can_move_a_host_to_another_object_while_others_wait() {
+    let mut engine =
+        start(&[ingress("shop", 1, &["own.io"]), ingress("shop", 5, &[HOST]), ingress("waiting", 7, &[HOST])]);
+    step(&mut engine, puts(&[ingress("shop", 1, &[HOST])]));
+    step(&mut engine, puts(&[ingress("shop", 5, &["own.io"])]));
+    assert_eq!(owner(&engine, HOST), "shop");
+    assert!(engine.cluster().claim_dates().is_empty());
+}
+
+#[test]
+fn an_old_object_that_only_arrives_late_wins() {
+    let other = with(ingress("old", 1, &["own.io"]), &["metadata", "uid"], json!("other"));
+    for earlier in [vec![], vec![other]] {
+        let mut engine = start(&[&[ingress("shop", 5, &[HOST])], &earlier[..]].concat());
+        step(&mut engine, puts(&[ingress("old", 1, &[HOST])]));
+        assert_eq!(owner(&engine, HOST), "old");
+    }
+}
+
+#[test]
+fn a_date_ends_with_its_claim() {
+    let own = ingress("thief", 1, &["own.io"]);
+    for end in [Change::Put(object(own.clone())), Change::Delete(object(own.clone()).reference())] {
+        let mut engine = start(&[own.clone(), ingress("shop", 5, &[HOST])]);
+        step(&mut engine, puts(&[ingress("thief", 1, &[HOST])]));
+        assert!(!engine.cluster().claim_dates().is_empty());
+        step(&mut engine, vec![end]);
+        assert!(engine.cluster().claim_dates().is_empty());
+    }
+}
+
+#[test]
+fn a_namespace_with_too_many_dates_gains_no_host_and_displaces_no_other_date() {
+    let hosts: Vec<_> = (0..50).map(|number| format!("h{number}.io")).collect();
+    let hosts: Vec<_> = hosts.iter().map(String::as_str).collect();
+    let old =
+        [ingress("thief", 1, &["thief.io"]), ingress("other", 1, &["own.io"]), ingress("waiting", 2, &["own.io"])];
+    let mut engine = start(&[&old[..], &[ingress("shop", 5, &hosts)]].concat());
+    step(&mut engine, puts(&[ingress("thief", 1, &hosts), ingress("other", 1, &["own.io", "h0.io"])]));
+    assert!(engine.cluster().claim_dates().encode(200).len() <= 200);
+    let engine = restart(&engine, 200);
+    assert!(hosts.iter().all(|host| owner(&engine, host) == "shop"));
+    assert_eq!(owner(&engine, "own.io"), "other");
+}
