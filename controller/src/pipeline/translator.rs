@@ -1,6 +1,6 @@
 //! Isolates panics in the translation engine by skipping and reporting the change that caused them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -22,6 +22,8 @@ pub struct Outcome {
 pub struct Translator {
     engine: Engine,
     dates_claims: bool,
+    /// The objects in the next changes whose previous version could not be decoded.
+    pub(super) repaired: BTreeSet<ObjectId>,
     /// Tests make the engine panic on objects of this name.
     #[cfg(test)]
     pub(super) poison: Option<&'static str>,
@@ -36,6 +38,7 @@ impl Translator {
         Translator {
             engine: Engine::new(settings),
             dates_claims: false,
+            repaired: BTreeSet::new(),
             #[cfg(test)]
             poison: None,
         }
@@ -114,12 +117,12 @@ impl Translator {
     fn attempt(&mut self, changes: Vec<Change>) -> Option<Delta> {
         #[cfg(test)]
         let poison = self.poison;
-        let (engine, dates_claims) = (&mut self.engine, self.dates_claims);
+        let (engine, dates_claims, repaired) = (&mut self.engine, self.dates_claims, &self.repaired);
         // The engine is discarded after a panic, so its partial state is never published.
         catch_unwind(AssertUnwindSafe(|| {
             #[cfg(test)]
             assert!(!changes.iter().filter_map(Change::object_id).any(|o| Some(&*o.key().name) == poison), "poison");
-            if dates_claims { engine.apply_and_date_claims(changes) } else { engine.apply(changes) }
+            if dates_claims { engine.apply_and_date_claims(changes, repaired) } else { engine.apply(changes) }
         }))
         .ok()
     }

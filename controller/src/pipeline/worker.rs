@@ -357,11 +357,14 @@ impl Worker {
             if let Some(seen) = seen.filter(|_| passed.len() > before) {
                 oldest = oldest.with(seen);
             }
+            // A source clears the finding of an object after it has sent the repaired version.
+            self.translator.repaired.extend(self.publisher.report.read(|report| report.undecodable(&passed[before..])));
             if !findings.is_empty() {
                 self.publisher.report.update(|report| report.files(findings));
             }
         }
         self.publish(passed, oldest);
+        self.translator.repaired.clear();
         let state = self.translator.cluster();
         for part in versions.chunks(CHUNK) {
             self.publisher

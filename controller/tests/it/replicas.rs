@@ -344,6 +344,36 @@ async fn settings_that_cannot_work_end_the_process_with_the_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn repairing_an_old_object_that_could_not_be_decoded_takes_no_host() {
+    let fixture = Fixture::start().await;
+    let ingress = |namespace: &str, hosts: &[&str], tls_host: &str| {
+        let backend = json!({ "service": { "name": "s", "port": { "number": 80 } } });
+        let http = json!({ "paths": [{ "path": "/", "pathType": "Prefix", "backend": backend }] });
+        let rules: Vec<_> = hosts.iter().map(|host| json!({ "host": host, "http": http })).collect();
+        let spec = json!({ "ingressClassName": "c", "rules": rules, "tls": [{ "hosts": [tls_host] }] });
+        json!({ "metadata": { "namespace": namespace, "name": "i" }, "spec": spec })
+    };
+    let ingresses = |namespace: &str| format!("/apis/networking.k8s.io/v1/namespaces/{namespace}/ingresses");
+    let class = json!({ "metadata": { "name": "c" }, "spec": { "controller": translate::INGRESS_CONTROLLER } });
+    fixture.send("POST", "/apis/networking.k8s.io/v1/ingressclasses", &class).await;
+    // The Ingress in blog is older, or sorts first. An API server accepts its TLS host, but the decoder does not.
+    for (namespace, host, tls_host) in [("blog", "blog.test", "192.0.2.1"), ("shop", "shop.test", "shop.test")] {
+        fixture.send("POST", "/api/v1/namespaces", &json!({ "metadata": { "name": namespace } })).await;
+        fixture.send("POST", &ingresses(namespace), &ingress(namespace, &[host], tls_host)).await;
+    }
+    let only = fixture.replica_with("only", &["--source=cluster"]);
+    let config = || only.get("/debug/config");
+    until("it has synced", &[&only], || async { config().await.contains("Ingress/shop/i/shop.test") }).await;
+    assert!(!config().await.contains("blog.test"));
+
+    let repaired = ingress("blog", &["blog.test", "shop.test"], "blog.test");
+    fixture.send("PUT", &format!("{}/i", ingresses("blog")), &repaired).await;
+    until("the repair is published", &[&only], || async { config().await.contains("Ingress/blog/i/blog.test") }).await;
+    let config = config().await;
+    assert!(config.contains("Ingress/shop/i/shop.test") && !config.contains("Ingress/blog/i/shop.test"), "{config}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_edit_takes_no_host_across_a_failover_and_a_restart() {
     const CLAIMS: &str = "/api/v1/namespaces/scalws/configmaps/claims";
     let fixture = Fixture::start().await;

@@ -62,7 +62,7 @@ pub(super) struct Edits {
 
 impl Edits {
     /// Records the previous and current claims of one object.
-    pub(super) fn record<'a>(&mut self, [old, new]: [BTreeSet<(&'a HostKey, Entry)>; 2]) {
+    pub(super) fn record(&mut self, [old, new]: [BTreeSet<(&HostKey, Entry)>; 2]) {
         for (log, changed) in [(&mut self.removed, old.difference(&new)), (&mut self.added, new.difference(&old))] {
             for (host, entry) in changed.filter(|(host, _)| !host.fleet.is_of_gateway()) {
                 log.entry((*host).clone()).or_default().insert(entry.clone());
@@ -86,17 +86,21 @@ type PortedClaims = Vec<(ListenerName, Claim)>;
 
 impl Engine {
     /// Like [`Engine::apply`], but an edit cannot take a host from another namespace: the claims that it adds get
-    /// [dates](crate::ClusterState::claim_dates). An edit replaces an object that has the same UID and creation time.
-    pub fn apply_and_date_claims(&mut self, changes: Vec<Change>) -> Delta {
+    /// [dates](crate::ClusterState::claim_dates). An edit replaces an object that has the same UID and creation time,
+    /// or one of `repaired`, whose previous version in the API server could not be decoded.
+    pub fn apply_and_date_claims(&mut self, changes: Vec<Change>, repaired: &BTreeSet<ObjectId>) -> Delta {
         let (mut edits, dates) = (Edits::default(), self.cluster.claim_dates());
         let mut prunes = !self.started && !dates.is_empty();
         for change in changes.iter().filter(|_| self.started) {
             let Some(id) = change.object_id() else { continue };
-            let is_edit = matches!((change, self.cluster.object(&id)), (Change::Put(new), Some(old)) if {
-                let (old, new) = (old.metadata(), new.metadata());
-                let created = new.creation_timestamp;
-                old.uid == new.uid && old.creation_timestamp == created && created != NO_TIME
-            });
+            let is_repair =
+                matches!(change, Change::Put(new) if repaired.contains(&id) && !new.metadata().uid.is_empty());
+            let is_edit = is_repair
+                || matches!((change, self.cluster.object(&id)), (Change::Put(new), Some(old)) if {
+                    let (old, new) = (old.metadata(), new.metadata());
+                    let created = new.creation_timestamp;
+                    old.uid == new.uid && old.creation_timestamp == created && created != NO_TIME
+                });
             prunes |= !is_edit && dates.mentions(&id);
             edits.keeps_dates |= matches!(id.kind(), "IngressClass" | "GatewayClass" | "ProxyFleet");
             if is_edit && (matches!(id.kind(), "Ingress" | "Namespace") || Unit::first_of(&id).is_some()) {

@@ -50,7 +50,7 @@ fn puts(objects: &[Value]) -> Vec<Change> {
 }
 
 fn step(engine: &mut Engine, changes: Vec<Change>) {
-    engine.apply_and_date_claims(changes);
+    engine.apply_and_date_claims(changes, &[].into());
     assert_eq!(engine.translation(), translate(engine.cluster()));
 }
 

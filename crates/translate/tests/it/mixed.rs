@@ -395,7 +395,7 @@ fn editing_old_objects_never_admits_or_diverts_a_request() {
         let routes = ROUTE_KINDS.map(|kind| manifest(kind, INTRUDER, "old", 0, json!({})));
         [ingress, gateway, set].into_iter().chain(routes).for_each(|value| drop(cluster.put(value)));
         let mut engine = Engine::new(Settings::local(80, 443));
-        engine.apply_and_date_claims(cluster.changes());
+        engine.apply_and_date_claims(cluster.changes(), &[].into());
         let responses = |engine: &Engine| {
             let proxy = Proxy::new(&engine.translation());
             let ports = [ListenerName::tcp(9000), ListenerName::udp(9000)].map(|port| (proxy.connect(port), false));
@@ -405,7 +405,7 @@ fn editing_old_objects_never_admits_or_diverts_a_request() {
         for _ in 0..5 {
             let kind = *rng.pick(&["Ingress", "Route", "Route", "Gateway", "ListenerSet"]);
             let edit = cluster.put(cluster.generate(&mut rng, kind, INTRUDER, "old", 0));
-            engine.apply_and_date_claims(vec![edit]);
+            engine.apply_and_date_claims(vec![edit], &[].into());
             dated += usize::from(!engine.cluster().claim_dates().is_empty());
             for ((before, is_shared), (after, _)) in before.iter().zip(responses(&engine)) {
                 let Some(kind) = violation(before, &after, *is_shared) else { continue };
@@ -425,7 +425,7 @@ fn the_engine_matches_the_full_translation_while_it_dates_claims() {
         let mut engine = Engine::new(Settings::local(80, 443));
         let (mut follower, mut step) = (Translation::default(), cluster.changes());
         for number in 0..20 {
-            follower.apply(&engine.apply_and_date_claims(step));
+            follower.apply(&engine.apply_and_date_claims(step, &[].into()));
             assert!(translate(engine.cluster()) == follower, "seed {seed}, step {number}\n{}", cluster.describe());
             dated += usize::from(!engine.cluster().claim_dates().is_empty());
             step = (0..rng.index(3)).filter_map(|_| cluster.change(&mut rng)).collect();
