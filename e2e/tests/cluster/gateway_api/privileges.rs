@@ -275,14 +275,15 @@ fn disabled_objects_can_be_deleted_but_not_created(plane: &ControlPlane, objects
 
 /// The API server itself ignores the metadata in a status update of a custom resource, but not of an Ingress.
 fn the_status_subresource_changes_nothing_else(plane: &ControlPlane) -> Result<()> {
-    plane.kubectl(&["create", "ingress", "web", "-n", "blog", "--rule=a.test/=web:80", "--annotation=kept=yes"])?;
-    let patch = |patch: Value| {
-        let (patch, options) =
-            (format!("--patch={patch}"), ["--subresource=status", "--type=merge", "--dry-run=server"]);
-        plane.kubectl(&[&["patch", "ingress", "web", "-n", "blog", &patch, AS_CONTROLLER][..], &options].concat())
+    plane.kubectl(&["create", "ingress", "web", "-n", "blog", "--rule=a.test/=web:80"])?;
+    // `kubectl patch` would first get the status, which the controller may not.
+    let patch = |mut object: Value| {
+        (object["apiVersion"], object["kind"]) = ("networking.k8s.io/v1".into(), "Ingress".into());
+        object["metadata"]["name"] = "web".into();
+        let apply = ["apply", "--server-side", "--subresource=status", "--validate=false", "--dry-run=server"];
+        plane.kubectl_stdin(&object.to_string(), &[&apply[..], &["--filename=-", "-n", "blog", AS_CONTROLLER]].concat())
     };
     for metadata in [
-        json!({ "annotations": { "kept": null } }),
         json!({ "annotations": { "added": "yes" } }),
         json!({ "labels": { "added": "yes" } }),
         json!({ "finalizers": ["example.com/forever"] }),
