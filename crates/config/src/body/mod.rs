@@ -20,6 +20,7 @@ use crate::{
 
 /// The body of a resource, by kind.
 #[derive(Clone, Debug, PartialEq)]
+#[allow(clippy::large_enum_variant, reason = "a body is parsed, used and dropped; it is stored as text")]
 pub enum Body {
     /// A listener.
     Listener(ListenerBody),
