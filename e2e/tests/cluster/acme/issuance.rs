@@ -15,7 +15,7 @@ use status::AcmeState;
 use super::fixture::{Fixture, Options, TEAM};
 use super::objects::{ingress, namespace};
 
-const POLICY: &str = "--acme-secret-wait 1s --acme-domains team=example.com --acme-domains other=example.com";
+const POLICY: &str = "--acme-secret-wait 1s --acme-domains team=example.com --acme-domains visitor=example.com";
 
 const GATEWAY: &str = "
 apiVersion: gateway.networking.k8s.io/v1
@@ -138,12 +138,13 @@ fn other_hosts_cause_no_order(fixture: &Fixture) -> Result<()> {
     plain["spec"]["tls"] = json!([]);
     let (covered, secret) = tls_secret(TEAM, "covered.example.com", "covered.example.com")?;
     fixture.environment.plane.apply(&secret)?;
-    fixture.apply(&[namespace("other"), namespace("unlisted")].concat())?;
+    fixture.apply(&[namespace("visitor"), namespace("unlisted")].concat())?;
     fixture.apply(&[managed, plain, named(TEAM, "covered.example.com")])?;
     fixture.wait_https("covered.example.com", &covered, 200)?;
     fixture.apply(&[
-        // The namespace that does not own the host asks for the certificate, and the owner does not.
-        ingress("other", "plain.example.com"),
+        // The namespace that does not own the host asks for the certificate, and the owner does not. Both Ingresses
+        // may be created in the same second, so its name must sort after the owner's.
+        ingress("visitor", "plain.example.com"),
         ingress("unlisted", "unlisted.example.com"),
         ingress(TEAM, "notexample.com"),
     ])?;
@@ -155,8 +156,8 @@ fn other_hosts_cause_no_order(fixture: &Fixture) -> Result<()> {
         fixture.wait_state(namespace, host, AcmeState::Denied, "")?;
         fixture.wait_event(namespace, host, "Warning CertificateDenied", host)?;
     }
-    fixture.wait_event("other", "plain.example.com", "Warning HostConflict", "")?;
-    for object in ["other/plain", "team/plain", "team/cert-manager", "team/covered"] {
+    fixture.wait_event("visitor", "plain.example.com", "Warning HostConflict", "")?;
+    for object in ["visitor/plain", "team/plain", "team/cert-manager", "team/covered"] {
         let status = fixture.status(&format!("Ingress/{object}.example.com"))?;
         ensure!(status.is_empty(), "{object} asks for a certificate: {status:?}");
     }
