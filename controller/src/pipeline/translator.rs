@@ -44,9 +44,9 @@ impl Translator {
         }
     }
 
-    /// Dates the claims that edits add. The result then depends on the order of changes, not only on the objects.
-    pub(super) fn dating_claims(self) -> Translator {
-        Translator { dates_claims: true, ..self }
+    /// Sets whether the claims that edits add are dated. The result then depends on the order of changes, not only on the objects.
+    pub(super) fn dating_claims(self, dates_claims: bool) -> Translator {
+        Translator { dates_claims, ..self }
     }
 
     /// See [`Engine::restore_claim_dates`].

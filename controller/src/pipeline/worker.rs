@@ -194,11 +194,13 @@ impl Worker {
             report.classes = Some(ClusterState::new(settings.clone()));
             report.acme.namespace.clone_from(&settings.acme_namespace);
         });
+        // Whoever writes a manifest also chooses its creation time, so a directory gains nothing from dates.
+        let is_cluster = matches!(source, Source::Cluster(_));
         let worker = Worker {
             guard: DeletionGuard::new(&source.parts(), saved_counts.load(), allow_empty),
             source,
             saved_counts,
-            translator: Translator::new(settings).dating_claims(),
+            translator: Translator::new(settings).dating_claims(is_cluster),
             publisher,
             commands,
             wake: Arc::clone(&wake),
