@@ -69,13 +69,20 @@ fn garbage_is_reported_and_retried(fixture: &Fixture) -> Result<()> {
     for (name, endpoint, fault) in faults {
         let host = format!("{name}.example.com");
         fixture.interceptor.inject(endpoint, fault);
+        if endpoint == FINALIZE {
+            // The CA has finalized the order, so a retry would succeed before the failure is reported.
+            fixture.interceptor.inject(CERTIFICATE, respond(502, "Bad Gateway"));
+        }
         fixture.apply(&[ingress(TEAM, &host)])?;
         let record =
             fixture.wait_record(&host, "a failure", |record| record.error.is_some() || record.chain.is_some())?;
         ensure!(record.chain.is_none(), "garbage was stored: {record:?}");
         fixture.wait_event(TEAM, &host, "Warning CertificateFailed", "")?;
         fixture.wait_served(KEPT)?;
-        fixture.interceptor.clear(endpoint);
+        fixture.until(&format!("the fault {name} is injected"), || Ok(fixture.interceptor.injected(endpoint) > 0))?;
+        for endpoint in [endpoint, CERTIFICATE] {
+            fixture.interceptor.clear(endpoint);
+        }
         fixture.wait_served(&host)?;
     }
     Ok(())
