@@ -25,6 +25,7 @@ pub use credentials::certificate::Leaf;
 pub use validate::body::check_route;
 pub use validate::claims::{check_claims, check_match};
 pub use validate::options::read_secret_headers;
+pub use validate::rules::check_rules;
 
 pub use body::challenge::{ACME_CHALLENGE_PATH, ChallengeBody};
 pub use body::changes::{HeaderChanges, PathRewrite};
@@ -34,13 +35,17 @@ pub use body::forwarding::{
 };
 pub use body::host::{CertificateBody, ClientAuth, ClientVerify, HostBody, HostTls};
 pub use body::listener::{
-    AccessLogFormat, ClientLimits, Forwarded, ListenerBody, ListenerOptions, ListenerProtocol, TlsVersions, UnknownName,
+    AccessLogFormat, ClientLimits, Compression, ContentEncoding, Forwarded, ListenerBody, ListenerOptions,
+    ListenerProtocol, TlsVersions, UnknownName,
 };
-pub use body::policy::{AuthMethod, BasicAuth, Cors, ExtAuthz, ExternalAuth, Limits, PolicyBody, Rate, Satisfy};
+pub use body::policy::{
+    AuthMethod, BasicAuth, Cors, ExtAuthz, ExternalAuth, Jwks, Jwt, Limits, PolicyBody, Rate, ResponseHeader, Satisfy,
+};
 pub use body::pool::{BackendTls, MemberSource, PoolBody, SubjectAltName, UpstreamProtocol};
 pub use body::route::{
     Action, ForwardAction, FragmentBody, Recording, Redirect, RedirectPath, RouteAction, Share, Span, Timeouts, ToHttps,
 };
+pub use body::rule::{Rule, RuleCondition, RuleTest, TextMatch};
 pub use body::template::{Piece, Template, UrlTemplate};
 pub use credentials::ca_bundle::{CaBundleError, ParsedCaBundle};
 pub use credentials::password;

@@ -44,6 +44,16 @@ pub const WEIGHT_MAX: u32 = 1_000_000;
 pub const CERTIFICATES_MAX: usize = 1_000;
 /// The maximum number of policies per route.
 pub const POLICIES_MAX: usize = 64;
+/// The maximum number of rules per policy.
+pub const RULES_MAX: usize = 64;
+/// The maximum number of conditions per rule.
+pub const RULE_CONDITIONS_MAX: usize = 16;
+/// The maximum size of the response body of a rule.
+pub const RULE_BODY_BYTES_MAX: usize = 4 << 10;
+/// The memory budget for all compiled regexes of one policy.
+pub const POLICY_PATTERN_BYTES_MAX: usize = 4 << 20;
+/// The maximum size of a JSON Web Key Set.
+pub const JWKS_BYTES_MAX: usize = 64 << 10;
 /// The maximum number of pieces per template.
 pub const PIECES_MAX: usize = 64;
 /// The highest response head limit that a route can configure.

@@ -99,6 +99,31 @@ pub struct ListenerOptions {
     /// The access log format.
     #[serde(default, skip_serializing_if = "is_default")]
     pub access_log: AccessLogFormat,
+    /// Compresses responses. Off if unset.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compression: Option<Compression>,
+}
+
+/// Response compression (RFC 9110 section 8.4). Event streams and gRPC are never compressed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Compression {
+    /// At least one. Of those that the client prefers equally, the first is used.
+    pub encodings: Vec<ContentEncoding>,
+    /// Lowercase media types without parameters; `*` matches all.
+    pub types: Vec<String>,
+    /// Responses with a smaller `Content-Length` are not compressed.
+    pub min_bytes: u32,
+}
+
+/// A content coding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[allow(missing_docs, reason = "self-explanatory")]
+pub enum ContentEncoding {
+    Gzip,
+    Br,
+    Zstd,
 }
 
 /// Client timeouts and the request head limit. Changes apply to new connections.

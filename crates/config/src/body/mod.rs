@@ -9,12 +9,13 @@ pub(crate) mod policy;
 pub(crate) mod pool;
 mod references;
 pub(crate) mod route;
+pub(crate) mod rule;
 pub(crate) mod template;
 
 use std::collections::BTreeSet;
 
 use crate::{
-    BackendTls, CertificateBody, ChallengeBody, FragmentBody, HostBody, HostTls, Kind, ListenerBody, PolicyBody,
+    BackendTls, CertificateBody, ChallengeBody, FragmentBody, HostBody, HostTls, Jwks, Kind, ListenerBody, PolicyBody,
     PoolBody, SecretDigest,
 };
 
@@ -98,9 +99,14 @@ impl Body {
             Body::Pool(PoolBody { tls: Some(BackendTls { ca_bundle: Some(digest), .. }), .. }) => {
                 vec![digest.clone()]
             }
-            Body::Policy(PolicyBody { basic, external, .. }) => {
-                let headers = external.iter().flat_map(|external| &external.secret_headers);
-                let digests: BTreeSet<_> = basic.iter().map(|basic| &basic.users).chain(headers).cloned().collect();
+            Body::Policy(PolicyBody { basic, external, jwt, request_headers, .. }) => {
+                let users = basic.iter().map(|basic| &basic.users);
+                let headers = external.iter().flat_map(|external| &external.secret_headers).chain(request_headers);
+                let keys = jwt.iter().filter_map(|jwt| match &jwt.keys {
+                    Jwks::File(digest) => Some(digest),
+                    Jwks::Remote { .. } => None,
+                });
+                let digests: BTreeSet<_> = users.chain(headers).chain(keys).cloned().collect();
                 digests.into_iter().collect()
             }
             _ => Vec::new(),

@@ -1,14 +1,15 @@
-//! Defines policies: access control, rate limits and CORS.
+//! Defines policies: access control, rate limits, CORS and header changes.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
-use crate::{HeaderChanges, Network, PoolName, SecretDigest, Template, UrlTemplate};
+use crate::{HeaderChanges, Network, PoolName, Rule, SecretDigest, Template, UrlTemplate};
 
 /// The checks that a request must pass. Routes that reference the same policy share its counters.
 ///
-/// The order is `deny`, `limits`, the `cors` preflight, then `allow`, `basic` and `external` according to `satisfy`.
+/// The order is `deny`, `limits`, the `cors` preflight, `rules`, then `allow`, `basic`, `jwt` and `external` according
+/// to `satisfy`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PolicyBody {
@@ -24,7 +25,7 @@ pub struct PolicyBody {
     /// External authentication.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external: Option<ExternalAuth>,
-    /// Whether all or any of `allow`, `basic` and `external` must pass.
+    /// Whether all or any of `allow`, `basic`, `jwt` and `external` must pass.
     #[serde(default, skip_serializing_if = "is_default")]
     pub satisfy: Satisfy,
     /// Limits per client address, enforced separately by each proxy.
@@ -33,6 +34,19 @@ pub struct PolicyBody {
     /// Cross-origin requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cors: Option<Cors>,
+    /// Bearer token validation. It takes part in `satisfy`, between `basic` and `external`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jwt: Option<Box<Jwt>>,
+    /// The first rule that matches responds, before the access controls of this policy.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<Rule>,
+    /// The digest of a JSON file with headers for the backend, in the form of `external.requestHeaders`. An empty value
+    /// removes the header.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request_headers: Option<SecretDigest>,
+    /// Changes to the response headers, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub response_headers: Vec<ResponseHeader>,
 }
 
 /// How the access controls of a policy are combined.
@@ -176,4 +190,53 @@ pub struct Cors {
     /// preflight is answered, and with `credentials` a `*` is replaced by what the request asks for.
     #[serde(default, skip_serializing_if = "is_default")]
     pub gateway_api: bool,
+}
+
+/// Validates the JSON Web Token (RFC 7519) in `Authorization: Bearer`. Failures return 401.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Jwt {
+    /// The required `iss` claim.
+    pub issuer: String,
+    /// At least one. The `aud` claim must contain one of them.
+    pub audiences: Vec<String>,
+    /// The public keys.
+    pub keys: Jwks,
+    /// Claims, each with the lowercase header that carries it to the backend. Client headers with these names are removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub claim_headers: Vec<(String, String)>,
+}
+
+/// The source of a JSON Web Key Set (RFC 7517 section 5).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum Jwks {
+    /// The digest of a file.
+    File(SecretDigest),
+    /// A server from which each proxy fetches the keys.
+    Remote {
+        /// The server.
+        pool: PoolName,
+        /// The `Host` header.
+        host: String,
+        /// The path and query.
+        target: String,
+    },
+}
+
+/// A change to one response header.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ResponseHeader {
+    /// The name in lower case.
+    pub name: String,
+    /// The value. Nothing is added if it expands to nothing.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub value: Template,
+    /// Keeps existing values. Otherwise they are removed first.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub append: bool,
+    /// Applies only to the statuses 200, 201, 204, 206, 301, 302, 303, 304, 307 and 308.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub only_on_success: bool,
 }

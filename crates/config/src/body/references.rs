@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{Action, Body, ForwardAction, HostTls, Kind, Name, PoolName, ResourceId, Share};
+use crate::{Action, Body, ForwardAction, HostTls, Jwks, Kind, Name, PoolName, ResourceId, Share};
 
 impl Body {
     /// Returns the referenced resources. Their kinds precede this body's kind in [`Kind::ALL`].
@@ -30,7 +30,12 @@ impl Body {
                 }
             }
             Body::Pool(body) => named.add(Kind::Certificate, body.tls.iter().flat_map(|tls| &tls.client_certificate)),
-            Body::Policy(body) => named.add(Kind::Pool, body.external.iter().flat_map(|external| &external.pool)),
+            Body::Policy(body) => {
+                named.add(Kind::Pool, body.external.iter().flat_map(|external| &external.pool));
+                if let Some(Jwks::Remote { pool, .. }) = body.jwt.as_ref().map(|jwt| &jwt.keys) {
+                    named.add(Kind::Pool, [pool]);
+                }
+            }
             Body::Certificate(_) | Body::Challenge(_) => {}
         }
         named.0

@@ -68,6 +68,11 @@ impl Pattern {
         Ok(Pattern { regex: compile(text, &[text], true, |hir| vec![hir])?, excluded: None })
     }
 
+    /// Compiles an unanchored regex for arbitrary bytes. Classes are ASCII-only, so `.` also matches invalid UTF-8.
+    pub fn of_part(text: &str) -> Result<Pattern, String> {
+        Ok(Pattern { regex: compile(text, &[text], false, |hir| vec![hir])?, excluded: None })
+    }
+
     /// Returns the memory usage in bytes.
     pub fn bytes(&self) -> usize {
         self.regex.memory_usage() + self.excluded.as_ref().map_or(0, Regex::memory_usage)

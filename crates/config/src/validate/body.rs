@@ -1,9 +1,10 @@
 //! Validates resource bodies: ranges, syntax, and consistency with the resource's name and claims.
 
 use super::options::{
-    at_most, check_client_auth, check_forwarding, check_headers, check_listening, check_policy, check_template,
-    check_url, digest,
+    at_most, check_client_auth, check_forwarding, check_headers, check_listening, check_template, check_url, digest,
+    redirect_status, response_status,
 };
+use super::policy::check_policy;
 use crate::limits::{
     CERTIFICATES_MAX, POLICIES_MAX, RETRIES_MAX, SHARES_MAX, SUBJECT_ALT_NAMES_MAX, TIMEOUT_MS_MAX, WEIGHT_MAX,
 };
@@ -248,15 +249,4 @@ fn check_certificate(body: &CertificateBody) -> Result<(), String> {
 
 fn port(field: &str, port: u16) -> Result<(), String> {
     if port == 0 { Err(format!("{field}: 0 is not a port (1 to 65535)")) } else { Ok(()) }
-}
-
-fn redirect_status(status: u16) -> Result<(), String> {
-    match status {
-        301 | 302 | 303 | 307 | 308 => Ok(()),
-        _ => Err(format!("status: {status} is not one of 301, 302, 303, 307 and 308")),
-    }
-}
-
-fn response_status(status: u16) -> Result<(), String> {
-    if (200..=599).contains(&status) { Ok(()) } else { Err(format!("{status} is not a status from 200 to 599")) }
 }

@@ -3,6 +3,8 @@
 pub(crate) mod body;
 pub(crate) mod claims;
 pub(crate) mod options;
+mod policy;
+pub(crate) mod rules;
 
 use self::body::check_body;
 use self::claims::check_envelope;

@@ -1,28 +1,27 @@
-//! Validates policies, templates, and route and listener options.
+//! Validates templates, and route and listener options.
 
 use crate::limits::{
     HEADER_CHANGES_MAX, HEADER_VALUE_BYTES_MAX, KEPT_BODY_BYTES_MAX, MIRRORS_MAX, PIECES_MAX, RESPONSE_HEAD_BYTES_MAX,
     TIMEOUT_MS_MAX,
 };
-use crate::text::{changeable_header, header_name, header_value, is_token, sent_authority};
+use crate::text::{changeable_header, header_name, header_value, is_token};
 use crate::{
-    Balancing, Canary, CanaryHeader, ClientAuth, ClientLimits, ClientVerify, Cors, ErrorPages, ExternalAuth,
-    ForwardOptions, HeaderChanges, Limits, ListenerOptions, Mirror, Pattern, Piece, PolicyBody, SecretDigest, Template,
-    UrlTemplate,
+    Balancing, Canary, CanaryHeader, ClientAuth, ClientLimits, ClientVerify, Compression, ErrorPages, ForwardOptions,
+    HeaderChanges, ListenerOptions, Mirror, Pattern, Piece, SecretDigest, Template, UrlTemplate,
 };
 
-type Checked = Result<(), String>;
+pub(super) type Checked = Result<(), String>;
 
 /// Checks every value of an optional or repeated field.
-fn each<T>(field: &str, values: impl IntoIterator<Item = T>, check: impl FnMut(T) -> Checked) -> Checked {
+pub(super) fn each<T>(field: &str, values: impl IntoIterator<Item = T>, check: impl FnMut(T) -> Checked) -> Checked {
     values.into_iter().try_for_each(check).map_err(|why| format!("{field}: {why}"))
 }
 
-fn must(holds: bool, rule: &str) -> Checked {
+pub(super) fn must(holds: bool, rule: &str) -> Checked {
     if holds { Ok(()) } else { Err(rule.to_owned()) }
 }
 
-fn error_status(status: &u16) -> Checked {
+pub(super) fn error_status(status: &u16) -> Checked {
     must((400..=599).contains(status), "must be a status from 400 to 599")
 }
 
@@ -45,6 +44,16 @@ pub(crate) fn check_template(template: &Template) -> Checked {
     })
 }
 
+/// Checks a template that is expanded without a path regex.
+pub(super) fn check_template_without_groups(template: &Template) -> Checked {
+    check_template(template)?;
+    template.0.iter().try_for_each(|piece| match piece {
+        Piece::Group(_) => Err("capture groups are not available here".to_owned()),
+        Piece::Escaped(inner) => check_template_without_groups(inner),
+        _ => Ok(()),
+    })
+}
+
 pub(crate) fn check_url(url: &UrlTemplate) -> Checked {
     each("url", [&url.origin, &url.target], check_template)?;
     each("url.origin", &url.origin.0, |piece| {
@@ -53,7 +62,7 @@ pub(crate) fn check_url(url: &UrlTemplate) -> Checked {
     })
 }
 
-fn check_computed(field: &str, headers: &[(String, Template)]) -> Checked {
+pub(super) fn check_computed(field: &str, headers: &[(String, Template)]) -> Checked {
     at_most(field, headers.len(), HEADER_CHANGES_MAX)?;
     each(field, headers, |(name, value)| {
         if name != "host" {
@@ -63,52 +72,14 @@ fn check_computed(field: &str, headers: &[(String, Template)]) -> Checked {
     })
 }
 
-pub(crate) fn check_policy(policy: &PolicyBody) -> Checked {
-    each("basic", &policy.basic, |basic| header_value(&basic.realm).and(digest("users", &basic.users)))?;
-    each("external", &policy.external, check_external)?;
-    each("limits", &policy.limits, check_limits)?;
-    each("cors", &policy.cors, check_cors)
-}
-
-fn check_external(external: &ExternalAuth) -> Checked {
-    each("host", external.host.as_deref(), sent_authority)?;
-    each("target", [&external.target], check_template)?;
-    check_computed("requestHeaders", &external.request_headers)?;
-    external.secret_headers.iter().try_for_each(|file| digest("secretHeaders", file))?;
-    at_most("responseHeaders", external.response_headers.len(), HEADER_CHANGES_MAX)?;
-    each("signin", &external.signin, check_url)?;
-    let Some(ext_authz) = &external.ext_authz else {
-        return each("responseHeaders", &external.response_headers, |name| changeable_header(name));
-    };
-    // The proxy skips the names that it must not copy.
-    each("responseHeaders", &external.response_headers, |name| header_name(name))?;
-    must(external.pool.is_some(), "pool: required with extAuthz")?;
-    at_most("extAuthz.allowedHeaders", ext_authz.allowed_headers.len(), HEADER_CHANGES_MAX)?;
-    each("extAuthz.allowedHeaders", &ext_authz.allowed_headers, |name| header_name(name))?;
-    each("extAuthz.requestHeaders", [&ext_authz.request_headers], check_headers)?;
-    must(ext_authz.body_bytes <= KEPT_BODY_BYTES_MAX, "extAuthz.bodyBytes: must be at most 1 MiB")
-}
-
-/// Parses and validates the file that [`ExternalAuth::secret_headers`] refers to.
+/// Parses and validates the file that [`crate::ExternalAuth::secret_headers`] or
+/// [`crate::PolicyBody::request_headers`] refers to.
 ///
 /// # Errors
 /// Fails on invalid JSON, names or templates. The error contains nothing from the file.
 pub fn read_secret_headers(bytes: &[u8]) -> Result<Vec<(String, Template)>, &'static str> {
     let headers = serde_json::from_slice::<Vec<_>>(bytes).ok();
     headers.filter(|headers| check_computed("", headers).is_ok()).ok_or("a header name or value is invalid or too long")
-}
-
-fn check_limits(limits: &Limits) -> Checked {
-    at_most("rates", limits.rates.len(), 4)?;
-    each("rates", &limits.rates, |rate| {
-        must(rate.requests > 0 && rate.seconds > 0, "requests and seconds must be at least 1")
-    })?;
-    each("status", [&limits.status], error_status)
-}
-
-fn check_cors(cors: &Cors) -> Checked {
-    let mut values = cors.origins.iter().chain([&cors.methods, &cors.headers]).chain(&cors.expose);
-    values.try_for_each(|value| header_value(value))
 }
 
 pub(crate) fn check_client_auth(auth: &ClientAuth) -> Checked {
@@ -207,7 +178,18 @@ pub(crate) fn check_listening(options: &ListenerOptions) -> Checked {
     each("clients.headBytes", [head_bytes], |bytes| {
         must((1024..=ClientLimits::HEAD_BYTES_MAX).contains(&bytes), "must be from 1 KiB to 512 KiB")
     })?;
+    each("compression", &options.compression, check_compression)?;
     each("hsts", options.hsts.as_deref(), header_value)
+}
+
+fn check_compression(compression: &Compression) -> Checked {
+    must(!compression.encodings.is_empty(), "encodings: at least one is required")?;
+    at_most("types", compression.types.len(), HEADER_CHANGES_MAX)?;
+    each("types", &compression.types, |name| {
+        let is_type = name.split_once('/').is_some_and(|(kind, subtype)| is_token(kind) && is_token(subtype));
+        let is_valid = name == "*" || (is_type && !name.bytes().any(|byte| byte.is_ascii_uppercase()));
+        must(is_valid, &format!("{name:?} is not a lowercase media type without parameters, or \"*\""))
+    })
 }
 
 pub(crate) fn check_headers(changes: &HeaderChanges) -> Result<(), String> {
@@ -238,4 +220,15 @@ pub(crate) fn at_most(field: &str, count: usize, max: usize) -> Result<(), Strin
 pub(crate) fn digest(field: &str, digest: &SecretDigest) -> Result<(), String> {
     // The digest becomes a file name, so anything else would allow path traversal.
     if digest.is_well_formed() { Ok(()) } else { Err(format!("{field}: not 64 lower-case hexadecimal digits")) }
+}
+
+pub(super) fn redirect_status(status: u16) -> Result<(), String> {
+    match status {
+        301 | 302 | 303 | 307 | 308 => Ok(()),
+        _ => Err(format!("status: {status} is not one of 301, 302, 303, 307 and 308")),
+    }
+}
+
+pub(super) fn response_status(status: u16) -> Result<(), String> {
+    if (200..=599).contains(&status) { Ok(()) } else { Err(format!("{status} is not a status from 200 to 599")) }
 }

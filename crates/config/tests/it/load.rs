@@ -123,6 +123,32 @@ fn an_invalid_regex_does_not_reject_the_envelope() {
 }
 
 #[test]
+fn invalid_rules_tokens_and_response_headers_make_a_policy_not_live() {
+    let rule = |test: &str| format!(r#""rules":[{{"status":403,"when":[{{"test":{test}}}]}}]"#);
+    let jwt = |audiences: &str, keys: &str| format!(r#""jwt":{{"issuer":"a","audiences":{audiences},"keys":{keys}}}"#);
+    let (file, large) = (format!(r#"{{"file":"{DIGEST}"}}"#), [r#"{"regex":"(?:a{100}){100}"}"#; 64].join(","));
+    for (fields, wanted) in [
+        (rule(r#"{"path":[]}"#), "rules[0].when[0]: at least one value"),
+        (rule(r#"{"path":[{"prefix":"admin"}]}"#), "does not start with '/'"),
+        (rule(r#"{"host":[{"regex":"("}]}"#), "does not parse"),
+        (rule(&format!(r#"{{"host":[{large}]}}"#)), "memory of the policy's regexes"),
+        (rule(r#"{"method":["GE T"]}"#), "not a method"),
+        (r#""rules":[{"status":101}]"#.into(), "rules[0].status"),
+        (r#""rules":[{"status":204,"body":"a"}]"#.into(), "rules[0].body"),
+        (r#""rules":[{"status":200,"location":{}}]"#.into(), "not one of 301"),
+        (r#""rules":[{"status":302,"location":{"target":[{"group":1}]}}]"#.into(), "capture groups"),
+        (jwt("[]", &file), "jwt: audiences"),
+        (jwt(r#"["a"],"claimHeaders":[["sub","host"]]"#, &file), "reserved for the proxy"),
+        (jwt(r#"["a"]"#, r#"{"file":"../key"}"#), "jwt: keys.file"),
+        (r#""requestHeaders":"../key""#.into(), "requestHeaders"),
+        (r#""responseHeaders":[{"name":"content-length"}]"#.into(), "reserved for the proxy"),
+    ] {
+        let (_, message) = not_live(Kind::Policy, &format!(r#"{{"body":{{{fields}}}}}"#));
+        assert!(message.contains(wanted), "{fields}: {message}");
+    }
+}
+
+#[test]
 fn a_newer_schema_is_unsupported_and_keeps_its_claims() {
     let newer = fragment(PREFIX, r#"{"action":{"respond":404}}"#).replacen('{', r#"{"v":2,"#, 1);
     let (code, message) = not_live(Kind::Fragment, &newer);

@@ -1,0 +1,78 @@
+//! Validates policies.
+
+use super::options::{
+    Checked, at_most, check_computed, check_headers, check_template, check_template_without_groups, check_url, digest,
+    each, error_status, must,
+};
+use super::rules::check_rules;
+use crate::limits::{HEADER_CHANGES_MAX, HEADER_VALUE_BYTES_MAX, KEPT_BODY_BYTES_MAX};
+use crate::text::{changeable_header, header_name, header_value, sent_authority};
+use crate::{Cors, ExternalAuth, Jwks, Jwt, Limits, PolicyBody};
+
+pub(super) fn check_policy(policy: &PolicyBody) -> Checked {
+    each("basic", &policy.basic, |basic| header_value(&basic.realm).and(digest("users", &basic.users)))?;
+    each("jwt", policy.jwt.as_deref(), check_jwt)?;
+    each("external", &policy.external, check_external)?;
+    each("limits", &policy.limits, check_limits)?;
+    each("cors", &policy.cors, check_cors)?;
+    check_rules(&policy.rules)?;
+    policy.request_headers.iter().try_for_each(|file| digest("requestHeaders", file))?;
+    at_most("responseHeaders", policy.response_headers.len(), HEADER_CHANGES_MAX)?;
+    each("responseHeaders", &policy.response_headers, |header| {
+        changeable_header(&header.name).and_then(|()| check_template_without_groups(&header.value))
+    })
+}
+
+fn check_jwt(jwt: &Jwt) -> Checked {
+    must(!jwt.issuer.is_empty(), "issuer: must not be empty")?;
+    must(!jwt.audiences.is_empty(), "audiences: at least one is required")?;
+    must(jwt.audiences.iter().all(|audience| !audience.is_empty()), "audiences: a value is empty")?;
+    at_most("claimHeaders", jwt.claim_headers.len(), HEADER_CHANGES_MAX)?;
+    each("claimHeaders", &jwt.claim_headers, |(claim, header)| {
+        must(!claim.is_empty(), "a claim name is empty").and_then(|()| changeable_header(header))
+    })?;
+    match &jwt.keys {
+        Jwks::File(file) => digest("keys.file", file),
+        Jwks::Remote { host, target, .. } => {
+            each("keys.remote.host", [host.as_str()], sent_authority)?;
+            at_most("keys.remote.target", target.len(), HEADER_VALUE_BYTES_MAX)?;
+            let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~!$&'()*+,;=:@/?%".contains(&byte);
+            must(
+                target.starts_with('/') && target.bytes().all(is_legal),
+                "keys.remote.target: must start with '/' and be percent-encoded (RFC 3986 section 3.3)",
+            )
+        }
+    }
+}
+
+fn check_external(external: &ExternalAuth) -> Checked {
+    each("host", external.host.as_deref(), sent_authority)?;
+    each("target", [&external.target], check_template)?;
+    check_computed("requestHeaders", &external.request_headers)?;
+    external.secret_headers.iter().try_for_each(|file| digest("secretHeaders", file))?;
+    at_most("responseHeaders", external.response_headers.len(), HEADER_CHANGES_MAX)?;
+    each("signin", &external.signin, check_url)?;
+    let Some(ext_authz) = &external.ext_authz else {
+        return each("responseHeaders", &external.response_headers, |name| changeable_header(name));
+    };
+    // The proxy skips the names that it must not copy.
+    each("responseHeaders", &external.response_headers, |name| header_name(name))?;
+    must(external.pool.is_some(), "pool: required with extAuthz")?;
+    at_most("extAuthz.allowedHeaders", ext_authz.allowed_headers.len(), HEADER_CHANGES_MAX)?;
+    each("extAuthz.allowedHeaders", &ext_authz.allowed_headers, |name| header_name(name))?;
+    each("extAuthz.requestHeaders", [&ext_authz.request_headers], check_headers)?;
+    must(ext_authz.body_bytes <= KEPT_BODY_BYTES_MAX, "extAuthz.bodyBytes: must be at most 1 MiB")
+}
+
+fn check_limits(limits: &Limits) -> Checked {
+    at_most("rates", limits.rates.len(), 4)?;
+    each("rates", &limits.rates, |rate| {
+        must(rate.requests > 0 && rate.seconds > 0, "requests and seconds must be at least 1")
+    })?;
+    each("status", [&limits.status], error_status)
+}
+
+fn check_cors(cors: &Cors) -> Checked {
+    let mut values = cors.origins.iter().chain([&cors.methods, &cors.headers]).chain(&cors.expose);
+    values.try_for_each(|value| header_value(value))
+}
