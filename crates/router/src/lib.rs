@@ -6,6 +6,7 @@
 //!
 //! - `authority`, `forwarded`, `networks`: identify the host and the client.
 //! - `health_check`, `routing`: recognize a load balancer's probe, or find the route.
+//! - `rules`: find the rule of a policy that responds instead of the route.
 //! - `template`, `rewrite`, `redirect`, `canary`, `cors`: evaluate the route's settings for the request.
 
 mod authority;
@@ -17,6 +18,7 @@ mod networks;
 pub mod redirect;
 mod rewrite;
 mod routing;
+mod rules;
 mod shared_map;
 mod template;
 
@@ -33,4 +35,5 @@ pub use routing::fragment::{Fragment, Unbuilt};
 pub use routing::matched_host::{Ambiguous, MatchedHost};
 pub use routing::table::{Found, HostTable};
 pub use routing::{Change, Router};
+pub use rules::Rules;
 pub use template::RequestInfo;

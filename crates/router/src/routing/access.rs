@@ -15,7 +15,7 @@ pub struct AccessRules {
 impl AccessRules {
     /// Returns the rules of a policy, or `None` if it admits every request.
     pub fn of(name: &PolicyName, body: &PolicyBody) -> Option<Arc<AccessRules>> {
-        let body = PolicyBody { cors: None, ..body.clone() };
+        let body = PolicyBody { cors: None, request_headers: None, response_headers: Vec::new(), ..body.clone() };
         let counters = body.limits.as_ref().map(|_| name.clone());
         let is_open = body == PolicyBody { satisfy: body.satisfy, ..PolicyBody::default() };
         (!is_open).then(|| Arc::new(AccessRules { body, counters }))

@@ -92,6 +92,8 @@ impl ErrorPages {
         let mut request = Box::new(Request::new(Bytes::new()));
         *request.method_mut() = if original.method == Method::HEAD { Method::HEAD } else { Method::GET };
         *request.headers_mut() = kept.map(|(name, value)| (name.clone(), value.clone())).collect();
+        // Removed but not set: a value may be a credential for the backend, and the error backend may be shared.
+        admission.request_header_names().for_each(|name| remove_all_spellings(request.headers_mut(), name));
         self.set_error_headers(original, request.headers_mut());
         admission.apply_filters(request.headers_mut());
         admission.set_identity(request.headers_mut());

@@ -19,10 +19,9 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, Version};
 use hyper::body::Body;
 use hyper::upgrade::OnUpgrade;
-use router::RequestInfo;
 use tokio::time::Instant;
 
-use crate::policy::Admission;
+use crate::policy::{Admission, Expander};
 use crate::protocol::body::{Account, BodyError, RequestBody, ResponseBody, UnreadBody};
 use crate::protocol::headers::{self, Origin};
 use crate::telemetry::RequestRecord;
@@ -137,7 +136,9 @@ impl<'a> ForwardContext<'a> {
         let share = forward.share_changes(plan.destination.share);
         let target = forward.target(share, &info, self.covered)?.or_else(|| head.uri.path_and_query().cloned());
         let host = forward.host(share, &info)?;
-        let computed = computed_headers(&options.computed_headers, &info);
+        let mut expander = Expander::new(&info);
+        let computed = options.computed_headers.iter().map(|(name, value)| (name, expander.value(value))).collect();
+        let of_policies = self.admission.request_headers(&info);
         let copies: Vec<_> = options.mirrors.iter().filter_map(|mirror| mirror.prepare(&info)).collect();
         *request.method_mut() = head.method.clone();
         *request.uri_mut() = Uri::from(target.ok_or_else(SendError::invalid_request)?);
@@ -157,6 +158,8 @@ impl<'a> ForwardContext<'a> {
             None => {}
         }
         self.change_headers(headers, origin, share, host, computed);
+        replace_headers(headers, of_policies);
+        self.admission.set_identity(headers);
         if request.body().size_hint().lower() > forward.body_bytes {
             return Err(BodyError::TooLarge.into());
         }
@@ -191,14 +194,10 @@ impl<'a> ForwardContext<'a> {
         if let Some(host) = host {
             headers.insert(HOST, host);
         }
-        for (name, value) in computed {
-            headers::remove_all_spellings(headers, name);
-            headers.extend(value.map(|value| (name.clone(), value)));
-        }
+        replace_headers(headers, computed);
         if self.forward.options().pass_client_certificate {
             origin.pass_certificate(headers);
         }
-        self.admission.set_identity(headers);
     }
 
     async fn send(
@@ -243,11 +242,10 @@ async fn buffer(
     Ok(())
 }
 
-/// Expands header templates. An empty or invalid value becomes `None`.
-fn computed_headers<'a>(
-    templates: &'a [(HeaderName, config::Template)],
-    info: &RequestInfo<'_>,
-) -> Vec<(&'a HeaderName, Option<HeaderValue>)> {
-    let value = |template| HeaderValue::from_str(info.text(template).trim()).ok().filter(|value| !value.is_empty());
-    templates.iter().map(|(name, template)| (name, value(template))).collect()
+/// Replaces each header and its CGI aliases. `None` removes them.
+fn replace_headers(headers: &mut http::HeaderMap, changes: Vec<(&HeaderName, Option<HeaderValue>)>) {
+    for (name, value) in changes {
+        headers::remove_all_spellings(headers, name);
+        headers.extend(value.map(|value| (name.clone(), value)));
+    }
 }

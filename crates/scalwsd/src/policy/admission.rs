@@ -9,6 +9,7 @@ use router::RequestInfo;
 
 use super::cors::{Cors, Grant};
 use super::external::AuthOutput;
+use super::header_changes::{Expander, HeaderChanges, ResponseHeader};
 use super::{AdmissionRequest, Denial, Policy, Reason, Slot};
 use crate::clock;
 use crate::protocol::body::UnreadBody;
@@ -30,6 +31,10 @@ pub struct Admission<'a> {
     /// The first CORS policy, and what it grants to the request.
     cors: Option<(&'a Cors, Option<Grant>)>,
     auth_output: AuthOutput,
+    /// The changes to the response, in order, with their expanded values.
+    response_headers: Vec<(&'a ResponseHeader, Option<HeaderValue>)>,
+    /// Whether `Authorization` holds a token that a policy has validated.
+    has_valid_token: bool,
 }
 
 impl<'a> Admission<'a> {
@@ -37,11 +42,30 @@ impl<'a> Admission<'a> {
     pub fn new(policies: &'a [Arc<Policy>], headers: &HeaderMap) -> Admission<'a> {
         let cors = policies.iter().find_map(|policy| policy.cors.as_deref());
         let cors = cors.map(|cors| (cors, cors.grant(headers)));
-        Admission { policies, cors, auth_output: AuthOutput::default() }
+        Admission {
+            policies,
+            cors,
+            auth_output: AuthOutput::default(),
+            response_headers: Vec::new(),
+            has_valid_token: false,
+        }
     }
 
-    /// Checks deny lists, limits, CORS preflight and then access controls, each across all policies. The caller must
-    /// keep `slots` until the response ends.
+    /// Returns the header changes from the last policy to the first, so that the outer level wins.
+    fn header_changes(&self) -> impl Iterator<Item = &'a HeaderChanges> + use<'a> {
+        self.policies.iter().rev().filter_map(|policy| policy.headers.as_deref())
+    }
+
+    /// Expands the response headers for [`Admission::decorate`], which runs after the request has been sent.
+    pub fn expand_response_headers(&mut self, info: &RequestInfo<'_>) {
+        let mut expander = Expander::new(info);
+        for header in self.header_changes().flat_map(|changes| &changes.response) {
+            self.response_headers.push((header, expander.value(&header.value)));
+        }
+    }
+
+    /// Checks deny lists, limits and CORS preflight, each across all policies, and then the rules and access controls
+    /// of each policy in turn. The caller must keep `slots` until the response ends.
     ///
     /// # Errors
     /// Fails if the request is denied.
@@ -69,6 +93,9 @@ impl<'a> Admission<'a> {
             return Ok(Admitted::Preflight);
         }
         for policy in self.policies {
+            if let Some(rules) = &policy.rules {
+                rules.check(&incoming.info)?;
+            }
             self.satisfy(policy, incoming, body).await?;
         }
         Ok(Admitted::Request)
@@ -101,18 +128,26 @@ impl<'a> Admission<'a> {
         {
             return outcome;
         }
-        // Boxed to keep the future small for requests without external authentication.
-        if let Some(external) = &policy.external
-            && let Some(outcome) = conclude(Box::pin(external.check(incoming, body, &mut self.auth_output)).await)
-        {
-            return outcome;
+        // Both are boxed to keep the future small for requests that do not need them.
+        if let Some(jwt) = &policy.jwt {
+            let vote = Box::pin(jwt.check(incoming.info.headers)).await;
+            self.has_valid_token |= vote.is_ok();
+            if let Some(outcome) = conclude(vote.map(|claims| self.auth_output.add_claims(claims))) {
+                return outcome;
+            }
+        }
+        if let Some(external) = &policy.external {
+            self.auth_output.claim_names = claim_names(self.policies).cloned().collect();
+            if let Some(outcome) = conclude(Box::pin(external.check(incoming, body, &mut self.auth_output)).await) {
+                return outcome;
+            }
         }
         denied.map_or(Ok(()), Err)
     }
 
     /// Removes Basic credentials and spoofed identity headers, whichever control allowed the request.
     pub fn redact(&self, headers: &mut HeaderMap) {
-        if self.policies.iter().any(|policy| policy.basic.is_some()) {
+        if !self.has_valid_token && self.policies.iter().any(|policy| policy.basic.is_some()) {
             headers.remove(AUTHORIZATION);
         }
         self.identity_names().for_each(|name| headers::remove_all_spellings(headers, name));
@@ -122,12 +157,30 @@ impl<'a> Admission<'a> {
     }
 
     fn identity_names(&self) -> impl Iterator<Item = &HeaderName> {
-        self.policies.iter().flat_map(|policy| &policy.external).flat_map(|external| &external.response_headers)
+        let services = self.policies.iter().flat_map(|policy| &policy.external);
+        services.flat_map(|external| &external.response_headers).chain(claim_names(self.policies))
     }
 
-    /// Returns the headers that authentication services control, and that a client must not send as trailers.
+    /// Returns the request headers that the policies set or remove.
+    pub fn request_header_names(&self) -> impl Iterator<Item = &HeaderName> {
+        self.policies
+            .iter()
+            .flat_map(|policy| &policy.headers)
+            .flat_map(|changes| &changes.request)
+            .map(|(name, _)| name)
+    }
+
+    /// Expands the request headers of the policies, in the order to apply them. `None` removes a header.
+    pub fn request_headers(&self, info: &RequestInfo<'_>) -> Vec<(&'a HeaderName, Option<HeaderValue>)> {
+        let mut expander = Expander::new(info);
+        let templates = self.header_changes().flat_map(|changes| &changes.request);
+        templates.map(|(name, template)| (name, expander.value(template))).collect()
+    }
+
+    /// Returns the headers that policies and authentication services control, and that a client must not send as trailers.
     pub fn reserved(&self) -> impl Iterator<Item = &HeaderName> {
-        self.identity_names().chain(self.auth_output.edits.iter().map(|(name, _)| name))
+        let edited = self.auth_output.edits.iter().map(|(name, _)| name);
+        self.identity_names().chain(self.request_header_names()).chain(edited)
     }
 
     /// Returns the request ID sent to authentication services, if any were called.
@@ -140,13 +193,16 @@ impl<'a> Admission<'a> {
         self.auth_output.apply_edits(headers);
     }
 
-    /// Sets the identity headers from `auth-url` services. Call this last, so that they are not overwritten.
+    /// Sets the identity headers from tokens and `auth-url` services. Call this last, so that they are not overwritten.
     pub fn set_identity(&self, headers: &mut HeaderMap) {
         self.auth_output.set_identity(headers);
     }
 
-    /// Adds the headers from CORS and authentication services to a response.
+    /// Applies the response headers of the policies, and then adds those from authentication services and CORS.
     pub fn decorate<B>(self, response: &mut Response<B>) {
+        for (header, value) in self.response_headers {
+            header.apply(value, response);
+        }
         for (name, value, always) in self.auth_output.for_client {
             if always || response.status() < StatusCode::BAD_REQUEST {
                 response.headers_mut().append(name, value);
@@ -156,6 +212,10 @@ impl<'a> Admission<'a> {
             cors.decorate(grant, response.headers_mut());
         }
     }
+}
+
+fn claim_names(policies: &[Arc<Policy>]) -> impl Iterator<Item = &HeaderName> {
+    policies.iter().flat_map(|policy| &policy.jwt).flat_map(|jwt| jwt.header_names())
 }
 
 fn forbidden(why: &'static str) -> Denial {

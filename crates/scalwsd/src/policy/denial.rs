@@ -24,12 +24,29 @@ pub enum Reason {
     External,
     /// The authentication service failed or returned an unexpected status.
     ExternalError,
+    /// A rule responded, with any status.
+    Rule,
+    /// A missing or invalid bearer token.
+    Jwt,
+    /// The keys for bearer tokens are unavailable.
+    JwtError,
 }
 
 impl Reason {
     /// The metric labels, in variant order.
-    pub const LABELS: [&str; 8] =
-        ["tls_only", "address", "rate", "concurrent", "basic", "basic_busy", "external", "external_error"];
+    pub const LABELS: [&str; 11] = [
+        "tls_only",
+        "address",
+        "rate",
+        "concurrent",
+        "basic",
+        "basic_busy",
+        "external",
+        "external_error",
+        "rule",
+        "jwt",
+        "jwt_error",
+    ];
 }
 
 /// The reason and the response for a denied request.
@@ -41,7 +58,7 @@ pub struct Denial {
     pub(crate) why: Cow<'static, str>,
     /// The response headers, such as `WWW-Authenticate` or `Location`.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
-    /// The response body from an authorization service.
+    /// The response body from an authorization service or a rule.
     pub(crate) body: Option<Bytes>,
 }
 

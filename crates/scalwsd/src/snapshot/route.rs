@@ -176,8 +176,11 @@ impl SubrequestRouter for MatchedHost<'_> {
         let found = self.route(info.method, info.path, &HeaderMap::new(), info.query()).map_err(|e| e.to_string())?;
         let found = found.ok_or("the host has no route to the service")?;
         let route = of(&found).ok_or("the route to the service is not live")?;
-        if !route.policies.iter().all(|policy| policy.admits_address(info.client)) {
-            return Err("the route to the service requires credentials or denies the client address".into());
+        if !route.policies.iter().all(|policy| policy.admits_subrequest(info)) {
+            return Err(
+                "the route to the service requires credentials, denies the client address or has a rule that matches"
+                    .into(),
+            );
         }
         let Action::Forward(forward) = &route.action else {
             return Err("the route to the service does not forward".into());

@@ -79,6 +79,12 @@ async fn ip_lists_use_the_proxy_protocol_address_and_fail_closed() {
         finish(connect(port).await, &[header.as_bytes(), &hello].concat()).await == hello
     };
     assert_eq!([passes("1.1.1.1").await, passes("6.6.6.6").await], [true, false]);
+    let keys = json!({"remote": {"pool": pool_name("p"), "host": "id.example", "target": "/"}});
+    let rule = json!({"when": [{"test": {"method": ["PUT"]}}], "status": 403});
+    for body in [json!({"rules": [rule]}), json!({"jwt": {"issuer": "a", "audiences": ["a"], "keys": keys}})] {
+        assert_eq!(fixture.commit([raw(id.clone(), None, &body.to_string())]).await.not_live, []);
+        assert!(!passes("1.1.1.1").await, "{body} was skipped");
+    }
     fixture.commit([Edit::Remove(id)]).await;
     assert!(!passes("1.1.1.1").await, "a policy that is gone was skipped");
     assert_eq!(connections.load(Ordering::SeqCst), 1);

@@ -47,7 +47,8 @@ impl External {
             })?,
         };
         let size = if settings.body_bytes == 0 { length } else { Some(body.len() as u64) };
-        let mut sanitized = sanitized_headers(incoming, &auth_output.reserved, &mut auth_output.id);
+        let reserved = [&auth_output.reserved[..], &auth_output.claim_names].concat();
+        let mut sanitized = sanitized_headers(incoming, &reserved, &mut auth_output.id);
         auth_output.apply_edits(&mut sanitized);
         auth_output.set_identity(&mut sanitized);
         let headers = select(&sanitized, |name| match settings.grpc {

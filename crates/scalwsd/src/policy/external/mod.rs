@@ -10,15 +10,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use config::text::changeable_header;
-use config::{AuthMethod, ExtAuthz, ExternalAuth, Piece, SecretDigest, Template, UrlTemplate};
+use config::{AuthMethod, ExtAuthz, ExternalAuth, Piece, Template, UrlTemplate};
 use http::header::{
     CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue, LOCATION, PROXY_AUTHORIZATION, SET_COOKIE, TRAILER,
     WWW_AUTHENTICATE,
 };
 use http::{Method, Request, StatusCode};
-use proxy_api::admin::codes;
 use router::RequestInfo;
 
+use super::header_changes::{Expander, read_file};
 use super::{AdmissionRequest, Denial, Reason};
 use crate::protocol::body::UnreadBody;
 use crate::protocol::headers::{self, Changes, X_REQUEST_ID};
@@ -63,10 +63,12 @@ enum Service {
 pub(super) struct AuthOutput {
     /// The request ID, shared with the backend and the access log.
     pub(super) id: Option<HeaderValue>,
-    /// Headers for the backend from `auth-url` services. They override `edits`.
+    /// Headers for the backend from tokens and `auth-url` services. They override `edits`.
     identity: Vec<(HeaderName, HeaderValue)>,
     /// The headers that the services called so far may set. Later services do not get the client's values.
     reserved: Vec<HeaderName>,
+    /// The headers that carry claims in any of the route's policies. No service gets the client's values.
+    pub(super) claim_names: Vec<HeaderName>,
     /// The changes made by a route's filters, in order. See [`headers::edit`].
     pub(super) edits: Vec<(HeaderName, Option<HeaderValue>)>,
     /// Headers for the client, and whether each is also sent with error responses.
@@ -74,6 +76,15 @@ pub(super) struct AuthOutput {
 }
 
 impl AuthOutput {
+    /// Adds the headers for a token's claims, except those that already have a value.
+    pub(super) fn add_claims(&mut self, claims: Vec<(HeaderName, HeaderValue)>) {
+        for (name, value) in claims {
+            if self.identity.iter().all(|(earlier, _)| *earlier != name) {
+                self.identity.push((name, value));
+            }
+        }
+    }
+
     pub(super) fn apply_edits(&self, headers: &mut HeaderMap) {
         for (name, value) in &self.edits {
             headers::edit(headers, name, value.as_ref());
@@ -96,7 +107,8 @@ impl External {
             HeaderName::try_from(text)
                 .map_err(|_| Fault::invalid(format!("external: {text:?} is not a valid header name")))
         };
-        let secret = auth.secret_headers.as_ref().map(|digest| secret_headers(digest, keys)).transpose()?;
+        let secret =
+            auth.secret_headers.as_ref().map(|digest| read_file("external.secretHeaders", digest, keys)).transpose()?;
         let given = auth
             .request_headers
             .iter()
@@ -157,7 +169,7 @@ impl External {
 
     /// Returns the headers of a response that admits the request.
     async fn call(&self, incoming: &AdmissionRequest<'_>, auth_output: &mut AuthOutput) -> Result<HeaderMap, Denial> {
-        let (pool, request) = self.subrequest(incoming, &mut auth_output.id)?;
+        let (pool, request) = self.subrequest(incoming, auth_output)?;
         let (response, body) = pool.send(request, TIMEOUT).await.map_err(failed)?.into_parts();
         body.discard();
         let cookies = response.headers.get_all(SET_COOKIE).iter();
@@ -190,9 +202,9 @@ impl External {
     fn subrequest<'a>(
         &'a self,
         incoming: &AdmissionRequest<'a>,
-        id: &mut Option<HeaderValue>,
+        auth_output: &mut AuthOutput,
     ) -> Result<(&'a Pool, Request<Bytes>), Denial> {
-        let sanitized = sanitized_headers(incoming, &[], id);
+        let sanitized = sanitized_headers(incoming, &auth_output.claim_names, &mut auth_output.id);
         // The service must see the same path as the backend: `/public/../admin` is `/admin` for both.
         let resolved = router::upstream_target(None, None, &incoming.info, 0).map_err(failed)?;
         let info = RequestInfo {
@@ -222,23 +234,17 @@ impl External {
         for name in &[CONTENT_LENGTH, TRAILER] {
             headers.remove(name);
         }
+        let mut expander = Expander::new(info);
         for (name, value) in &self.request_headers {
             headers::remove_all_spellings(&mut headers, name);
-            let value = HeaderValue::try_from(info.text(value)).map_err(failed)?;
+            let text = expander.text(value).ok_or_else(|| failed("the subrequest headers are too large"))?;
+            let value = HeaderValue::from_str(&text).map_err(failed)?;
             if !value.is_empty() {
                 headers.insert(name, value);
             }
         }
         Ok(headers)
     }
-}
-
-fn secret_headers(digest: &SecretDigest, keys: &Keys) -> Result<Vec<(String, Template)>, Fault> {
-    let headers = keys.read(digest).and_then(|bytes| config::read_secret_headers(&bytes).map_err(str::to_owned));
-    headers.map_err(|why| Fault {
-        code: codes::KEY_MISSING,
-        message: format!("failed to load external.secretHeaders: {why}"),
-    })
 }
 
 /// Returns the headers that ingress-nginx sends to authentication services.

@@ -5,7 +5,10 @@ mod basic;
 mod cors;
 mod ext_authz;
 mod external;
+mod headers;
+mod jwt;
 mod limits;
+mod rules;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,0 +1,170 @@
+//! Finds the first rule of a policy that matches a request.
+
+use std::borrow::Cow;
+
+use config::{Pattern, RuleCondition, RuleTest, TextMatch};
+use http::HeaderName;
+use http::header::{COOKIE, HOST};
+
+use crate::routing::ambiguity::{is_plain, merged, paths_to_authorize};
+use crate::{Ambiguous, Networks, RequestInfo};
+
+/// The compiled conditions of a list of [`config::Rule`]s.
+#[derive(Debug)]
+pub struct Rules(Box<[Box<[Condition]>]>);
+
+#[derive(Debug)]
+struct Condition {
+    test: Test,
+    not: bool,
+}
+
+#[derive(Debug)]
+enum Test {
+    Path(Box<[Matcher]>),
+    Method(Box<[String]>),
+    Host(Box<[Matcher]>),
+    Header(HeaderName, Box<[Matcher]>),
+    Client(Networks),
+}
+
+#[derive(Debug)]
+enum Matcher {
+    Exact(String),
+    Prefix(String),
+    Regex(Pattern),
+}
+
+impl Rules {
+    /// Compiles the conditions.
+    ///
+    /// # Errors
+    /// Fails if a regex or a header name is invalid.
+    pub fn new(rules: &[config::Rule]) -> Result<Rules, String> {
+        let compile = |rule: &config::Rule| rule.when.iter().map(Condition::new).collect::<Result<Box<[_]>, _>>();
+        rules.iter().map(compile).collect::<Result<_, _>>().map(Rules)
+    }
+
+    /// Returns the index of the first rule that matches. As in nginx, `%2F` is a slash and adjacent slashes are one.
+    ///
+    /// # Errors
+    /// Fails if no rule matches, but a backend could interpret the path as one that a rule matches.
+    pub fn find(&self, info: &RequestInfo<'_>) -> Result<Option<usize>, Ambiguous> {
+        let merged = (!is_plain(info.path)).then(|| merged(info.path));
+        let path = Path::new(merged.as_deref().unwrap_or(info.path));
+        // The rules that fail only because of the path.
+        let mut candidates = Vec::new();
+        for (index, rule) in self.0.iter().enumerate() {
+            if !rule.iter().all(|condition| condition.holds_for_request(info)) {
+                continue;
+            }
+            if path.satisfies(rule) {
+                return Ok(Some(index));
+            }
+            if merged.is_some() {
+                candidates.push(rule);
+            }
+        }
+        if !candidates.is_empty() {
+            for interpretation in paths_to_authorize(info.path).ok_or(Ambiguous)? {
+                let path = Path::new(&interpretation);
+                if candidates.iter().any(|rule| path.satisfies(rule)) {
+                    return Err(Ambiguous);
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// One interpretation of a request path.
+struct Path<'a> {
+    /// For exact and prefix matches.
+    compared: Cow<'a, str>,
+    /// For regexes, unless it equals `compared`.
+    decoded: Option<Vec<u8>>,
+}
+
+impl Path<'_> {
+    fn new(path: &str) -> Path<'_> {
+        let compared = config::compared(path);
+        Path { decoded: compared.contains('%').then(|| config::decoded(path)), compared }
+    }
+
+    /// Returns whether all path conditions of a rule hold.
+    fn satisfies(&self, rule: &[Condition]) -> bool {
+        let matches = |matcher: &Matcher| match (matcher, &self.decoded) {
+            (Matcher::Regex(_), Some(decoded)) => matcher.matches(decoded),
+            _ => matcher.matches(self.compared.as_bytes()),
+        };
+        rule.iter().all(|condition| match &condition.test {
+            Test::Path(matchers) => matchers.iter().any(matches) != condition.not,
+            _ => true,
+        })
+    }
+}
+
+impl Condition {
+    fn new(RuleCondition { test, not }: &RuleCondition) -> Result<Condition, String> {
+        let test = match test {
+            RuleTest::Path(values) => Test::Path(matchers(values, |path| config::compared(path).into_owned())?),
+            RuleTest::Method(methods) => Test::Method(methods.as_slice().into()),
+            RuleTest::Host(values) => Test::Host(matchers(values, str::to_ascii_lowercase)?),
+            RuleTest::Header(name, values) => {
+                let name = HeaderName::try_from(name).map_err(|_| format!("{name:?} is not a valid header name"))?;
+                Test::Header(name, matchers(values, str::to_owned)?)
+            }
+            RuleTest::Client(networks) => Test::Client(Networks::new(networks)),
+        };
+        Ok(Condition { test, not: *not })
+    }
+
+    /// Evaluates the condition, unless it tests the path.
+    fn holds_for_request(&self, info: &RequestInfo<'_>) -> bool {
+        let holds = |matchers: &[Matcher], text: &[u8]| matchers.iter().any(|one| one.matches(text)) != self.not;
+        match &self.test {
+            Test::Path(_) => true,
+            Test::Method(methods) => methods.iter().any(|method| method == info.method) != self.not,
+            Test::Host(matchers) => holds(matchers, info.host.as_bytes()),
+            Test::Client(networks) => networks.contains(info.client) != self.not,
+            // HTTP/2 sends the host as a pseudo-header.
+            Test::Header(name, matchers) if name == HOST => holds(matchers, info.authority.as_bytes()),
+            // HTTP/2 clients split this header, and the backend gets it joined (RFC 9113 section 8.2.3).
+            Test::Header(name, matchers) if name == COOKIE => {
+                let lines: Vec<_> = info.headers.get_all(COOKIE).iter().map(|line| line.as_bytes()).collect();
+                holds(matchers, &lines.join(&b"; "[..]))
+            }
+            Test::Header(name, matchers) => {
+                let mut values = info.headers.iter().filter(|(other, _)| is_alias(other, name));
+                values.any(|(_, value)| holds(matchers, value.as_bytes()))
+                    || (!info.headers.contains_key(name) && holds(matchers, b""))
+            }
+        }
+    }
+}
+
+/// Returns whether a CGI application sees the two names as one (RFC 3875 section 4.1.18).
+fn is_alias(one: &HeaderName, other: &HeaderName) -> bool {
+    let fold = |byte| if byte == b'_' { b'-' } else { byte };
+    one.as_str().bytes().map(fold).eq(other.as_str().bytes().map(fold))
+}
+
+/// Compiles values. `normalize` applies to those that are not regexes.
+fn matchers(values: &[TextMatch], normalize: fn(&str) -> String) -> Result<Box<[Matcher]>, String> {
+    let compile = |value: &TextMatch| match value {
+        TextMatch::Exact(text) => Ok(Matcher::Exact(normalize(text))),
+        TextMatch::Prefix(text) => Ok(Matcher::Prefix(normalize(text))),
+        TextMatch::Regex(text) => Pattern::of_part(text).map(Matcher::Regex),
+    };
+    values.iter().map(compile).collect()
+}
+
+impl Matcher {
+    fn matches(&self, text: &[u8]) -> bool {
+        match self {
+            Matcher::Exact(exact) => text == exact.as_bytes(),
+            Matcher::Prefix(prefix) => text.starts_with(prefix.as_bytes()),
+            Matcher::Regex(pattern) => pattern.is_match(text),
+        }
+    }
+}

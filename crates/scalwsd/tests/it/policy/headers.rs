@@ -1,0 +1,87 @@
+//! Tests the request and response headers of policies.
+
+use config::{Action, RouteAction};
+use serde_json::json;
+
+use super::{Guarded, guarded_route, lines, request, values};
+use crate::backend::refusing;
+use crate::client::send;
+use crate::fixture::{forward_to, policy, policy_name, pool_name};
+
+fn route_with_outer_policy() -> RouteAction {
+    RouteAction { policies: vec![policy_name("outer"), policy_name("p")], ..guarded_route() }
+}
+
+#[tokio::test]
+async fn request_headers_replace_the_clients_and_the_outer_policy_wins() {
+    let mut guarded = Guarded::new().await;
+    guarded.listen(json!({"underscoresInHeaders": true})).await;
+    let inner = json!([["x-team", [{"text": "inner"}]], ["x-old", []], ["x-new", [{"header": "x-old"}, "host"]]]);
+    let outer = json!([["x-team", [{"text": "outer"}]]]);
+    let [inner, outer] =
+        [inner, outer].map(|file| json!({"requestHeaders": guarded.fixture.write_key(&file.to_string())}));
+    guarded.fixture.commit([policy("p", &inner), policy("outer", &outer)]).await;
+    guarded.routes(vec![("/", route_with_outer_policy())]).await;
+    let headers =
+        ["X_Team: forged", "X-Old: 1 ", "Connection: x-team", "Transfer-Encoding: chunked", "Trailer: x-team"];
+    let chunked = request("POST /", &headers) + "1\r\na\r\n0\r\nX-Team: forged\r\n\r\n";
+    let reply = send(&mut guarded.connect(1).await, &chunked).await;
+    assert_eq!(
+        ["x-team", "x-old", "x-new"].map(|name| reply.upstream_header(name).join("|")),
+        ["outer", "", "1a.example"]
+    );
+    assert!(!reply.body.contains("forged"), "{reply:?}");
+
+    let host = json!({"requestHeaders": guarded.fixture.write_key(r#"[["host", [{"text": "b.example"}]]]"#)});
+    assert_eq!(guarded.fixture.commit([policy("p", &host)]).await.not_live.len(), 1);
+    assert_eq!(guarded.get(&[]).await.status, 503);
+}
+
+#[tokio::test]
+async fn the_error_backend_gets_neither_the_clients_nor_the_policys_value() {
+    let mut guarded = Guarded::new().await;
+    let file = guarded.fixture.write_key(r#"[["x-key", [{"text": "secret"}]]]"#);
+    guarded.set_policy(json!({"requestHeaders": file})).await;
+    let mut forward = forward_to("app");
+    forward.options.error_pages =
+        serde_json::from_value(json!({"pool": pool_name("auth"), "statuses": [502]})).unwrap();
+    guarded.routes(vec![("/", RouteAction { action: Action::Forward(forward), ..guarded_route() })]).await;
+    guarded.fixture.members("app", &[&refusing()]);
+    guarded.get(&["X-Key: forged"]).await;
+    let head = guarded.requested.try_recv().unwrap();
+    assert_eq!((values(&head, "x-code"), values(&head, "x-key")), (vec!["502"], vec![]));
+}
+
+#[tokio::test]
+async fn response_headers_apply_in_order_to_forwarded_and_local_responses() {
+    let mut guarded = Guarded::new().await;
+    guarded.app_responds("200 OK\r\nContent-Length: 0\r\nX-Gone: 1\r\nX-Set: app\r\nX-Added: app").await;
+    let headers = json!([
+        {"name": "x-gone"},
+        {"name": "x-set", "value": [{"text": "inner"}]},
+        {"name": "x-added", "value": [{"header": "x-in"}], "append": true},
+        {"name": "x-success", "value": ["path"], "append": true, "onlyOnSuccess": true},
+    ]);
+    let outer = json!({"deny": ["127.0.0.2/32"], "responseHeaders": [{"name": "x-set", "value": [{"text": "outer"}]}]});
+    guarded.fixture.commit([policy("p", &json!({"responseHeaders": headers})), policy("outer", &outer)]).await;
+    guarded.routes(vec![("/", route_with_outer_policy())]).await;
+    for (client, status, expected) in [(1, 200, ["", "outer", "app|in", "/a"]), (2, 403, ["", "outer", "in", ""])] {
+        let reply = guarded.fetch(client, "GET /a", &["X-In: in"]).await;
+        assert_eq!(reply.status, status);
+        assert_eq!(["x-gone", "x-set", "x-added", "x-success"].map(|name| lines(&reply, name).join("|")), expected);
+    }
+}
+
+#[tokio::test]
+async fn repeated_variables_cannot_expand_without_limit() {
+    let mut guarded = Guarded::new().await;
+    let (repeated, large) = (vec![json!({"header": "x-large"}); 64], format!("X-Large: {}", "a".repeat(40 << 10)));
+    let file = guarded.fixture.write_key(&json!([["x-copy", repeated], ["x-team", [{"text": "a"}]]]).to_string());
+    guarded.set_policy(json!({"requestHeaders": file})).await;
+    let reply = guarded.get(&[&large]).await;
+    assert_eq!(["x-copy", "x-team"].map(|name| reply.upstream_header(name).len()), [0, 1]);
+    let external = json!({"pool": pool_name("auth"), "target": [{"text": "/"}], "secretHeaders": file});
+    guarded.set_policy(json!({"external": external})).await;
+    assert_eq!(guarded.get(&[&large]).await.status, 500);
+    assert!(guarded.requested.try_recv().is_err());
+}

@@ -1,0 +1,120 @@
+//! Tests the rules of a policy: their responses, their order, and attempts to evade them.
+
+use config::{Action, RouteAction};
+use http::Request;
+use serde_json::{Value, json};
+
+use super::{ALI, Guarded, guarded_route, lines};
+use crate::client::H2;
+use crate::fixture::{act, forward_to, policy, policy_name, pool_name};
+
+fn deny(test: Value, not: bool) -> Value {
+    json!({"when": [{"test": test, "not": not}], "status": 403})
+}
+
+#[tokio::test]
+async fn the_first_rule_whose_conditions_all_hold_responds() {
+    let mut guarded = Guarded::new().await;
+    let location = json!({"origin": [{"text": "https://b.example"}], "target": ["target"]});
+    let rules = json!([
+        {"when": [{"test": {"path": [{"exact": "/a.json"}]}}], "status": 200, "body": "{}", "contentType": "text/json"},
+        {"when": [{"test": {"host": [{"exact": "b.example"}]}}], "status": 410},
+        {"when": [{"test": {"host": [{"prefix": "A."}]}}, {"test": {"path": [{"prefix": "/a"}]}}], "status": 308, "location": location},
+        {"when": [{"test": {"method": ["GET"]}, "not": true}, {"test": {"client": ["127.0.0.2/32"]}, "not": true}], "status": 405},
+    ]);
+    guarded.set_policy(json!({"rules": rules})).await;
+    let reply = guarded.fetch(1, "GET /a.json?b", &[]).await;
+    assert_eq!((reply.status, &*reply.body, lines(&reply, "content-type")), (200, "{}", vec!["text/json"]));
+    let reply = guarded.fetch(1, "GET /ab?c", &[]).await;
+    assert_eq!((reply.status, reply.header("location")), (308, Some("https://b.example/ab?c")));
+    for (client, line, status) in [(1, "PUT /", 405), (2, "PUT /", 200), (1, "GET /", 200)] {
+        assert_eq!(guarded.fetch(client, line, &[]).await.status, status, "{line} from {client}");
+    }
+    assert_eq!((guarded.backend.requests(), guarded.denied("rule")), (2, 3));
+}
+
+#[tokio::test]
+async fn rules_follow_the_checks_of_earlier_policies_and_precede_their_own() {
+    let mut guarded = Guarded::new().await;
+    let rule = json!({"when": [{"test": {"path": [{"exact": "/open"}]}}], "status": 204});
+    guarded.set_policy(json!({"rules": [rule], "basic": {"users": guarded.fixture.write_key(ALI)}})).await;
+    guarded.fixture.commit([policy("outer", &json!({"allow": ["127.0.0.2/32"]}))]).await;
+    let policies = vec![policy_name("outer"), policy_name("p")];
+    guarded.routes(vec![("/", RouteAction { policies, ..guarded_route() })]).await;
+    for (client, line, status) in [(1, "GET /open", 403), (2, "GET /open", 204), (2, "GET /", 401)] {
+        assert_eq!(guarded.fetch(client, line, &[]).await.status, status, "{line} from {client}");
+    }
+}
+
+#[tokio::test]
+async fn no_encoding_of_a_path_evades_a_rule() {
+    let mut guarded = Guarded::new().await;
+    let paths = json!([{"prefix": "/a/private"}, {"exact": "/é:1"}, {"regex": r"^/.*\.bak$"}, {"regex": "a b"}]);
+    guarded.set_policy(json!({"rules": [deny(json!({"path": paths}), false)]})).await;
+    for (status, paths) in [
+        (
+            403,
+            "/a/private /a/privateer /a/%70rivate /b/../a/private //a//private /a%2fprivate /%c3%a9%3A1 /%FF%2Ebak /a%20b",
+        ),
+        (400, "/a%5Cprivate /a;v=1/private /a%3Bv/private //b/a/private /x.bak;v /x.bak%0A /a/pri%09vate"),
+        (200, "/a/public /a%2Fpublic /a;v=1/public /x.bak2 /b?/a/private"),
+    ] {
+        for path in paths.split(' ') {
+            assert_eq!(guarded.fetch(1, &format!("GET {path}"), &[]).await.status, status, "{path}");
+        }
+    }
+    guarded.set_policy(json!({"rules": [deny(json!({"path": [{"regex": r"\.png$"}]}), true)]})).await;
+    for (path, status) in [("/a.png", 200), ("/admin", 403), ("/admin;.png", 400)] {
+        assert_eq!(guarded.fetch(1, &format!("GET {path}"), &[]).await.status, status, "{path}");
+    }
+    guarded.routes(vec![("/", act(Action::Forward(forward_to("app")))), ("/a/b", guarded_route())]).await;
+    assert_eq!(guarded.fetch(1, "GET /a%5Cb", &[]).await.status, 400, "a route without the rule served the path");
+}
+
+#[tokio::test]
+async fn no_repetition_or_alias_of_a_header_evades_a_rule() {
+    let mut guarded = Guarded::new().await;
+    guarded.listen(json!({"underscoresInHeaders": true})).await;
+    let bot = deny(json!({"header": ["x-agent", [{"regex": "(?i)^bad.*bot"}]]}), false);
+    guarded.set_policy(json!({"rules": [bot, deny(json!({"header": ["x-key", [{"exact": "1"}]]}), true)]})).await;
+    for (headers, status) in [
+        (&["X-Key: 1", "X-Agent: good"][..], 200),
+        (&["X-Key: 1", "X-Agent: good", "X-Agent: BadBot"], 403),
+        (&["X-Key: 1", "X-Agent: good", "X_Agent: badbot"], 403),
+        (&["X-Key: 1", "X-Key: 2"], 403),
+        (&["X-Key: 2", "X-Key: 1"], 403),
+        (&["X_Key: 1"], 403),
+        (&[], 403),
+    ] {
+        assert_eq!(guarded.get(headers).await.status, status, "{headers:?}");
+    }
+    let request = Request::get("http://a.example/").header("x-key", "1").header("x-agent", &b"bad\xffbot"[..]);
+    let mut client = H2::over(guarded.connect(1).await).await;
+    assert_eq!(client.send(request.body(Default::default()).unwrap()).await.0.status, 403, "invalid UTF-8");
+}
+
+#[tokio::test]
+async fn rules_see_the_host_and_the_joined_cookies_of_an_http_2_request() {
+    let mut guarded = Guarded::new().await;
+    let host = deny(json!({"header": ["host", [{"exact": "a.example"}]]}), true);
+    guarded.set_policy(json!({"rules": [host, deny(json!({"header": ["cookie", [{"regex": "b=2"}]]}), true)]})).await;
+    let mut client = H2::over(guarded.connect(1).await).await;
+    let request = Request::get("http://a.example/").header("cookie", "a=1").header("cookie", "b=2");
+    assert_eq!(client.send(request.body(Default::default()).unwrap()).await.0.status, 200);
+    assert_eq!(client.get("http://a.example/").await.status, 403);
+}
+
+#[tokio::test]
+async fn a_same_host_subrequest_uses_a_route_with_rules_unless_one_matches() {
+    let mut guarded = Guarded::new().await;
+    guarded.set_policy(json!({"external": {"target": [{"text": "/sso/auth"}]}})).await;
+    let service = RouteAction { policies: vec![policy_name("sso")], ..act(Action::Forward(forward_to("auth"))) };
+    guarded.routes(vec![("/", guarded_route()), ("/sso", service)]).await;
+    let keys = json!({"remote": {"pool": pool_name("auth"), "host": "id.example", "target": "/"}});
+    let rule = |path: &str| json!({"rules": [{"when": [{"test": {"path": [{"exact": path}]}}], "status": 200}]});
+    let jwt = json!({"jwt": {"issuer": "a", "audiences": ["a"], "keys": keys}});
+    for (body, status) in [(rule("/sso/other"), 200), (rule("/sso/auth"), 500), (jwt, 500)] {
+        assert_eq!(guarded.fixture.commit([policy("sso", &body)]).await.not_live, []);
+        assert_eq!(guarded.get(&[]).await.status, status, "{body}");
+    }
+}
