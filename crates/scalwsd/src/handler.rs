@@ -9,14 +9,14 @@ use http::request::Parts;
 use http::{Method, Request, Response, StatusCode, Version};
 use hyper::upgrade::OnUpgrade;
 use router::redirect;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use crate::forward::{self, fixed_response, grpc, local_response};
 use crate::peer::{OpenConnections, Peer};
 use crate::policy::{Admission, AdmissionRequest, Admitted, Denial, Reason};
 use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
 use crate::protocol::headers::Origin;
-use crate::protocol::validate;
+use crate::protocol::{compression, validate};
 use crate::snapshot::route::{self, Action, Route, Routes};
 use crate::snapshot::{Handshake, Host, Listener, MatchedHost, Protocol, Snapshot, is_gateway_listener};
 use crate::telemetry::{Metrics, RequestRecord, Telemetry};
@@ -38,6 +38,8 @@ pub struct Proxy {
     pub connections: Arc<OpenConnections>,
     /// The open TCP and TLS streams.
     pub streams: Arc<StreamBudget>,
+    /// One permit for each response that is being compressed.
+    encoders: Arc<Semaphore>,
 }
 
 impl Proxy {
@@ -46,7 +48,8 @@ impl Proxy {
         let connections = OpenConnections::new(telemetry.metrics.connections_active.clone());
         let (snapshot, reloads) = (ArcSwap::default(), watch::Sender::new(()));
         let streams = StreamBudget::for_this_process();
-        Arc::new(Proxy { snapshot, reloads, drain_timeout, telemetry: Arc::new(telemetry), connections, streams })
+        let (telemetry, encoders) = (Arc::new(telemetry), Arc::new(Semaphore::new(compression::ENCODERS_MAX)));
+        Arc::new(Proxy { snapshot, reloads, drain_timeout, telemetry, connections, streams, encoders })
     }
 
     /// Returns the metrics.
@@ -158,6 +161,7 @@ impl Handler {
         if let Some(recording) = &routed.route.recording {
             record.configure(recording, routed.found.fragment.name(), &mut head.headers);
         }
+        let encoding = options.compression.as_ref().and_then(|settings| compression::negotiate(settings, &head));
         let mut admission = Admission::new(&routed.route.policies, &head.headers);
         let mut response = match admit(&routed, &origin, &head, &mut body, &mut admission, &mut record).await {
             Ok(()) => {
@@ -171,7 +175,10 @@ impl Handler {
         response = finish(response);
         routed.route.response_headers.apply(response.headers_mut());
         admission.decorate(&mut response);
-        response
+        match &options.compression {
+            Some(settings) => compression::apply(settings, encoding, &self.proxy.encoders, response),
+            None => response,
+        }
     }
 }
 
@@ -276,6 +283,7 @@ async fn admit(
 ) -> Result<(), EarlyResponse> {
     let Routed { route, found, path, .. } = routed;
     let info = origin.request_info(head, path, found.captures.as_ref());
+    admission.expand_response_headers(&info);
     // Redirect first, so that passwords are never requested in plaintext.
     if let Some(to) = route.to_https.filter(|_| !info.https) {
         return Err(EarlyResponse::Redirect(to.status, redirect::to_https(&info, to.port, to.trim_slash)));

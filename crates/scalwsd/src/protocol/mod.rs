@@ -1,6 +1,7 @@
-//! Implements the HTTP rules that apply to every route: request validation, headers and bodies.
+//! Implements the HTTP rules that apply to every route: request validation, headers, bodies and compression.
 
 pub mod body;
+pub(crate) mod compression;
 pub mod head_guard;
 pub mod headers;
 pub(crate) mod http2;

@@ -1,6 +1,6 @@
 //! Builds a listener's options for trusted proxies, headers and telemetry.
 
-use config::{AccessLogFormat, ClientLimits};
+use config::{AccessLogFormat, ClientLimits, Compression};
 use http::Response;
 use http::header::{HeaderValue, STRICT_TRANSPORT_SECURITY};
 use router::{Networks, TrustedProxies};
@@ -20,6 +20,8 @@ pub struct ListenerOptions {
     pub stream_idle_ms: Option<u64>,
     response_headers: Changes,
     hsts: Option<HeaderValue>,
+    /// Response compression, if it is on.
+    pub compression: Option<Compression>,
     /// The access log format.
     pub access_log: AccessLogFormat,
 }
@@ -44,6 +46,7 @@ impl ListenerOptions {
             stream_idle_ms: options.stream_idle_ms,
             response_headers: Changes::compile(&options.response_headers)?,
             hsts: hsts.map_err(|_| "hsts: invalid header value")?,
+            compression: options.compression.clone(),
             access_log: options.access_log,
         })
     }

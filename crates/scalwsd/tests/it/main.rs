@@ -11,6 +11,7 @@ mod binary;
 mod bodies;
 mod client_auth;
 mod compatibility;
+mod compression;
 mod draining;
 mod error_pages;
 mod fallback;

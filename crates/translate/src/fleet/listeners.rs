@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 
 use config::{
-    AccessLogFormat, Body, CertificateName, ClientLimits, Envelope, Forwarded, HeaderChanges, Kind, ListenerBody,
-    ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, UnknownName,
+    AccessLogFormat, Body, CertificateName, ClientLimits, Compression, Envelope, Forwarded, HeaderChanges, Kind,
+    ListenerBody, ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, UnknownName,
 };
 
 use crate::gateway::fleet::{FleetPorts, Port};
 use crate::ingress::rules::Rules;
-use crate::objects::{AccessLog, ClientSettings, FleetProtocol, ForwardedSettings, Hsts, IngressSettings, TlsVersion};
+use crate::objects::{
+    AccessLog, ClientSettings, CompressionSettings, FleetProtocol, ForwardedSettings, Hsts, IngressSettings, TlsVersion,
+};
 
 /// Returns one listener per port, first the offered and then the `requested` ones.
 pub(super) fn listeners(
@@ -69,6 +71,7 @@ fn options(settings: &IngressSettings) -> ListenerOptions {
         request_headers: changes(&settings.headers.request, &[]),
         response_headers: changes(&settings.headers.response, &settings.headers.hide),
         hsts: hsts(settings.hsts),
+        compression: compression(&settings.compression),
         access_log: match settings.access_log {
             AccessLog::Json => AccessLogFormat::Json,
             AccessLog::IngressNginx => AccessLogFormat::IngressNginx,
@@ -87,6 +90,12 @@ fn client_limits(settings: ClientSettings) -> ClientLimits {
         send_ms: ms(settings.send_timeout),
         head_bytes: settings.max_header_bytes,
     }
+}
+
+fn compression(CompressionSettings { encodings, types, min_bytes }: &CompressionSettings) -> Option<Compression> {
+    let is_first = |(i, encoding): &(usize, _)| !encodings[..*i].contains(encoding);
+    let encodings: Vec<_> = encodings.iter().copied().enumerate().filter(is_first).map(|(_, one)| one).collect();
+    (!encodings.is_empty()).then(|| Compression { encodings, types: types.clone(), min_bytes: *min_bytes })
 }
 
 fn forwarded(settings: &ForwardedSettings) -> Option<Forwarded> {

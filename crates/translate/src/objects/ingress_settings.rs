@@ -9,9 +9,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::listener_settings::{
-    AccessLog, ClientSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts, PublicPorts, TlsSettings,
+    AccessLog, ClientSettings, CompressionSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts,
+    PublicPorts, TlsSettings,
 };
-use super::settings_schema::{HEADER, SUBDOMAIN, URL, header_names, namespaces, networks, paths, retry_conditions};
+use super::settings_schema::{
+    HEADER, SUBDOMAIN, URL, header_names, namespaces, networks, paths, regexes, retry_conditions,
+};
 
 /// Settings for all Ingresses of the fleet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -37,6 +40,9 @@ pub struct IngressSettings {
     /// Clients that get 403 from every Ingress, regardless of its annotations (`block-cidrs`).
     #[schemars(schema_with = "networks")]
     pub blocked_sources: Vec<Network>,
+    /// Requests whose User-Agent contains a match of one of these regexes get 403 (`block-user-agents`).
+    #[schemars(schema_with = "regexes")]
+    pub blocked_user_agents: Vec<String>,
     /// External authentication for every Ingress.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "GlobalAuth")]
@@ -62,6 +68,8 @@ pub struct IngressSettings {
     pub clients: ClientSettings,
     /// Header settings for all requests and responses.
     pub headers: HeaderSettings,
+    /// Response compression.
+    pub compression: CompressionSettings,
     /// The access log format (`log-format-upstream`, `disable-access-log`).
     pub access_log: AccessLog,
 }
@@ -76,6 +84,7 @@ impl Default for IngressSettings {
             no_auth_paths: vec![ACME_CHALLENGE_PATH.to_owned()],
             limit_status: 503,
             blocked_sources: Vec::new(),
+            blocked_user_agents: Vec::new(),
             global_auth: None,
             tenancy: Tenancy::default(),
             public_ports: PublicPorts::default(),
@@ -86,6 +95,7 @@ impl Default for IngressSettings {
             proxy_protocol: Vec::new(),
             clients: ClientSettings::default(),
             headers: HeaderSettings::default(),
+            compression: CompressionSettings::default(),
             access_log: AccessLog::default(),
         }
     }
@@ -123,6 +133,9 @@ pub struct RouteDefaults {
     pub proxy_request_buffering: bool,
     /// Buffer the response for a slow client (`proxy-buffering`).
     pub proxy_buffering: bool,
+    /// The maximum size of the response headers, in bytes (`proxy-buffer-size`).
+    #[schemars(range(min = 65_536, max = 1_048_576))]
+    pub proxy_buffer_size: u32,
     /// Use round robin instead of preferring endpoints with fewer requests (`load-balance`).
     pub round_robin: bool,
     /// Send to the cluster IP of a Service, not to its endpoints (`service-upstream`).
@@ -157,6 +170,7 @@ impl Default for RouteDefaults {
             proxy_next_upstream_timeout: 0,
             proxy_request_buffering: true,
             proxy_buffering: false,
+            proxy_buffer_size: 64 << 10,
             round_robin: false,
             service_upstream: false,
             custom_http_errors: Vec::new(),
@@ -196,8 +210,9 @@ pub struct GlobalAuth {
 pub struct Tenancy {
     /// Allow other namespaces to add paths to a host. The owner still controls certificates, TLS mode and regex mode.
     pub cross_namespace_paths: bool,
-    /// Refuse ExternalName Services as backends of Ingresses. One can point at another namespace's Service and so bypass its access control.
-    pub disable_external_name: bool,
+    /// Namespaces whose Ingresses may use ExternalName Services. One can point at another namespace's Service and so bypass its access control.
+    #[schemars(schema_with = "namespaces")]
+    pub external_names: Namespaces,
     /// Namespaces that may set `proxy-ssl-verify: "off"`.
     #[schemars(schema_with = "namespaces")]
     pub unverified_backends: Namespaces,
@@ -240,6 +255,8 @@ pub struct Caps {
     pub pools: u32,
     /// The maximum total size of referenced ConfigMaps, in bytes.
     pub config_map_bytes: u32,
+    /// The maximum total size of RoutePolicies, in bytes. The built-in limit of 1 MiB always applies.
+    pub policy_bytes: u32,
 }
 
 /// An invalid or unknown fleet setting.

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use config::Network;
+use config::{ContentEncoding, Network};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::settings_schema::{HEADER, LABEL, SUBDOMAIN, header_names, header_values, networks};
+use super::meta::NamespacedName;
+use super::settings_schema::{HEADER, LABEL, REFERENCE, header_names, header_values, media_types, networks};
 
 /// The external ports of the fleet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -36,9 +37,9 @@ pub struct DefaultBackend {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TlsSettings {
-    /// The Secret, in the namespace of the ProxyFleet, for hosts without a certificate. Without it, proxies use a
-    /// self-signed certificate (`--default-ssl-certificate`).
-    #[schemars(with = "String", length(max = 253), regex(pattern = SUBDOMAIN))]
+    /// The Secret for hosts without a certificate: a name in the namespace of the ProxyFleet, or `namespace/name` with
+    /// a ReferenceGrant. Without it, proxies use a self-signed certificate (`--default-ssl-certificate`).
+    #[schemars(with = "String", length(max = 317), regex(pattern = REFERENCE))]
     pub default_certificate: Option<String>,
     /// Order ACME certificates, if the controller has a directory. Set it to false if the CA cannot reach the fleet.
     pub acme: bool,
@@ -49,6 +50,15 @@ pub struct TlsSettings {
     pub versions: Vec<TlsVersion>,
     /// Offer HTTP/2 (`use-http2`).
     pub http2: bool,
+}
+
+impl TlsSettings {
+    /// Returns the Secret of the default certificate for a fleet in `namespace`.
+    pub fn default_secret(&self, namespace: &str) -> Option<NamespacedName> {
+        let reference = self.default_certificate.as_deref()?;
+        let (namespace, name) = reference.split_once('/').unwrap_or((namespace, reference));
+        Some(NamespacedName::new(namespace, name))
+    }
 }
 
 impl Default for TlsSettings {
@@ -126,6 +136,32 @@ pub struct HeaderSettings {
     /// Headers to remove from every response (`hide-headers`).
     #[schemars(schema_with = "header_names")]
     pub hide: Vec<String>,
+}
+
+/// Response compression (RFC 9110 section 8.4). Event streams and gRPC are never compressed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct CompressionSettings {
+    /// The content codings, preferred first; an empty list disables compression (`use-gzip`, `enable-brotli`).
+    #[schemars(length(max = 3))]
+    pub encodings: Vec<ContentEncoding>,
+    /// The media types to compress; `*` matches all (`gzip-types`, `brotli-types`).
+    #[schemars(schema_with = "media_types")]
+    pub types: Vec<String>,
+    /// Responses with a smaller Content-Length are not compressed (`gzip-min-length`, `brotli-min-length`).
+    pub min_bytes: u32,
+}
+
+impl Default for CompressionSettings {
+    fn default() -> CompressionSettings {
+        // The default `gzip-types` of ingress-nginx, and HTML, which nginx always adds.
+        let types = "text/html text/css text/javascript text/plain text/x-component application/atom+xml \
+                     application/javascript application/json application/rss+xml application/vnd.ms-fontobject \
+                     application/x-font-ttf application/x-javascript application/x-web-app-manifest+json \
+                     application/xhtml+xml application/xml font/opentype image/svg+xml image/x-icon";
+        let types = types.split(' ').map(str::to_owned).collect();
+        CompressionSettings { encodings: Vec::new(), types, min_bytes: 256 }
+    }
 }
 
 /// Timeouts and limits for clients. Changes apply to new connections.

@@ -2,8 +2,8 @@
 
 use std::sync::LazyLock;
 
-use config::Pattern;
 use config::text::sanitize;
+use config::{Pattern, Rule, RuleCondition, RuleTest, TextMatch};
 use serde_json::{Map, Value};
 
 use super::crd::settings_schema;
@@ -12,10 +12,12 @@ use super::{BadSetting, FINDINGS_MAX};
 
 /// Settings that fail closed, including their ingress-nginx names. Without the last three, every client has the address
 /// of the load balancer, which allow lists often contain.
-const GUARDS: [&str; 11] = [
+const GUARDS: [&str; 13] = [
     "annotationsPrefix",
     "blockedSources",
     "blockCidrs",
+    "blockedUserAgents",
+    "blockUserAgents",
     "allowlistSourceRange",
     "whitelistSourceRange",
     "denylistSourceRange",
@@ -72,7 +74,7 @@ fn keeps(field: &str, value: &mut Value, schema: &Value, bad: &mut Vec<BadSettin
     if value.is_null() {
         return false;
     }
-    let Err(why) = check(value, schema) else { return true };
+    let Err(why) = check(value, schema).and_then(|()| check_user_agents(field, value)) else { return true };
     let guards = field.split('.').any(|name| GUARDS.contains(&name)) || holds_a_guard(value);
     bad.push(BadSetting { field: field.to_owned(), why, guards });
     false
@@ -108,6 +110,16 @@ fn check(value: &Value, schema: &Value) -> Result<(), String> {
         .and_then(|()| check_rules(value, schema))
         .map_err(|why| format!("{} {why}", shown(value, schema)))?;
     value.as_array().into_iter().flatten().try_for_each(|item| check(item, &schema["items"]))
+}
+
+/// Checks `blockedUserAgents` as the rule that it becomes. Other fields pass.
+fn check_user_agents(field: &str, value: &Value) -> Result<(), String> {
+    let regexes = value.as_array().filter(|items| field == "spec.ingress.blockedUserAgents" && !items.is_empty());
+    let Some(regexes) = regexes else { return Ok(()) };
+    let regexes = regexes.iter().filter_map(Value::as_str).map(|regex| TextMatch::Regex(regex.to_owned()));
+    let when = vec![RuleCondition { test: RuleTest::Header("user-agent".to_owned(), regexes.collect()), not: false }];
+    let rule = Rule { when, status: 403, location: None, body: None, content_type: None };
+    config::check_rules(&[rule]).map(drop).map_err(|why| sanitize(&why, 256))
 }
 
 /// Formats a value for a message. Long strings are URLs or header values, which may hold credentials.

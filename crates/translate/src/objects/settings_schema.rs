@@ -9,6 +9,9 @@ use serde_json::{Value, json};
 pub(super) const LABEL: &str = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$";
 /// A DNS name in lower case.
 pub(super) const SUBDOMAIN: &str = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
+/// The name of an object, with an optional `namespace/` in front.
+pub(super) const REFERENCE: &str =
+    "^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
 /// The name of a header.
 pub(super) const HEADER: &str = "^[-A-Za-z0-9_.]+$";
 /// An HTTP or HTTPS URL without whitespace.
@@ -76,6 +79,17 @@ pub(super) fn header_values(_: &mut SchemaGenerator) -> Schema {
 
 pub(super) fn paths(_: &mut SchemaGenerator) -> Schema {
     list(64, json!({ "type": "string", "maxLength": 1024, "pattern": "^/[!-~]*$" }))
+}
+
+/// CEL cannot tell whether a regex compiles, so only the webhook and the controller check that.
+pub(super) fn regexes(_: &mut SchemaGenerator) -> Schema {
+    list(256, json!({ "type": "string", "minLength": 1, "maxLength": 1024 }))
+}
+
+/// Lowercase media types without parameters (RFC 6838 section 4.2), or `*`.
+pub(super) fn media_types(_: &mut SchemaGenerator) -> Schema {
+    let item = json!({ "type": "string", "maxLength": 128, "pattern": "^([*]|[-+._a-z0-9]+/[-+._a-z0-9]+)$" });
+    json_schema!({ "type": "array", "minItems": 1, "maxItems": 64, "items": item })
 }
 
 pub(super) fn namespaces(_: &mut SchemaGenerator) -> Schema {

@@ -5,7 +5,7 @@ stories:
   by default HSTS is on and no proxy is trusted:
     expect:
       resources:
-        listener/tcp/443: {options: {hsts: max-age=31536000; includeSubDomains, forwarded: null, proxyProtocol: null}}
+        listener/tcp/443: {options: {hsts: max-age=31536000; includeSubDomains, forwarded: null, proxyProtocol: null, compression: null}}
   every setting reaches the listeners:
     certificates: {scalws/all: ["*.x.io"]}
     fleet:
@@ -16,6 +16,7 @@ stories:
       proxyProtocol: [192.0.2.1]
       headers: {allowUnderscores: true, request: {X-A: one, x-a: two}, response: {X-B: b}, hide: [Server]}
       accessLog: IngressNginx
+      compression: {encodings: [br, gzip, br], types: [text/html]}
     expect:
       resources:
         listener/tcp/80: {defaultCertificate: null, options: {publicPort: 30080, proxyProtocol: [192.0.2.1/32]}}
@@ -32,6 +33,11 @@ stories:
             requestHeaders: {set: [[x-a, two]]}
             responseHeaders: {remove: [server], set: [[x-b, b]]}
             accessLog: ingressNginx
+            compression: {encodings: [br, gzip], types: [text/html], minBytes: 256}
+  the limit for response headers has a default:
+    fleet: {defaults: {proxyBufferSize: 131072}}
+    expect:
+      actions: {h.x.io prefix /a: {action: {forward: {options: {responseHeadBytes: 131072}}}}}
   missing referenced objects break no handshake or route:
     certificates: {demo/all: ["*.x.io"]}
     fleet: {tls: {defaultCertificate: all}, defaultBackend: {service: web}}

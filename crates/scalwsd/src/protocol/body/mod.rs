@@ -10,6 +10,7 @@ mod response;
 pub use budget::{Account, Buffers};
 pub use received::ReceivedBody;
 pub use request::{Progress, RequestBody, Stage, UnreadBody};
+pub(super) use response::Encoder;
 pub use response::{BodyObserver, ResponseBody};
 
 /// An error while reading a body.

@@ -1,5 +1,6 @@
 //! Streams a response body, enforces its timeouts and counts its bytes.
 
+mod compressed;
 mod read_ahead;
 
 use std::pin::Pin;
@@ -14,6 +15,8 @@ use tokio::time::{Instant, Sleep};
 use super::BodyError;
 use super::received::ReceivedBody;
 use crate::clock;
+use compressed::Compressed;
+pub(in crate::protocol) use compressed::Encoder;
 use read_ahead::ReadAhead;
 
 /// The maximum bytes discarded to keep a connection reusable.
@@ -38,6 +41,8 @@ pub enum ResponseBody {
     Upstream(Box<UpstreamBody>),
     /// Read from the upstream ahead of the client.
     ReadAhead(Box<ReadAhead>),
+    /// Another body with a content coding applied.
+    Compressed(Box<Compressed>),
 }
 
 /// A body that comes from an upstream.
@@ -177,6 +182,7 @@ impl Body for ResponseBody {
             ResponseBody::Fixed(text) => Poll::Ready(text.take().map(|t| Ok(Frame::data(t)))),
             ResponseBody::Upstream(body) => body.poll_next(cx),
             ResponseBody::ReadAhead(body) => body.poll_next(cx),
+            ResponseBody::Compressed(body) => body.poll_next(cx),
         }
     }
 
@@ -185,6 +191,7 @@ impl Body for ResponseBody {
             ResponseBody::Fixed(text) => text.is_none(),
             ResponseBody::Upstream(body) => body.incoming.is_end_stream(),
             ResponseBody::ReadAhead(body) => body.is_finished(),
+            ResponseBody::Compressed(body) => body.is_finished(),
         }
     }
 
@@ -193,6 +200,7 @@ impl Body for ResponseBody {
             ResponseBody::Fixed(text) => SizeHint::with_exact(text.as_ref().map_or(0, |t| t.len() as u64)),
             ResponseBody::Upstream(body) => body.incoming.size_hint(),
             ResponseBody::ReadAhead(body) => body.left().map_or_else(SizeHint::new, SizeHint::with_exact),
+            ResponseBody::Compressed(_) => SizeHint::new(),
         }
     }
 }
