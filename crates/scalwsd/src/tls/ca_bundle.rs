@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use config::ParsedCaBundle;
 use rustls::DistinguishedName;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
+use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use webpki::{
     CertRevocationList, EndEntityCert, Error, ExpirationPolicy, KeyUsage, RevocationOptionsBuilder, VerifiedPath,
@@ -19,6 +20,8 @@ const NAME_BYTES_MAX: usize = 32 * 1024;
 #[derive(Debug)]
 pub struct CaBundle {
     anchors: Vec<TrustAnchor<'static>>,
+    /// The certificate of each anchor.
+    roots: Vec<CertificateDer<'static>>,
     /// The validity period of each anchor, in Unix seconds.
     validities: Vec<RangeInclusive<i64>>,
     /// Certificates whose issuer is also in the bundle. As trust anchors they could not be revoked.
@@ -40,7 +43,17 @@ impl CaBundle {
         let fit = subjects.iter().map(|name| name.len() + 2).sum::<usize>() <= NAME_BYTES_MAX;
         let names = subjects.iter().filter(|_| fit).map(|name| name.to_vec().into()).collect();
         let algorithms = provider.signature_verification_algorithms;
-        Ok(CaBundle { anchors, validities, intermediates, revocations, names, algorithms })
+        let roots = CertificateDer::pem_slice_iter(pem).flatten().filter(|der| !intermediates.contains(der)).collect();
+        Ok(CaBundle { anchors, roots, validities, intermediates, revocations, names, algorithms })
+    }
+
+    /// Returns the trust anchors with their certificates.
+    pub(super) fn roots(&self) -> impl Iterator<Item = (&TrustAnchor<'static>, &CertificateDer<'static>)> {
+        self.anchors.iter().zip(&self.roots)
+    }
+
+    pub(super) fn has_crl(&self) -> bool {
+        !self.revocations.is_empty()
     }
 
     /// Verifies a chain, leaf first, with at most `depth` intermediates.

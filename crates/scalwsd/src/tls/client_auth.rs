@@ -19,6 +19,7 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
 use super::ca_bundle::CaBundle;
+use super::direct_trust;
 use super::distinguished_name::rfc4514;
 use crate::protocol::headers::CertificateHeaders;
 use crate::protocol::validate::Rejection;
@@ -104,8 +105,13 @@ impl ClientAuth {
     /// Verifies the chain of a client that has proven possession of the leaf's key.
     pub(crate) fn verify_chain(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> ClientAuthResult {
         let depth = self.config.depth.unwrap_or(1);
-        let checked = chain.first().map(|_| self.ca_bundle.verify(chain, webpki::KeyUsage::client_auth(), depth, now));
-        let checked = checked.map(|result| result.map_err(|error| reason(&error)));
+        let verify = |leaf| match self.ca_bundle.verify(chain, webpki::KeyUsage::client_auth(), depth, now) {
+            Err(webpki::Error::UnsupportedCertVersion | webpki::Error::CaUsedAsEndEntity) => {
+                direct_trust::verify(&self.ca_bundle, leaf, now)
+            }
+            result => result.map_err(|error| reason(&error)),
+        };
+        let checked = chain.first().map(verify);
         let headers = headers(chain.first(), checked);
         let verified = headers.subject.as_ref().filter(|_| checked == Some(Ok(())));
         let fits = |wanted: &Pattern| verified.is_some_and(|subject| wanted.is_match(subject.as_bytes()));
@@ -134,10 +140,7 @@ fn reason(error: &webpki::Error) -> &'static str {
         Error::UnknownRevocationStatus => "certificate issuer has no revocation list",
         Error::CrlExpired { .. } => "certificate revocation list has expired",
         Error::PathLenConstraintViolated | Error::MaximumPathDepthExceeded => "certificate chain too long",
-        Error::RequiredEkuNotFoundContext(_) | Error::CaUsedAsEndEntity => {
-            "certificate is not valid for client authentication"
-        }
-        Error::UnsupportedCertVersion => "certificate is not X.509 version 3",
+        Error::RequiredEkuNotFoundContext(_) => "certificate is not valid for client authentication",
         _ => "certificate cannot be verified",
     }
 }

@@ -3,6 +3,7 @@
 pub mod ca_bundle;
 pub mod certificate;
 pub mod client_auth;
+mod direct_trust;
 mod distinguished_name;
 
 use std::sync::{Arc, OnceLock};

@@ -7,7 +7,8 @@ use proxy_api::admin::codes;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, HandshakeKind};
-use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -184,9 +185,11 @@ async fn a_chain_must_be_short_current_and_not_revoked() {
 #[tokio::test]
 async fn a_certificate_without_its_key_fails_the_handshake() {
     let (mut fixture, root) = (Fixture::new().await, ca("root", None));
-    protect(&mut fixture, "a.example", &root.pem(), json!({"verify": "reportOnly"})).await;
-    for tls in each_version() {
-        let thief = signing(&tls, vec![root.issue("admin").der()], &root.issue("thief"));
+    protect(&mut fixture, "a.example", &(root.pem() + &from_openssl("ca.crt")), json!({"verify": "reportOnly"})).await;
+    let version_1 = CertificateDer::from_pem_slice(from_openssl("v1.crt").as_bytes()).unwrap();
+    let stolen = [root.issue("admin").der(), root.der(), version_1];
+    for (tls, stolen) in stolen.iter().flat_map(|stolen| each_version().map(move |tls| (tls, stolen))) {
+        let thief = signing(&tls, vec![stolen.clone()], &root.issue("thief"));
         let mutual_tls = async {
             let mut stream = connect_tls(thief, fixture.https, Some("a.example")).await?;
             stream.write_all(b"GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await?;
@@ -196,20 +199,70 @@ async fn a_certificate_without_its_key_fails_the_handshake() {
     }
 }
 
+/// Reads a file that `openssl/generate.sh` made.
+fn from_openssl(file: &str) -> String {
+    std::fs::read_to_string(format!("{}/tests/it/openssl/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
 #[tokio::test]
-async fn a_certificate_of_version_1_gets_a_connection_and_a_reason() {
+async fn version_1_and_ca_certificates_are_accepted_only_with_direct_trust() {
+    const NOT_DIRECT: &str = "FAILED:certificate is X.509 version 1 and not issued directly";
+    const NOT_A_ROOT: &str = "FAILED:certificate has CA:TRUE and is not a root";
+    const NOT_FOR_CLIENTS: &str = "FAILED:certificate is not valid for client authentication";
+    const HAS_CRL: &str = "FAILED:with a revocation list";
+    let mut fixture = Fixture::new().await;
+    let key = PrivateKeyDer::from_pem_slice(from_openssl("client.key").as_bytes()).unwrap();
+    let key = rustls::crypto::ring::sign::any_supported_type(&key).unwrap();
+    let pem = |name: &str| match name {
+        "crl" => ca("other", None).revoking("x", 3000),
+        _ => from_openssl(&format!("{name}.crt")),
+    };
+    for (leaf, ca_bundle, expected) in [
+        ("v1", "ca", "SUCCESS"),
+        ("v1", "intermediate impostor self-signed ca", "SUCCESS"),
+        ("v1", "impostor", NOT_DIRECT),
+        ("v1-sha1", "ca", NOT_DIRECT),
+        ("v1-constrained", "constrained", NOT_DIRECT),
+        ("v1-of-leaf", "not-a-ca", NOT_DIRECT),
+        ("v1-of-intermediate", "ca intermediate", NOT_DIRECT),
+        ("v1-expired", "ca", "FAILED:certificate has expired"),
+        ("v1", "ca crl", HAS_CRL),
+        ("self-signed", "ca self-signed", "SUCCESS"),
+        ("self-signed", "ca for-servers", NOT_A_ROOT),
+        ("intermediate", "ca intermediate", NOT_A_ROOT),
+        ("for-servers", "for-servers", NOT_FOR_CLIENTS),
+        ("for-signing", "for-signing", NOT_FOR_CLIENTS),
+        ("self-signed", "self-signed crl", HAS_CRL),
+    ] {
+        let bundle: String = ca_bundle.split(' ').map(pem).collect();
+        protect(&mut fixture, "a.example", &bundle, json!({"verify": "reportOnly"})).await;
+        let chain = vec![CertificateDer::from_pem_slice(pem(leaf).as_bytes()).unwrap()];
+        for tls in each_version() {
+            let (mut client, certified) = (tls.config(), CertifiedKey::new(chain.clone(), Arc::clone(&key)));
+            client.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(certified));
+            let reply = get(&mut open(&fixture, &client).await, "a.example", "/").await;
+            let reported = reply.upstream_header("ssl-client-verify").concat();
+            assert!(reported.starts_with(expected), "{leaf} with {ca_bundle} in {:?}: {reported}", tls.versions);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_downgraded_or_expired_certificate_gets_no_direct_trust() {
     let (mut fixture, root) = (Fixture::new().await, ca("root", None));
-    protect(&mut fixture, "a.example", &root.pem(), json!({"verify": "reportOnly"})).await;
+    let expired = generate("expired", None, |params| {
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        expire(params);
+    });
+    protect(&mut fixture, "a.example", &(root.pem() + &expired.pem()), json!({})).await;
+    assert_eq!(outcome(&fixture, &Tls::default(), &[&expired]).await, "400");
     let user = root.issue("user");
     let mut der = user.der().to_vec();
     // The first field is the version, counted from 0 (RFC 5280 section 4.1).
     let field = der.windows(5).position(|bytes| bytes == [0xa0, 3, 2, 1, 2]).unwrap();
     der[field + 4] = 0;
-    for tls in each_version() {
-        let mut stream = open(&fixture, &signing(&tls, vec![der.clone().into()], &user)).await;
-        let reported = get(&mut stream, "a.example", "/").await.upstream_header("ssl-client-verify");
-        assert_eq!(reported, ["FAILED:certificate is not X.509 version 3"], "{:?}", tls.versions);
-    }
+    let mut stream = open(&fixture, &signing(&Tls::default(), vec![der.into()], &user)).await;
+    assert_eq!(get(&mut stream, "a.example", "/").await.status, 400);
 }
 
 #[tokio::test]
