@@ -15,6 +15,7 @@ use crate::model::{BackendRef, Draft, Finding, HostPorts, SharedResources, reaso
 use crate::objects::{FleetProtocol, NamespacedName, ProxyFleet};
 use crate::references::backend;
 use crate::references::certificate::CertificateState;
+use crate::references::grant::Referrer;
 use crate::references::pool;
 
 /// The resources that a fleet has even without Ingresses.
@@ -36,7 +37,7 @@ pub(crate) struct PortUse<'a> {
 }
 
 pub(crate) fn default_certificate(name: &FleetName, rules: &Rules) -> Option<NamespacedName> {
-    rules.settings.tls.default_certificate.as_ref().map(|secret| NamespacedName::new(&name.namespace, secret))
+    rules.settings.tls.default_secret(&name.namespace)
 }
 
 /// Returns the resources of a valid fleet and the status of its ProxyFleet. `consented` means that a class refers to
@@ -101,16 +102,20 @@ impl Builder<'_> {
     /// Returns the default certificate only if it is usable, so that a bad Secret cannot fail handshakes.
     fn certificate(&mut self) -> Option<CertificateName> {
         let secret = default_certificate(self.name, self.rules)?;
-        let (reason, why) = match self.view.certificate(&secret) {
-            CertificateState::Missing => (reasons::SECRET_MISSING, "does not exist".to_owned()),
-            CertificateState::Invalid(why) => (reasons::CERTIFICATE_INVALID, format!("is invalid: {why}")),
-            CertificateState::Usable(_) => {
+        let granted = Referrer::fleet(&self.name.namespace).check(self.view, "Secret", &secret);
+        let (reason, why) = match granted.map(|()| self.view.certificate(&secret)) {
+            Err(why) => (reasons::REFERENCE_INVALID, why),
+            Ok(CertificateState::Missing) => (reasons::SECRET_MISSING, format!("Secret {secret} does not exist")),
+            Ok(CertificateState::Invalid(why)) => {
+                (reasons::CERTIFICATE_INVALID, format!("Secret {secret} is invalid: {why}"))
+            }
+            Ok(CertificateState::Usable(_)) => {
                 let name = CertificateName { namespace: secret.namespace.to_string(), name: secret.name.to_string() };
                 self.shared.certificate(name.clone());
                 return Some(name);
             }
         };
-        let message = format!("Secret {secret} {why}; proxies serve a self-signed certificate until this is fixed");
+        let message = format!("{why}; proxies serve a self-signed certificate until this is fixed");
         self.findings.push(Finding::warning(reason, "spec.ingress.tls.defaultCertificate", message));
         None
     }
@@ -126,7 +131,7 @@ impl Builder<'_> {
         let name = pool::of_service(&mut self.shared, service, info, port, &pool::PoolOptions::default());
         self.backend = Some(BackendRef::from(&name));
         let mut route = RouteAction::of(Action::Forward(ForwardAction::to(vec![Share::Pool { name, weight: 1 }])));
-        for policy in policies::of_route(&self.rules.policies, &self.rules.plain.access, None, false) {
+        for policy in policies::of_route(&self.rules.policies, &self.rules.plain.access, &[], None, false) {
             self.shared.extend(&policy.shared);
             route.policies.push(policy.name.clone());
         }

@@ -1,16 +1,11 @@
-//! A reference to another namespace needs a ReferenceGrant there (GEP-709).
+//! Resolves the references of Gateway API objects and checks their ReferenceGrants.
 
-use gateway_types::{GROUP, GrantFrom, GrantTo, ObjectReference};
+use gateway_types::{GROUP, ObjectReference};
 
 use super::problem::Problem;
-use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId};
-use crate::references::ReferenceView;
-
-/// Read access to referenced objects and the grants for them.
-pub(crate) trait GrantView: ReferenceView {
-    /// Returns the grants in namespace `to` that mention namespace `from`.
-    fn grants(&self, from: &str, to: &str) -> Vec<&GatewayObject>;
-}
+use crate::objects::{NamespacedName, ObjectId};
+pub(crate) use crate::references::grant::GrantView;
+use crate::references::grant::Referrer;
 
 /// Returns the name that a reference in `from` resolves to.
 pub(crate) fn target(from: &ObjectId, namespace: Option<&str>, name: &str) -> NamespacedName {
@@ -36,26 +31,6 @@ pub(crate) fn check(
     to: &NamespacedName,
     field: &str,
 ) -> Result<(), Problem> {
-    let own = &*from.key().namespace;
-    let is_source = |one: &GrantFrom| one.group == GROUP && one.kind == from.kind() && one.namespace == own;
-    let is_target = |one: &GrantTo| {
-        one.group.is_empty() && one.kind == kind && one.name.as_deref().is_none_or(|name| *name == *to.name)
-    };
-    if *own == *to.namespace {
-        return Ok(());
-    }
-    let mut grants = view.grants(own, &to.namespace);
-    grants.retain(|grant| {
-        matches!(&grant.spec, GatewayObjectSpec::ReferenceGrant(spec) if spec.from.iter().any(is_source) && spec.to.iter().any(is_target))
-    });
-    // An unknown field may restrict a grant.
-    let fix = match grants.iter().min_by_key(|grant| grant.unknown.len()).map(|grant| (grant, grant.unknown.first())) {
-        Some((_, None)) => return Ok(()),
-        Some((grant, Some(field))) => {
-            format!("remove the unknown field {field} from ReferenceGrant {}", grant.metadata.key)
-        }
-        None => format!("create one in namespace {} from kind {} in namespace {own}", to.namespace, from.kind()),
-    };
-    let message = format!("no valid ReferenceGrant allows the reference to {kind} {to}; {fix}");
-    Err(Problem::new("RefNotPermitted", field, message))
+    let referrer = Referrer { group: GROUP, kind: from.kind(), namespace: &from.key().namespace };
+    referrer.check(view, kind, to).map_err(|message| Problem::new("RefNotPermitted", field, message))
 }

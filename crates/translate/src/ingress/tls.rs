@@ -11,6 +11,7 @@ use crate::model::{Finding, reasons};
 use crate::objects::{FINDINGS_MAX, NamespacedName};
 use crate::references::acme;
 use crate::references::certificate::{Certificate, CertificateState};
+use crate::references::grant::Referrer;
 
 /// The limit per host. A client gets the first certificate that it supports, so one per key type is enough.
 const CERTIFICATES_MAX: usize = 8;
@@ -62,8 +63,8 @@ pub(crate) fn choose(view: &dyn FleetView, parsed: &Parsed) -> TlsChoices {
         if let Some(secret) = acme_secret(view, parsed, host) {
             found.extend(acme::covering(view, secret, host));
             uncovered.insert(host.clone(), search.names_missing_secret(host));
-        } else if let Some(acme) = parsed.acme.as_ref().filter(|acme| acme.may_order && host.is_wildcard())
-            && acme.default_certificate.iter().all(|secret| acme::covering(view, secret, host).is_none())
+        } else if parsed.acme.as_ref().is_some_and(|acme| acme.may_order && host.is_wildcard())
+            && !default_covers(view, parsed, host)
         {
             let message = format!("ACME cannot validate the wildcard {host}; name a Secret that covers it");
             search.report(Finding::warning(reasons::CERTIFICATE_DEFAULT, "spec.tls", message));
@@ -74,9 +75,14 @@ pub(crate) fn choose(view: &dyn FleetView, parsed: &Parsed) -> TlsChoices {
 
 /// Returns where the ACME certificate of a host is stored, unless the fleet's default certificate covers the host.
 fn acme_secret<'a>(view: &dyn FleetView, parsed: &'a Parsed, host: &Domain) -> Option<&'a NamespacedName> {
-    let hosts = parsed.acme.as_ref()?;
-    let default = hosts.default_certificate.as_ref().and_then(|secret| acme::covering(view, secret, host));
-    hosts.secrets.get(host).filter(|_| default.is_none())
+    parsed.acme.as_ref()?.secrets.get(host).filter(|_| !default_covers(view, parsed, host))
+}
+
+/// Returns whether the fleet may use its default certificate and that covers the host. Always false without ACME.
+fn default_covers(view: &dyn FleetView, parsed: &Parsed, host: &Domain) -> bool {
+    parsed.default_certificate().is_some_and(|(namespace, secret)| {
+        Referrer::fleet(namespace).check(view, "Secret", secret).is_ok() && acme::covering(view, secret, host).is_some()
+    })
 }
 
 struct Search<'a> {

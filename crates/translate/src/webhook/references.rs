@@ -1,7 +1,7 @@
 //! The references of an Ingress are looked up in the engine, to warn of missing objects and lost hosts.
 //!
 //! A warning says no more than the Events of the Ingress would. Of a Secret or ConfigMap, a [`Lookup`] holds only
-//! whether it exists, and of another namespace only whether it owns a host.
+//! whether it exists, and of another namespace only whether it owns a host and what it grants to this one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,11 +17,15 @@ use crate::ingress::parse::{DomainClaim, Field, Parsed, Route};
 use crate::ingress::rules::{FleetView, Rules};
 use crate::ingress::{class, output, resolve, tls};
 use crate::model::{Finding, HostKey, Severity, reasons};
-use crate::objects::{ConfigMap, Ingress, NamespacedName, Object, ObjectId, ObjectMeta, Secret, StringMap};
+use crate::objects::{
+    ConfigMap, GatewayObject, Ingress, NamespacedName, Object, ObjectId, ObjectMeta, Secret, StringMap,
+};
 use crate::references::ReferenceView;
 use crate::references::backend::{self, ServiceInfo};
 use crate::references::certificate::CertificateState;
 use crate::references::files::Files;
+use crate::references::grant::{self, GrantView};
+use crate::references::route_policy::RoutePolicy;
 use crate::stages::{Key, Stages, annotation_reads};
 use crate::tenancy::port_claims::{Claim, ClaimKind};
 
@@ -45,6 +49,8 @@ pub struct Lookup {
     fleet: (FleetName, FleetState),
     services: Vec<Arc<Object>>,
     missing: BTreeSet<ObjectId>,
+    /// The ReferenceGrants that may allow the client CA.
+    grants: Vec<GatewayObject>,
     lost_hosts: Vec<(HostKey, Field)>,
 }
 
@@ -56,6 +62,7 @@ impl References {
             Key::Backend(name) => Some(ObjectId::new("Service", name)),
             Key::Certificate(name) | Key::Files(name) => Some(ObjectId::new("Secret", name)),
             Key::ConfigMap(name) => Some(ObjectId::new("ConfigMap", name)),
+            Key::RoutePolicy(name) => Some(ObjectId::new("RoutePolicy", name)),
             _ => None,
         });
         let objects: BTreeSet<_> = objects.filter(|id| id.key().namespace == parsed.key.namespace).collect();
@@ -86,7 +93,10 @@ impl References {
                 is_lost.then_some((key, claim.field))
             });
         let (lost_hosts, settings) = (lost_hosts.collect(), cluster.settings().clone());
-        Some(Lookup { references: self, settings, fleet: (name, state.clone()), services, missing, lost_hosts })
+        let client_ca = self.parsed.annotations.access.client_certificates.iter();
+        let grants = client_ca.flat_map(|wanted| cluster.grants(&self.parsed.key.namespace, &wanted.secret.namespace));
+        let grants = grants.take(LOOKUPS_MAX).cloned().collect();
+        Some(Lookup { references: self, settings, fleet: (name, state.clone()), services, missing, grants, lost_hosts })
     }
 
     /// Returns whether an older Ingress of another namespace keeps the host, or the wildcard that covers it.
@@ -115,12 +125,12 @@ impl References {
 impl Lookup {
     /// Runs the stages of translation that resolve references, and keeps the findings about what is missing.
     pub(super) fn findings(self) -> Vec<Finding> {
-        let Lookup { references, settings, fleet: (name, fleet), services, missing, lost_hosts } = self;
+        let Lookup { references, settings, fleet: (name, fleet), services, missing, grants, lost_hosts } = self;
         let References { ingress, mut parsed, .. } = references;
         let Some(rules) = fleet.rules() else { return Vec::new() };
         parsed.fleet = Some(name);
         parsed.acme = parsed.acme_hosts(&settings, rules, &ingress.metadata.annotations).map(Box::new);
-        let view = View::new(&fleet, &services, missing);
+        let view = View { grants, ..View::new(&fleet, &services, missing) };
 
         // The Event names the owner, but a dry run must not reveal it.
         let hosts = lost_hosts.iter().map(|(key, field)| {
@@ -128,7 +138,8 @@ impl Lookup {
             Finding::warning(reasons::HOST_CONFLICT, field.to_string(), message)
         });
         let choices = tls::choose(&view, &parsed);
-        let annotations = choices.resolved().rejections.iter().filter(|one| one.why.ends_with(resolve::MISSING));
+        let is_missing = |why: &str| why.ends_with(resolve::MISSING) || why.starts_with(grant::NOT_GRANTED);
+        let annotations = choices.resolved().rejections.iter().filter(|one| is_missing(&one.why));
         let annotations = annotations.map(|one| {
             Finding::warning(reasons::REJECTED, format!("metadata.annotations[{}]", one.annotation), &one.why)
         });
@@ -138,14 +149,16 @@ impl Lookup {
     }
 }
 
-/// Shows every Secret and ConfigMap as empty, unless it is known to be missing.
+/// Shows every Secret and ConfigMap as empty and every RoutePolicy as invalid, unless it is known to be missing.
 struct View<'a> {
     fleet: &'a FleetState,
     services: BTreeMap<&'a NamespacedName, Arc<ServiceInfo>>,
     missing: BTreeSet<ObjectId>,
+    grants: Vec<GatewayObject>,
     certificate: CertificateState,
     files: Arc<Files>,
     config_map: ConfigMap,
+    policy: RoutePolicy,
 }
 
 impl<'a> View<'a> {
@@ -159,9 +172,11 @@ impl<'a> View<'a> {
             fleet,
             services: services.collect(),
             missing,
+            grants: Vec::new(),
             certificate: CertificateState::Invalid(String::new()),
             files: Files::read(&Secret::default()),
             config_map: ConfigMap { metadata, data: BTreeMap::new(), headers, bytes: 0 },
+            policy: RoutePolicy { key: NamespacedName::default(), total_bytes: 0, compiled: Err(String::new()) },
         }
     }
 
@@ -199,6 +214,16 @@ impl ReferenceView for View<'_> {
 
     fn config_map(&self, key: &NamespacedName) -> Option<&ConfigMap> {
         (!self.is_missing("ConfigMap", key)).then_some(&self.config_map)
+    }
+
+    fn route_policy(&self, key: &NamespacedName) -> Option<&RoutePolicy> {
+        (!self.is_missing("RoutePolicy", key)).then_some(&self.policy)
+    }
+}
+
+impl GrantView for View<'_> {
+    fn grants(&self, _: &str, to: &str) -> Vec<&GatewayObject> {
+        self.grants.iter().filter(|grant| *grant.metadata.key.namespace == *to).collect()
     }
 }
 

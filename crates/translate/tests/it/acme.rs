@@ -126,6 +126,21 @@ fn a_secret_that_is_unnamed_absent_invalid_or_for_another_host_is_replaced() {
 }
 
 #[test]
+fn a_default_certificate_of_another_namespace_counts_only_while_it_is_granted() {
+    let default = fleet(&json!({"tls": {"defaultCertificate": "pki/tls"}}));
+    let grant = |namespace: &str| {
+        let from = json!([{"group": "scalws.io", "kind": "ProxyFleet", "namespace": namespace}]);
+        manifest("ReferenceGrant", "pki", "g", 0, json!({"from": from, "to": [{"group": "", "kind": "Secret"}]}))
+    };
+    let mut objects = vec![default, secret("pki", "tls", "*.x.io"), ingress("a", 1, HOST, None)];
+    assert_eq!(requests(&objects), ["a"]);
+    objects.push(grant("scalws"));
+    assert_eq!(requests(&objects), NONE);
+    objects.push(grant("a"));
+    assert_eq!(requests(&objects), ["a"]);
+}
+
+#[test]
 fn any_secret_that_would_be_served_for_the_host_wins() {
     let mut listener = https(443, HOST);
     listener["tls"]["certificateRefs"] = json!([{"name": "tls"}]);

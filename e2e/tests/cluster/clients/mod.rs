@@ -1,5 +1,6 @@
 //! These tests run real clients and servers through the proxy.
 
+mod curl;
 mod h2spec;
 mod kubectl;
 mod program;

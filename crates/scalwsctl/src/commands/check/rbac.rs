@@ -30,7 +30,7 @@ pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Re
     let (watched, mut denied) = (installation.values_of("--namespace"), Vec::new());
     for (scope, rule) in roles.iter().flat_map(|(scope, role)| list(&role["rules"]).iter().map(|rule| (*scope, rule))) {
         let is_off = |group: &str, flag| rule["apiGroups"][0] == group && installation.flag(flag) == Some("false");
-        if is_off("gateway.networking.k8s.io", "--gateway-api")
+        if is_off("gateway.networking.k8s.io", "--gateway-api") && rule["resources"][0] != "referencegrants"
             || is_off("scalws.io", "--gateway-api") && rule["resources"][0] == "proxyfleettemplates"
             || is_off("networking.k8s.io", "--ingress")
         {

@@ -27,6 +27,17 @@ impl Parsed {
         Some(AcmeHost { fleet: self.fleet.clone()?, namespace: self.key.namespace.to_string(), host: host.clone() })
     }
 
+    /// Returns the namespace of the fleet and the Secret of its default certificate, if ACME applies.
+    pub(crate) fn default_certificate(&self) -> Option<(&str, &NamespacedName)> {
+        Some((&self.fleet.as_ref()?.namespace, self.acme.as_ref()?.default_certificate.as_ref()?))
+    }
+
+    /// Returns the Secrets that may be in another namespace, each after the namespace that refers to it.
+    pub(crate) fn grantable_secrets(&self) -> impl Iterator<Item = (&str, &NamespacedName)> {
+        let client_ca = self.annotations.access.client_certificates.as_ref();
+        client_ca.map(|wanted| (&*self.key.namespace, &wanted.secret)).into_iter().chain(self.default_certificate())
+    }
+
     pub(crate) fn acme_hosts(&self, settings: &Settings, rules: &Rules, annotations: &StringMap) -> Option<AcmeHosts> {
         let fleet = self.fleet.as_ref().filter(|_| settings.acme_namespace.is_some())?;
         let listed = self.tls.iter().flat_map(|entry| &entry.hosts).filter(|host| self.domains.contains(host));
@@ -36,10 +47,7 @@ impl Parsed {
         let tls = &rules.settings.tls;
         (!self.tls.is_empty()).then(|| AcmeHosts {
             secrets,
-            default_certificate: tls
-                .default_certificate
-                .as_ref()
-                .map(|name| NamespacedName::new(&fleet.namespace, name)),
+            default_certificate: tls.default_secret(&fleet.namespace),
             may_order: tls.acme && !acme::uses_cert_manager(annotations),
         })
     }

@@ -16,7 +16,8 @@ fn warnings(engine: &Engine, object: &Value) -> Vec<String> {
 
 fn object(kind: &str, namespace: &str, name: &str) -> Value {
     let spec = json!({ "ports": [{ "name": "http", "port": 80 }] });
-    json!({ "apiVersion": "v1", "kind": kind, "metadata": { "name": name, "namespace": namespace }, "spec": spec })
+    let api_version = if kind == "RoutePolicy" { "scalws.io/v1alpha1" } else { "v1" };
+    json!({ "apiVersion": api_version, "kind": kind, "metadata": { "name": name, "namespace": namespace }, "spec": spec })
 }
 
 fn with_tls(mut ingress: Value) -> Value {
@@ -28,7 +29,10 @@ fn with_tls(mut ingress: Value) -> Value {
 fn a_missing_object_gets_the_message_of_its_event_until_it_exists_in_the_same_namespace() {
     let plain = ingress(&[], &["/a", "/b"]);
     let basic = ingress(&[("auth-type", "basic"), ("auth-secret", "users")], &["/"]);
+    let mut with_policy = plain.clone();
+    with_policy["metadata"]["annotations"]["scalws.io/policy"] = json!("staff");
     for (ingress, kind, name) in [
+        (with_policy, "RoutePolicy", "staff"),
         (plain.clone(), "Service", "web"),
         (ingress(&[("canary", "true")], &["/"]), "Service", "web"),
         (with_tls(plain), "Secret", "tls"),
@@ -48,6 +52,22 @@ fn a_missing_object_gets_the_message_of_its_event_until_it_exists_in_the_same_na
         engine.apply(vec![put(&object(kind, "shop", name))]);
         assert_eq!(warnings(&engine, &ingress), [""; 0]);
     }
+}
+
+#[test]
+fn a_client_ca_of_another_namespace_gets_a_warning_about_its_grant_and_none_about_the_secret() {
+    let ingress = ingress(&[("auth-tls-secret", "pki/ca")], &["/"]);
+    let mut engine = engine(&json!({}), &[object("Service", "shop", "web")]);
+    let without_secret = warnings(&engine, &ingress);
+    assert!(matches!(&without_secret[..], [one] if one.contains("no valid ReferenceGrant")), "{without_secret:?}");
+    engine.apply(vec![put(&object("Secret", "pki", "ca"))]);
+    assert_eq!(warnings(&engine, &ingress), without_secret);
+    let mut grant = object("ReferenceGrant", "pki", "ca");
+    grant["apiVersion"] = json!("gateway.networking.k8s.io/v1");
+    let from = json!([{ "group": "networking.k8s.io", "kind": "Ingress", "namespace": "shop" }]);
+    grant["spec"] = json!({ "from": from, "to": [{ "group": "", "kind": "Secret" }] });
+    engine.apply(vec![put(&grant)]);
+    assert_eq!(warnings(&engine, &ingress), [""; 0]);
 }
 
 #[test]

@@ -1,0 +1,57 @@
+//! A reference to another namespace needs a ReferenceGrant there (GEP-709).
+
+use gateway_types::{GrantFrom, GrantTo};
+
+use super::ReferenceView;
+use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName};
+
+/// The start of the error for a reference without a grant.
+pub(crate) const NOT_GRANTED: &str = "no valid ReferenceGrant allows the reference";
+
+/// Read access to referenced objects and the grants for them.
+pub(crate) trait GrantView: ReferenceView {
+    /// Returns the grants in namespace `to` that mention namespace `from`.
+    fn grants(&self, from: &str, to: &str) -> Vec<&GatewayObject>;
+}
+
+/// The source of a reference, as `spec.from` of a grant names it.
+#[derive(Clone, Copy)]
+pub(crate) struct Referrer<'a> {
+    pub(crate) group: &'a str,
+    pub(crate) kind: &'a str,
+    pub(crate) namespace: &'a str,
+}
+
+impl<'a> Referrer<'a> {
+    pub(crate) fn ingress(namespace: &'a str) -> Referrer<'a> {
+        Referrer { group: "networking.k8s.io", kind: "Ingress", namespace }
+    }
+
+    pub(crate) fn fleet(namespace: &'a str) -> Referrer<'a> {
+        Referrer { group: "scalws.io", kind: "ProxyFleet", namespace }
+    }
+
+    /// Checks a reference to an object of the core group. The error does not reveal whether the object exists.
+    pub(crate) fn check(self, view: &dyn GrantView, kind: &str, to: &NamespacedName) -> Result<(), String> {
+        let Referrer { group, kind: own_kind, namespace } = self;
+        if *namespace == *to.namespace {
+            return Ok(());
+        }
+        let is_source = |one: &GrantFrom| one.group == group && one.kind == own_kind && one.namespace == namespace;
+        let is_target = |one: &GrantTo| {
+            one.group.is_empty() && one.kind == kind && one.name.as_deref().is_none_or(|name| *name == *to.name)
+        };
+        let grants = view.grants(namespace, &to.namespace).into_iter().filter(|grant| {
+            matches!(&grant.spec, GatewayObjectSpec::ReferenceGrant(spec) if spec.from.iter().any(is_source) && spec.to.iter().any(is_target))
+        });
+        // An unknown field may restrict a grant.
+        let fix = match grants.min_by_key(|grant| grant.unknown.len()).map(|grant| (grant, grant.unknown.first())) {
+            Some((_, None)) => return Ok(()),
+            Some((grant, Some(field))) => {
+                format!("remove the unknown field {field} from ReferenceGrant {}", grant.metadata.key)
+            }
+            None => format!("create one in namespace {} from kind {own_kind} in namespace {namespace}", to.namespace),
+        };
+        Err(format!("{NOT_GRANTED} to {kind} {to}; {fix}"))
+    }
+}
