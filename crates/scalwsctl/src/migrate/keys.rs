@@ -50,7 +50,6 @@ pub(super) const DIRECT: &[(&str, &str, Syntax)] = &[
     ("global-auth-signin-redirect-param", "globalAuth.signinRedirectParam", Text),
     ("global-auth-response-headers", "globalAuth.responseHeaders", Texts),
     ("global-allowed-response-headers", "tenancy.allowedResponseHeaders", Texts),
-    ("--disable-svc-external-name", "tenancy.disableExternalName", Bool),
     ("ssl-reject-handshake", "tls.rejectHandshake", Bool),
     ("use-http2", "tls.http2", Bool),
     ("hsts", "hsts.enabled", Bool),
@@ -62,7 +61,6 @@ pub(super) const DIRECT: &[(&str, &str, Syntax)] = &[
     ("keep-alive", "clients.keepAliveTimeout", Number),
     ("client-header-timeout", "clients.headerTimeout", Number),
     ("client-body-timeout", "clients.bodyTimeout", Number),
-    ("large-client-header-buffers", "clients.maxHeaderBytes", Buffers),
     ("enable-underscores-in-headers", "headers.allowUnderscores", Bool),
     ("hide-headers", "headers.hide", Texts),
 ];
@@ -83,10 +81,10 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
         "ModSecurity and Lua are not supported; put a web application firewall in front of the fleet",
     ),
     (
-        "block-user-agents block-referers",
+        "block-referers",
         None,
         Refused,
-        "these clients would be allowed; block them by address (blockedSources) or in front of the fleet",
+        "these requests would be allowed; deny them with a RoutePolicy rule on the Referer header",
     ),
     (
         "--watch-namespace --watch-namespace-selector",
@@ -110,13 +108,14 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
         "allow-snippet-annotations",
         Some(false),
         Differs,
-        "an Ingress with a snippet is refused, or served without it if its namespace is in tenancy.ignoreSnippets",
+        "snippets are never executed; an Ingress with one is refused until --write converts it to a RoutePolicy, or \
+         its namespace is in tenancy.ignoreSnippets",
     ),
     (
         "allow-cross-namespace-resources",
         Some(false),
         Differs,
-        "an Ingress that references a Secret or ConfigMap in another namespace is refused; copy the object",
+        "only auth-tls-secret may name another namespace, with a ReferenceGrant; copy other Secrets and ConfigMaps",
     ),
     (
         "annotations-risk-level strict-validate-path-type",
@@ -124,10 +123,27 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
         Same,
         "paths and annotations are never interpolated into configuration text",
     ),
+    ("--disable-svc-external-name", None, Same, "only the namespaces in tenancy.externalNames may use such Services"),
     ("proxy-ssl-location-only", Some(true), Differs, "proxy-ssl-* annotations apply only to their own Ingress"),
     ("ignore-invalid-headers", Some(true), Differs, "nonstandard header names pass only with headers.allowUnderscores"),
-    ("use-gzip enable-brotli", Some(false), Differs, "responses are not compressed; compress in the backend or a CDN"),
-    ("gzip-* brotli-*", None, Same, "see use-gzip and enable-brotli"),
+    ("gzip-level brotli-level", None, Same, "the levels are fixed: 3 for gzip and 4 for brotli"),
+    ("gzip-disable", None, Differs, "every client whose Accept-Encoding allows it gets compressed responses"),
+    ("gzip-* brotli-*", None, Same, "has no effect without use-gzip or enable-brotli"),
+    (
+        "keep-alive-requests",
+        None,
+        Same,
+        "there is no limit, because a connection does not accumulate memory; an idle one closes after \
+         clients.keepAliveTimeout",
+    ),
+    ("client-header-buffer-size", None, Same, "the buffer grows as needed, up to clients.maxHeaderBytes"),
+    (
+        "enable-ocsp",
+        Some(false),
+        Differs,
+        "no OCSP response is stapled, because proxies never contact a CA; clients check revocation themselves, and \
+         may reject a Must-Staple certificate",
+    ),
     ("ssl-ciphers ssl-ecdh-curve ssl-dh-param", None, Differs, "only AEAD ciphers with forward secrecy are supported"),
     ("global-auth-cache-*", None, Differs, "the authentication service is called for every request"),
     (
@@ -140,7 +156,7 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
     ("otel-sampler* otel-service-name otlp-collector-port", None, Same, "has no effect without otlp-collector-host"),
     ("retry-non-idempotent", Some(false), Differs, "add non_idempotent to defaults.proxyNextUpstream"),
     ("use-port-in-redirects", Some(false), Differs, "redirects use publicPorts.https"),
-    ("server-tokens use-geoip use-geoip2 enable-ocsp ssl-early-data", Some(false), Differs, "not supported"),
+    ("server-tokens use-geoip use-geoip2 ssl-early-data", Some(false), Differs, "not supported"),
     (
         "worker-* max-worker-* *-hash-max-size *-hash-bucket-size lua-shared-dicts reuse-port enable-multi-accept ssl-session-* \
          ssl-buffer-size client-body-buffer-size proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size error-log-*",

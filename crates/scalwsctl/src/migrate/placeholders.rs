@@ -25,12 +25,11 @@ pub(super) enum Need {
     Headers,
 }
 
-/// Returns the referenced objects in the Ingress's namespace. Cross-namespace references are always refused.
+/// Returns the referenced objects. Only the client CA can be in another namespace; other such references are refused.
 pub(super) fn references(ingress: &NginxIngress) -> Vec<(ObjectId, Need)> {
     let users = if ingress.value("auth-secret-type") == "auth-map" { Need::UserMap } else { Need::UserFile };
     let mut all = vec![
         ("Secret", ingress.value("auth-secret"), users),
-        ("Secret", ingress.value("auth-tls-secret"), Need::CaBundle),
         ("Secret", ingress.value("proxy-ssl-secret"), Need::CaBundle),
         ("ConfigMap", ingress.value("custom-headers"), Need::Headers),
         ("ConfigMap", ingress.value("auth-proxy-set-headers"), Need::Headers),
@@ -44,7 +43,9 @@ pub(super) fn references(ingress: &NginxIngress) -> Vec<(ObjectId, Need)> {
     }
     let namespace = &ingress.key().namespace;
     let own = |name| named(name, namespace).filter(|key| key.namespace == *namespace);
-    all.into_iter().filter_map(|(kind, name, need)| Some((ObjectId::new(kind, own(name)?), need))).collect()
+    let local = all.into_iter().filter_map(|(kind, name, need)| Some((ObjectId::new(kind, own(name)?), need)));
+    let client_ca = named(ingress.value("auth-tls-secret"), namespace);
+    local.chain(client_ca.map(|secret| (ObjectId::new("Secret", secret), Need::CaBundle))).collect()
 }
 
 /// Builds an object that meets `needs`.

@@ -1,17 +1,20 @@
 //! Converts the ingress-nginx ConfigMap and flags to `fleet.ingress` and `tracing`, with a remark for every key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use config::Network;
+use config::limits::RESPONSE_HEAD_BYTES_MAX;
+use config::{ClientLimits, Network};
 use serde_json::{Value, json};
-use translate::objects::remove_bad_settings;
+use translate::objects::{CompressionSettings, IngressSettings, remove_bad_settings};
 use translate::{NamespacedName, annotations};
 
 use super::inventory::{Inventory, named};
 use super::keys::{self, DIRECT, Syntax};
 use super::nginx::Nginx;
-use super::report::Compatibility::{self, Differs, NotChecked, Refused, Same};
+use super::plan::FLEET;
+use super::report::Compatibility::{self, Differs, NeedsDecision, NotChecked, Refused, Same};
 use super::report::Remark;
+use super::user_agents;
 
 const HEADERS: [(&str, &str); 2] = [("proxy-set-headers", "request"), ("add-headers", "response")];
 const STREAMS: [&str; 2] = ["--tcp-services-configmap", "--udp-services-configmap"];
@@ -31,12 +34,16 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remar
     converter.clients();
     converter.tls_versions();
     converter.forwarding();
+    converter.header_sizes();
     converter.limits();
+    converter.user_agents();
+    converter.compression();
     converter.access_log();
     let tracing = converter.tracing();
     converter.default_objects();
     converter.headers(inventory);
-    converter.streams(inventory);
+    // `gateway::streams` converts these.
+    converter.input.retain(|key, _| !STREAMS.contains(&key.as_str()));
     let (settings, remarks) = converter.finish();
     let mut values = json!({ "fleet": { "ingress": settings } });
     if let Some(tracing) = tracing {
@@ -150,7 +157,8 @@ impl Converter {
             if trusts_all {
                 let why = "ingress-nginx trusted every client (proxy-real-ip-cidr 0.0.0.0/0), so any client could bypass \
                  an allow list";
-                self.remark(Refused, key, format!("{why}; set {TRUSTED} to the CIDRs of your load balancers"));
+                let fix = "to the CIDRs of your load balancers; until then the peer's address is the client address";
+                self.remark(NeedsDecision, key, format!("{why}; set {TRUSTED} {fix}"));
             } else {
                 self.set(TRUSTED, Syntax::Texts.read(&peers));
             }
@@ -182,11 +190,70 @@ impl Converter {
                 seconds.as_u64().map_or(seconds, |seconds| seconds.min(75).into()),
             );
         }
-        if let Some(size) = self.input.remove("proxy-buffer-size") {
-            let matches = Syntax::Size.read(&size).as_u64().is_some_and(|bytes| bytes <= 64 << 10);
-            let message =
-                "response headers are limited to 64k; raise the limit per Ingress with the annotation of the same name";
-            self.remark(if matches { Same } else { Differs }, "proxy-buffer-size", message);
+    }
+
+    /// Converts the size limits of headers. A size outside the allowed range becomes the nearest allowed one.
+    fn header_sizes(&mut self) {
+        let (of_request, of_response) =
+            ((1024_u32, ClientLimits::HEAD_BYTES_MAX), (64_u32 << 10, RESPONSE_HEAD_BYTES_MAX));
+        for (key, path, syntax, (least, most)) in [
+            ("large-client-header-buffers", "clients.maxHeaderBytes", Syntax::Buffers, of_request),
+            ("proxy-buffer-size", "defaults.proxyBufferSize", Syntax::Size, of_response),
+        ] {
+            let Some(size) = self.take(key, path).map(|text| syntax.read(&text)) else { continue };
+            if size.as_u64() > Some(most.into()) {
+                self.remark(Differs, key, format!("now {path}, whose maximum of {most} bytes applies instead"));
+            }
+            self.set(path, size.as_u64().map_or(size, |bytes| bytes.clamp(least.into(), most.into()).into()));
+        }
+    }
+
+    fn user_agents(&mut self) {
+        const KEY: &str = "block-user-agents";
+        const PATH: &str = "blockedUserAgents";
+        let Some(list) = self.take(KEY, PATH) else { return };
+        match user_agents::regexes(&list) {
+            Ok(regexes) => self.set(PATH, regexes),
+            Err(entry) => self.remark(
+                Refused,
+                KEY,
+                format!("not converted, so no user agent is blocked: {entry:?} is not one nginx map key; set {PATH}"),
+            ),
+        }
+    }
+
+    /// Converts gzip and brotli. They share one list of types and one minimum length, so each gets the wider of both.
+    fn compression(&mut self) {
+        let defaults = CompressionSettings::default();
+        let (mut encodings, mut types, mut lengths) = (Vec::new(), Vec::new(), Vec::new());
+        for (encoding, switch, types_key, length_key) in [
+            ("br", "enable-brotli", "brotli-types", "brotli-min-length"),
+            ("gzip", "use-gzip", "gzip-types", "gzip-min-length"),
+        ] {
+            if !self.is_on(switch, "compression.encodings") {
+                continue;
+            }
+            encodings.push(encoding);
+            types.push(self.take(types_key, "compression.types").map_or_else(
+                || BTreeSet::from_iter(defaults.types.clone()),
+                // nginx always compresses HTML.
+                |list| keys::entries(&list).chain(["text/html"]).map(str::to_ascii_lowercase).collect(),
+            ));
+            lengths.extend(self.take(length_key, "compression.minBytes").map(|text| Syntax::Number.read(&text)));
+        }
+        if encodings.is_empty() {
+            return;
+        }
+        self.set("compression.encodings", encodings);
+        if types.first() != types.last() {
+            self.remark(Differs, "gzip-types", "compression.types applies to both encodings and includes brotli-types");
+        }
+        let types = BTreeSet::from_iter(types.into_iter().flatten());
+        if types != BTreeSet::from_iter(defaults.types) {
+            self.set("compression.types", Vec::from_iter(types));
+        }
+        if let Some(length) = lengths.into_iter().min_by_key(Value::as_u64) {
+            self.set("compression.minBytes", length);
         }
     }
 
@@ -205,14 +272,17 @@ impl Converter {
             ["disable-access-log", "disable-http-access-log"].map(|key| self.is_on(key, "accessLog")).contains(&true);
         self.take("log-format-escape-json", "accessLog");
         let own = self.take("log-format-upstream", "accessLog").filter(|_| !off);
+        let (format, fields) = match &own {
+            Some(format) if format.trim_start_matches('\'').starts_with('{') => ("Json", "JSON with fixed field names"),
+            _ => ("IngressNginx", "the default format of ingress-nginx"),
+        };
         if own.is_some() {
-            self.remark(
-                Differs,
-                "log-format-upstream",
-                "accessLog is Json or IngressNginx, each with fixed fields; update your log parsers",
+            let message = format!(
+                "nginx log formats are not interpreted; accessLog: {format} applies instead, which is {fields} \
+                 (docs/reference/clients.md); update your log parsers"
             );
+            self.remark(Differs, "log-format-upstream", message);
         }
-        let format = if own.is_some_and(|format| format.starts_with('{')) { "Json" } else { "IngressNginx" };
         self.set("accessLog", if off { "None" } else { format });
     }
 
@@ -253,17 +323,23 @@ impl Converter {
     }
 
     fn default_objects(&mut self) {
-        for (flag, path, option) in [
-            ("--default-ssl-certificate", "tls.defaultCertificate", "copy the Secret"),
-            (
-                "--default-backend-service",
-                "defaultBackend.service",
-                "deploy it there, or create an ExternalName Service for",
-            ),
-        ] {
-            let Some(name) = self.take(flag, path) else { continue };
+        let (flag, path) = ("--default-ssl-certificate", "tls.defaultCertificate");
+        if let Some(name) = self.take(flag, path) {
+            if let Some(secret) = named(&name, FLEET.0).filter(|secret| &*secret.namespace != FLEET.0) {
+                let message = format!(
+                    "now {path}; proxies serve a self-signed certificate until a ReferenceGrant in {0} allows it (--write \
+                     creates one for a fleet in {1}; it needs the Gateway API's CRD). Keep namespace {0} and the Secret",
+                    secret.namespace, FLEET.0
+                );
+                self.remark(Differs, flag, message);
+            }
+            self.set(path, name);
+        }
+        let (flag, path) = ("--default-backend-service", "defaultBackend.service");
+        if let Some(name) = self.take(flag, path) {
             self.set(path, name.rsplit('/').next());
-            self.remark(Differs, flag, format!("{path} must be in the fleet's namespace: {option} {name}"));
+            let fix = "deploy it there, or create an ExternalName Service for";
+            self.remark(Differs, flag, format!("{path} must be in the fleet's namespace: {fix} {name}"));
         }
     }
 
@@ -296,31 +372,24 @@ impl Converter {
         }
     }
 
-    fn streams(&mut self, inventory: &Inventory) {
-        for flag in STREAMS {
-            for port in self.config_map(flag, inventory).keys() {
-                self.remark(
-                    Refused,
-                    flag,
-                    format!("port {port} is not served; expose its backend with a LoadBalancer Service"),
-                );
-            }
-        }
-    }
-
     fn finish(mut self) -> (Value, Vec<Remark>) {
         let converted = std::mem::take(&mut self.converted);
+        let defaults = json!(IngressSettings::default());
         for bad in remove_bad_settings(&mut self.settings) {
             let field = bad.field.trim_start_matches("spec.ingress.");
             let is_in_it = |path: &str| path == field || path.starts_with(&format!("{field}."));
             let mut keys: Vec<&str> =
                 converted.iter().filter(|(_, path)| is_in_it(path)).map(|(key, _)| *key).collect();
             keys.extend(keys.is_empty().then_some(field));
+            let instead = match field.split('.').fold(&defaults, |parent, name| &parent[name]) {
+                Value::Null => "it stays unset".to_owned(),
+                default => format!("the default {default} applies instead"),
+            };
             for key in keys {
                 self.remark(
                     if bad.guards { Refused } else { Differs },
                     key,
-                    format!("not converted to {field}: {}", bad.why),
+                    format!("not converted to {field}: {}; {instead}", bad.why),
                 );
             }
         }

@@ -1,0 +1,58 @@
+//! Creates the ReferenceGrants for client CAs and the default certificate that are kept in another namespace.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+use translate::NamespacedName;
+
+use super::inventory::{Inventory, named};
+use super::keys::parse_bool;
+use super::nginx::Nginx;
+use super::plan::{FLEET, Plan};
+use super::report::{Compatibility, Remark};
+
+/// The maximum length of an object's name.
+const NAME_MAX: usize = 253;
+
+/// Adds one grant for each pair of a referring namespace and a Secret.
+pub(super) fn add(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan) {
+    let default = plan.values["fleet"]["ingress"]["tls"]["defaultCertificate"].as_str();
+    if let Some(secret) = default.and_then(|name| named(name, FLEET.0)).filter(|secret| &*secret.namespace != FLEET.0) {
+        plan.objects.push(grant("scalws.io", "ProxyFleet", FLEET.0, &secret));
+    }
+    // Do not grant what ingress-nginx was told to refuse.
+    let settings = nginx.config_map.as_ref().and_then(|name| inventory.data(name)).unwrap_or_default();
+    if settings.get("allow-cross-namespace-resources").is_some_and(|value| parse_bool(value) == Some(false)) {
+        return;
+    }
+    let mut granted = BTreeSet::new();
+    for ingress in nginx.ingresses(inventory).selected {
+        let namespace = &ingress.key().namespace;
+        let secret = named(ingress.value("auth-tls-secret"), namespace);
+        let Some(secret) = secret.filter(|secret| secret.namespace != *namespace) else { continue };
+        let message = format!(
+            "a new ReferenceGrant lets every Ingress in {namespace} use the CA in Secret {secret}; it needs the \
+             ReferenceGrant CRD of the Gateway API"
+        );
+        plan.remark(ingress.key(), Remark::new(Compatibility::Same, "auth-tls-secret", message));
+        if granted.insert((namespace.clone(), secret.clone())) {
+            plan.objects.push(grant("networking.k8s.io", "Ingress", namespace, &secret));
+        }
+    }
+}
+
+/// Uses v1beta1, which every release of the Gateway API serves.
+fn grant(group: &str, kind: &str, namespace: &str, secret: &NamespacedName) -> Value {
+    // A namespace has no dots, so different grants get different names.
+    let name = format!("{}.{namespace}.{}", kind.to_ascii_lowercase(), secret.name);
+    let name = name.get(..NAME_MAX).unwrap_or(&name).trim_end_matches(['.', '-']);
+    json!({
+        "apiVersion": "gateway.networking.k8s.io/v1beta1",
+        "kind": "ReferenceGrant",
+        "metadata": { "namespace": secret.namespace, "name": name },
+        "spec": {
+            "from": [{ "group": group, "kind": kind, "namespace": namespace }],
+            "to": [{ "group": "", "kind": "Secret", "name": secret.name }],
+        },
+    })
+}
