@@ -1,7 +1,7 @@
 //! Finds the Ingresses affected by backend certificate verification, which ingress-nginx skips by default.
 
 use config::{BackendTls, Body, Kind, State};
-use translate::{Draft, Translation, reasons};
+use translate::{Draft, Translation, is_private_name, reasons};
 
 use super::ingress::NginxIngress;
 use super::report::{Compatibility, Remark};
@@ -13,8 +13,8 @@ pub(super) const BACKEND_TLS: &str = "backend-tls";
 pub(super) const REASONS: [&str; 3] =
     [reasons::BACKEND_CA_MISSING, reasons::BACKEND_NAME_MISMATCH, reasons::BACKEND_NAME_DEFAULT];
 
-const FIX: &str = "or requests fail. For a backend, set proxy-ssl-name and proxy-ssl-secret; or set proxy-ssl-verify to off and \
- list the namespace in tenancy.unverifiedBackends";
+const FIX: &str = "For a backend, set proxy-ssl-name and proxy-ssl-secret; or set proxy-ssl-verify to off and list the \
+ namespace in tenancy.unverifiedBackends";
 
 /// Returns a remark per TLS pool. A refused Ingress has no pools and gets a general remark, as does a canary whose main
 /// Ingress uses backend TLS (`inherited`).
@@ -24,19 +24,24 @@ pub(super) fn remarks(
     draft: &Draft,
     translation: &Translation,
 ) -> Vec<Remark> {
+    if ingress.uses("ssl-passthrough") {
+        return Vec::new();
+    }
     let pools = draft.resources.iter().filter(|(_, id)| id.kind == Kind::Pool);
     let bodies = pools.filter_map(|(fleet, id)| {
         config::load(id.clone(), &translation.fleets.get(fleet)?.resources.get(id)?.bytes).ok()
     });
-    let remarks = Vec::from_iter(bodies.filter_map(|loaded| match loaded.state {
+    let mut remarks = Vec::from_iter(bodies.filter_map(|loaded| match loaded.state {
         State::Live(Body::Pool(pool)) => pool.tls.as_ref().map(remark),
         _ => None,
     }));
+    let mismatches = draft.findings.iter().filter(|finding| finding.reason == reasons::BACKEND_NAME_MISMATCH);
+    remarks.extend(mismatches.map(|finding| Remark::new(Compatibility::NeedsDecision, BACKEND_TLS, &finding.message)));
     let is_https = |name| ingress.value(name).strip_prefix("https://").is_some_and(|host| !host.starts_with('$'));
     if remarks.is_empty()
         && (inherited || ingress.has_tls_backends() || is_https("auth-url") || is_https("mirror-target"))
     {
-        let message = format!("its upstream servers must present verifiable certificates, {FIX}");
+        let message = format!("its upstream servers must present verifiable certificates, or requests fail. {FIX}");
         return vec![Remark::new(Compatibility::Differs, BACKEND_TLS, message)];
     }
     remarks
@@ -51,10 +56,14 @@ fn remark(tls: &BackendTls) -> Remark {
             format!("{name} is not verified, which the fleet allows"),
         );
     }
+    if tls.ca_bundle.is_none() && is_private_name(name) {
+        let message = format!("requests will fail (502 from a backend), because no public CA certifies {name}. {FIX}");
+        return Remark::new(Compatibility::NeedsDecision, BACKEND_TLS, message);
+    }
     let signer = if tls.ca_bundle.is_some() { "the CA in proxy-ssl-secret" } else { "a public CA" };
     Remark::new(
         Compatibility::Differs,
         BACKEND_TLS,
-        format!("the server must present a certificate for {name} from {signer}, {FIX}"),
+        format!("the server must present a certificate for {name} from {signer}, or requests fail. {FIX}"),
     )
 }

@@ -103,13 +103,15 @@ pub(super) const PER_INGRESS: [PerIngress; 9] = [
         name: "tls-host-without-rule",
         text: "a host listed only in spec.tls is claimed for the namespace and gets the certificate; ingress-nginx ignored it",
         applies: |ingress, all| {
-            ingress
-                .object
-                .spec
-                .tls
-                .iter()
-                .flat_map(|tls| &tls.hosts)
-                .any(|host| !all.namespaces.contains_key(host.as_str()))
+            let rules = ingress.hosts();
+            // The controller does not claim these: a wildcard beside named rules, and a name below a wildcard rule.
+            let only_selects_certificate = |host: &str| match host.split_once('.') {
+                Some(("*", _)) => !rules.is_empty() && !rules.contains(""),
+                Some((_, parent)) => rules.contains(format!("*.{parent}").as_str()),
+                None => false,
+            };
+            let mut hosts = ingress.object.spec.tls.iter().flat_map(|tls| &tls.hosts);
+            hosts.any(|host| !all.namespaces.contains_key(host.as_str()) && !only_selects_certificate(host))
         },
     },
     PerIngress {

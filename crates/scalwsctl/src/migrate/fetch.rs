@@ -40,6 +40,8 @@ async fn gather(arguments: &MigrateArguments) -> Result<Inventory> {
     }
     fetch.list_if_allowed("/api/v1/configmaps?fieldSelector=metadata.name%3Dingress-nginx-controller&").await?;
     fetch.list_if_allowed("/api/v1/services?").await?;
+    fetch.list_if_allowed("/apis/scalws.io/v1alpha1/routepolicies?").await?;
+    fetch.list_if_allowed("/apis/gateway.networking.k8s.io/v1beta1/referencegrants?").await?;
     fetch.list_if_allowed("/apis/discovery.k8s.io/v1/endpointslices?").await?;
 
     let nginx = Nginx::find(&fetch.inventory, arguments)?;
@@ -80,9 +82,10 @@ impl Fetch {
         }
     }
 
+    /// Skips a kind that is forbidden or whose CRD is not installed.
     async fn list_if_allowed(&mut self, query: &str) -> Result<(), ClientError> {
         match self.list(query).await {
-            Err(ClientError::Forbidden(_)) => Ok(()),
+            Err(ClientError::Forbidden(_) | ClientError::NotFound(_)) => Ok(()),
             listed => listed,
         }
     }

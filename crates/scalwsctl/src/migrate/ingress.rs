@@ -42,8 +42,10 @@ impl NginxIngress {
         self.annotations.get(name).is_some_and(|value| parse_bool(value) != Some(false))
     }
 
+    /// Returns whether the proxy is the TLS client of the backends, which it is not with passthrough.
     pub(super) fn has_tls_backends(&self) -> bool {
-        ["HTTPS", "GRPCS"].iter().any(|protocol| self.value("backend-protocol").eq_ignore_ascii_case(protocol))
+        let is_used = |protocol: &&str| self.value("backend-protocol").eq_ignore_ascii_case(protocol);
+        ["HTTPS", "GRPCS"].iter().any(is_used) && !self.uses("ssl-passthrough")
     }
 
     /// Returns whether `path` puts its host into regex mode.

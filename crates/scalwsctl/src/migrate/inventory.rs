@@ -1,6 +1,7 @@
 //! Stores the input objects as raw JSON, because the typed model omits Deployments and most ConfigMap data.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
@@ -8,10 +9,21 @@ use manifests::display_path;
 use serde_json::Value;
 use translate::{NamespacedName, ObjectId};
 
+use super::helm::{self, Release};
 use crate::client::cluster::text;
 
-const KINDS: [&str; 8] =
-    ["Ingress", "IngressClass", "Service", "EndpointSlice", "Secret", "ConfigMap", "Deployment", "DaemonSet"];
+const KINDS: [&str; 10] = [
+    "Ingress",
+    "IngressClass",
+    "Service",
+    "EndpointSlice",
+    "Secret",
+    "ConfigMap",
+    "Deployment",
+    "DaemonSet",
+    "RoutePolicy",
+    "ReferenceGrant",
+];
 
 #[derive(Default)]
 pub(super) struct Inventory {
@@ -20,19 +32,74 @@ pub(super) struct Inventory {
     pub(super) absent: BTreeSet<ObjectId>,
     /// Errors for unreadable input.
     pub(super) unread: Vec<String>,
+    /// Helm releases whose output is not in the input, except those of ingress-nginx.
+    pub(super) releases: Vec<Release>,
 }
 
 impl Inventory {
+    /// Reads a directory, a file, or standard input if `path` is `-`.
+    pub(super) fn read(path: &Path) -> Result<Inventory> {
+        if path == Path::new("-") {
+            let mut bytes = Vec::new();
+            std::io::stdin().read_to_end(&mut bytes).context("failed to read standard input")?;
+            return Ok(Inventory::from_bytes("/dev/stdin", &bytes));
+        }
+        if path.is_dir() || !path.exists() {
+            return Inventory::from_directory(path);
+        }
+        let bytes = std::fs::read(path).with_context(|| format!("failed to read {}", path.display()))?;
+        Ok(Inventory::from_bytes(&display_path(path), &bytes))
+    }
+
     pub(super) fn from_directory(root: &Path) -> Result<Inventory> {
         let values = manifests::read_values(root)
             .with_context(|| format!("failed to read the manifest directory {}", root.display()))?;
+        Ok(Inventory::from_documents(values.into_iter().map(|(path, value)| (display_path(&root.join(&*path)), value))))
+    }
+
+    pub(super) fn from_bytes(file: &str, bytes: &[u8]) -> Inventory {
+        let values = manifests::values(bytes).into_iter();
+        Inventory::from_documents(values.map(|value| (file.to_owned(), value.map_err(|error| error.to_string()))))
+    }
+
+    /// Takes each document with the path of its file.
+    fn from_documents(input: impl Iterator<Item = (String, Result<Value, String>)>) -> Inventory {
         let mut inventory = Inventory::default();
-        for (path, value) in values {
-            if let Err(error) = value.and_then(|object| inventory.add_once(object)) {
-                inventory.unread.push(format!("{}: {error}", display_path(&path)));
+        let mut documents = Vec::new();
+        for (file, value) in input {
+            match value {
+                Ok(document) => documents.push((file, document)),
+                Err(error) => inventory.unread.push(format!("{file}: {error}")),
             }
         }
-        Ok(inventory)
+        let outputs = documents.iter().map(|(_, object)| object);
+        let outputs = outputs.filter(|it| matches!(text(&it["kind"]), "Ingress" | "Deployment" | "DaemonSet"));
+        let rendered: BTreeSet<_> =
+            outputs.filter_map(|it| it["metadata"]["labels"]["app.kubernetes.io/instance"].as_str()).collect();
+        let mut from_charts = Vec::new();
+        for (file, document) in &documents {
+            let releases = helm::releases(file, document, &documents).into_iter();
+            for release in releases.filter(|release| !rendered.contains(release.name.as_str())) {
+                if !release.is_ingress_nginx() {
+                    inventory.releases.push(release);
+                    continue;
+                }
+                from_charts.extend(release.ingress_nginx_objects().into_iter().map(|object| (file.clone(), object)));
+                if release.has_other_values {
+                    inventory.unread.push(format!(
+                        "{} has values in other files or objects, which were not read; add them to: {}",
+                        release.reference,
+                        release.unrendered(0).command
+                    ));
+                }
+            }
+        }
+        for (file, object) in documents.into_iter().chain(from_charts) {
+            if let Err(error) = inventory.add_once(object) {
+                inventory.unread.push(format!("{file}: {error}"));
+            }
+        }
+        inventory
     }
 
     fn add_once(&mut self, object: Value) -> Result<(), String> {

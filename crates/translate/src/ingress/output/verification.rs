@@ -69,7 +69,7 @@ impl Builder<'_> {
 }
 
 /// Returns whether a name is outside the public DNS: a single label, a Service name, or a special-use name (RFC 6761).
-fn is_private_name(name: &str) -> bool {
+pub fn is_private_name(name: &str) -> bool {
     const PRIVATE: [&str; 7] = ["svc", "local", "internal", "localhost", "test", "example", "invalid"];
     name.rsplit_once('.').is_none_or(|(_, top_level)| PRIVATE.contains(&top_level))
 }

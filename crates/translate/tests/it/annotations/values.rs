@@ -67,6 +67,7 @@ pub(crate) fn almost(entry: &Entry) -> &'static [&'static str] {
         "BOOL" => &["yes", "on", "tRUE", " true", "2"],
         "INT" => &["60s", "-1", "1.5", "1 0", "99999999999999999999"],
         "SIZE" => &["10Mi", "10MB", "1.5m", "4 k", "-1", "m", "99999999999999g"],
+        "ENUM" if entry.name == "proxy-ssl-verify" => &["yes", "0", "offf"],
         "ENUM" => &["true", "basicx", "xGET", "GET;", "digest", "FCGI", "AUTO_HTTP", "304", "1.0", "least_conn"],
         "CIDR" => &["10.0.0.0/33", "10.0.0.0/8 10.1.0.0/16", "10.0.0.0/8,office", "010.0.0.1", ","],
         "NAME" | "LIST" => &["a b", "a;b", "a:b"],

@@ -1,0 +1,191 @@
+//! Tests the report on manifests as text: Helm releases, rendered charts, and messages that must not mislead.
+
+use std::path::Path;
+
+use serde_json::json;
+
+use super::report::Compatibility::{self, Differs, NeedsDecision, Same};
+use super::report::Report;
+use super::{Inventory, MigrateArguments, Nginx, render};
+use crate::output::Paint;
+
+const FLUX: &str = "
+apiVersion: source.toolkit.fluxcd.io/v1
+kind: HelmRepository
+metadata: {name: charts}
+spec: {url: 'https://charts.test'}
+---
+apiVersion: helm.toolkit.fluxcd.io/v2
+kind: HelmRelease
+metadata: {name: wiki, namespace: docs}
+spec:
+  chart: {spec: {chart: app, version: 1.2.3, sourceRef: {kind: HelmRepository, name: charts}}}
+  values:
+    ingress:
+      public: {className: nginx, hosts: [{host: wiki.test}]}
+      other: {className: traefik, hosts: [{host: wiki.test}]}
+      old: {enabled: false, className: nginx}
+    admin: {ingress: {enabled: true}}
+    cache: {enabled: false, ingress: {enabled: true}}
+    networkPolicy: {ingress: [{from: []}]}
+";
+
+fn assess(manifests: &str, values: Option<serde_json::Value>) -> Report {
+    let inventory = Inventory::from_bytes("all.yaml", manifests.as_bytes());
+    let arguments = MigrateArguments::default();
+    let nginx = Nginx::find(&inventory, &arguments).unwrap();
+    super::assess(&inventory, &nginx, &super::convert(&inventory, &nginx, &arguments, values), false).unwrap()
+}
+
+/// `annotations` and `spec` are YAML flow mappings without braces.
+fn ingress(annotations: &str, spec: &str) -> String {
+    let names = annotations.split_terminator(", ").map(|pair| format!("nginx.ingress.kubernetes.io/{pair}"));
+    let path = "{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 443}}}}";
+    format!(
+        "---\n# Source: app/templates/ingress.yaml\napiVersion: networking.k8s.io/v1\nkind: Ingress\n\
+         metadata: {{name: web, namespace: a, annotations: {{{}}}}}\n\
+         spec: {{ingressClassName: nginx, rules: [{{host: a.example.com, http: {{paths: [{path}]}}}}], {spec}}}\n",
+        Vec::from_iter(names).join(", ")
+    )
+}
+
+/// Returns the result of one Ingress, the exit code, and the text of the report on one line.
+fn outcome(annotations: &str, spec: &str) -> (Compatibility, u8, String) {
+    let report = assess(&ingress(annotations, spec), None);
+    (report.objects[0].result, report.exit_code(false), text(&report))
+}
+
+fn text(report: &Report) -> String {
+    Vec::from_iter(render::text(report, "", true, Paint::plain()).split_whitespace()).join(" ")
+}
+
+#[test]
+fn ingresses_in_a_helm_release_are_counted_and_named_and_the_result_is_unknown() {
+    let report = assess(&format!("{FLUX}{}", ingress("", "")), None);
+    let command = "yq -r 'select(.kind == \"HelmRelease\" and .metadata.name == \"wiki\") | .spec.values' all.yaml | \
+        helm template wiki app --repo https://charts.test --version 1.2.3 --namespace docs --values -";
+    let wanted =
+        json!([{"ref": "HelmRelease/docs/wiki", "ingresses": 2, "has_other_values": false, "command": command}]);
+    assert_eq!(json!(report.unrendered), wanted);
+    assert_eq!((json!(report.left_out), report.exit_code(false)), (json!({"traefik": 1}), 4));
+    let shown = text(&report);
+    assert!(shown.contains(command) && shown.contains("not examined: about 2 Ingresses in 1 Helm releases"), "{shown}");
+}
+
+#[test]
+fn a_release_whose_output_is_in_the_input_counts_as_rendered() {
+    let rendered = ingress("", "").replace("namespace: a,", "labels: {app.kubernetes.io/instance: wiki},");
+    let report = assess(&format!("{FLUX}{rendered}"), None);
+    assert_eq!((report.unrendered.len(), report.objects.len(), report.exit_code(true)), (0, 1, 0));
+}
+
+#[test]
+fn applications_and_values_files_are_named_with_commands_that_are_safe_to_paste() {
+    let manifests = r#"
+apiVersion: argoproj.io/v1alpha1
+kind: Application
+metadata: {name: shop, namespace: argocd}
+spec:
+  destination: {namespace: shop}
+  sources:
+  - {repoURL: registry.test/charts, chart: shop, targetRevision: "1;'x", helm: {values: "ingress: {enabled: true}"}}
+  - {repoURL: "https://me:hunter2@charts.test", chart: db, helm: {valueFiles: [prod.yaml]}}
+  - {repoURL: "https://charts.test", chart: cache}
+---
+server: {ingress: {hostname: a.test}}
+"#;
+    let report = assess(manifests, None);
+    let found =
+        Vec::from_iter(report.unrendered.iter().map(|it| (it.ingresses, it.command.split("helm template ").nth(1))));
+    let wanted = [
+        (1, Some(r"shop oci://registry.test/charts/shop --version '1;'\''x' --namespace shop --values -")),
+        (0, Some("shop db --repo REPOSITORY --namespace shop")),
+        (1, Some("RELEASE CHART --namespace NAMESPACE --values -")),
+    ];
+    assert_eq!(found, wanted);
+}
+
+#[test]
+fn the_values_of_the_ingress_nginx_chart_are_read() {
+    let release = "
+apiVersion: helm.toolkit.fluxcd.io/v2
+kind: HelmRelease
+metadata: {name: edge, namespace: net}
+spec:
+  chartRef: {kind: OCIRepository, name: ingress-nginx}
+  values:
+    tcp: {5432: 'db/postgres:5432'}
+    controller:
+      ingressClassResource: {name: public, controllerValue: k8s.io/public}
+      config: {proxy-body-size: 2m, hsts: false}
+      addHeaders: {X-Team: a}
+      extraArgs: {default-ssl-certificate: net/wildcard}
+";
+    let report = assess(release, None);
+    assert_eq!(report.config_map.as_deref(), Some("net/edge-ingress-nginx-controller"));
+    assert!(report.classes.contains("public") && report.unread.is_empty(), "{}", text(&report));
+    let settings = &report.values["fleet"]["ingress"];
+    assert_eq!(settings["defaults"]["proxyBodySize"], 2 << 20);
+    assert_eq!(settings["headers"]["response"]["X-Team"], "a");
+    for flag in ["--tcp-services-configmap", "--default-ssl-certificate"] {
+        assert!(report.settings.iter().any(|remark| remark.about == flag), "{flag}: {}", text(&report));
+    }
+    let partial = assess(&format!("{release}  valuesFrom: [{{kind: Secret, name: more}}]\n"), None);
+    assert!(partial.unread[0].starts_with("HelmRelease/net/edge "), "{:?}", partial.unread);
+}
+
+#[test]
+fn a_single_file_is_read() {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/ingress-nginx/ingresses.yaml");
+    assert_ne!(Inventory::read(&file).unwrap().all("Ingress").count(), 0);
+}
+
+#[test]
+fn an_https_backend_that_would_return_502_fails_the_command_and_names_the_fix() {
+    let (result, code, shown) = outcome("backend-protocol: HTTPS", "");
+    assert_eq!((result, code), (NeedsDecision, 1), "{shown}");
+    assert!(shown.contains("no public CA certifies web.a.svc") && shown.contains("proxy-ssl-secret"), "{shown}");
+    assert_eq!(outcome("auth-url: 'https://sso.a.svc/'", "").0, NeedsDecision);
+    for fix in ["proxy-ssl-secret: a/ca", "proxy-ssl-name: a.example.com"] {
+        let (result, code, shown) = outcome(&format!("backend-protocol: HTTPS, {fix}"), "");
+        assert_eq!((result, code), (Differs, 0), "{shown}");
+    }
+}
+
+#[test]
+fn verification_is_off_only_where_the_fleet_allows_it() {
+    for off in ["off", "false"] {
+        let manifest = ingress(&format!("backend-protocol: HTTPS, proxy-ssl-verify: '{off}'"), "");
+        let code = |allowed: &[&str]| {
+            assess(&manifest, Some(json!({"tenancy": {"unverifiedBackends": allowed}}))).exit_code(false)
+        };
+        assert_eq!([code(&[]), code(&["a"])], [1, 0], "{off}");
+    }
+}
+
+#[test]
+fn backend_tls_is_not_reported_for_passthrough() {
+    let (_, code, shown) = outcome("backend-protocol: HTTPS, ssl-passthrough: 'true'", "");
+    assert!(code == 0 && !shown.contains("backend-tls") && !shown.contains("backend-protocol"), "{shown}");
+}
+
+#[test]
+fn an_annotation_that_ingress_nginx_ignores_is_not_a_difference() {
+    let (result, _, shown) = outcome("set-real-ip-from: 10.0.0.0/8, proxy-body-siz: 1m", "");
+    assert_eq!(result, Same, "{shown}");
+    assert!(
+        shown.contains("ingress-nginx ignores it too") && shown.contains("did you mean proxy-body-size"),
+        "{shown}"
+    );
+    let (result, _, shown) = outcome("session-cookie-hash: sha1", "");
+    assert!(result == Same && !shown.contains("session-cookie-path"), "{shown}");
+    // Older releases implemented this one.
+    assert_eq!(outcome("global-rate-limit: '10'", "").0, Differs);
+}
+
+#[test]
+fn a_wildcard_that_only_selects_the_certificate_is_not_a_difference() {
+    let tls = |host: &str| outcome("", &format!("tls: [{{secretName: pair, hosts: [a.example.com, '{host}']}}]")).2;
+    assert!(!tls("*.example.com").contains("tls-host-without-rule"));
+    assert!(tls("b.example.com").contains("tls-host-without-rule"));
+}
