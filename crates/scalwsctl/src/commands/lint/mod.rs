@@ -131,6 +131,7 @@ fn examine(
 ) -> Report {
     let drafts = translate(cluster_state).drafts;
     let mut objects: Vec<ObjectStatus> = drafts.iter().map(|(id, draft)| status_of(&id.reference(), draft)).collect();
+    objects.iter_mut().flat_map(|object| &mut object.events).for_each(downgrade_missing_secret);
     let foreign = cluster_state.iter().filter(|object| !drafts.contains_key(&object.id()));
     let foreign =
         foreign.filter(|it| matches!(it.kind(), "Ingress" | "Gateway" | "ListenerSet") || it.kind().ends_with("Route"));
@@ -148,6 +149,16 @@ fn examine(
     let values = values.into_iter().filter_map(|(path, value)| Some((display_path(&path), value.ok()?)));
     let warnings = values.flat_map(|(path, value)| typos::find(&path, value, cluster_state)).collect();
     Report { files: files.collect(), objects, warnings, unused: directory.ignored() }
+}
+
+/// Turns the rejection for a missing Secret into a warning, because Secrets are often kept outside of the directory.
+fn downgrade_missing_secret(event: &mut Event) {
+    let Some((subject, _)) = event.message.split_once(" does not exist; ") else { return };
+    let words = Vec::from_iter(subject.split(' '));
+    if event.reason == reasons::REJECTED && matches!(words[..], ["annotation", _, "Secret", _]) {
+        event.message = format!("{subject} is not in this directory; the Ingress is not served without it");
+        reasons::SECRET_MISSING.clone_into(&mut event.reason);
+    }
 }
 
 fn file_status((path, findings): (PathBuf, Vec<FileFinding>)) -> FileStatus {
@@ -199,7 +210,7 @@ fn add_gateway_status(status: &mut ObjectStatus, namespace: &str, draft: &Draft)
     };
     status.conditions = convert(&draft.conditions, None);
     match &gateway.status {
-        GatewayStatus::Class { .. } => {}
+        GatewayStatus::Class { .. } | GatewayStatus::RoutePolicy => {}
         GatewayStatus::Gateway { listeners, .. } | GatewayStatus::ListenerSet { listeners } => {
             for listener in listeners {
                 let entry = ListenerStatus {
@@ -376,6 +387,23 @@ mod tests {
             };
             assert_eq!([false, true].map(lint), codes, "{text}");
         }
+    }
+
+    #[test]
+    fn a_missing_secret_of_an_annotation_is_a_warning_that_names_the_annotation_once() {
+        let lint = |more: &str| {
+            let annotations = format!("auth-type: basic, {more}").replace("auth-", "nginx.ingress.kubernetes.io/auth-");
+            let ingress = INGRESS.replace("namespace: a}", &format!("namespace: a, annotations: {{{annotations}}}}}"));
+            examine_texts(&[SERVICE, &ingress])
+        };
+        let report = lint("auth-secret: users");
+        let text = render(&report, 2, Paint::plain());
+        assert!(report.is_good() && report.has_warnings(), "{text}");
+        assert!(
+            text.contains("a/users is not in this directory") && text.matches("auth-secret").count() == 1,
+            "{text}"
+        );
+        assert!(!lint("auth-secret: users, auth-url: invalid").is_good());
     }
 
     #[test]
