@@ -5,6 +5,7 @@ mod cli;
 mod compatibility;
 mod connection_flood;
 mod controller_crash;
+mod explain_policies;
 mod healing;
 mod hostile_manifests;
 mod poison;

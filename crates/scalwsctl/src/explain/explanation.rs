@@ -116,6 +116,8 @@ pub enum Need {
     WithinLimits,
     /// Valid basic authentication credentials.
     Password,
+    /// A valid bearer token.
+    Token,
     /// 2xx from the authentication service.
     Approval,
 }

@@ -1,9 +1,10 @@
-//! Explains a route's policies in [`PolicyBody`] order, running each check over all policies before the next.
+//! Explains a route's policies in [`PolicyBody`] order, as the proxy evaluates them.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use config::{Body, ExternalAuth, Kind, Network, ObjectRef, PolicyBody, PolicyName, Satisfy};
-use router::{Networks, RequestInfo, cors};
+use config::{Body, ExternalAuth, Jwks, Jwt, Kind, Network, ObjectRef, PolicyBody, PolicyName, Satisfy};
+use router::{Networks, RequestInfo, Rules, cors};
 
 use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
 use crate::output::count;
@@ -18,22 +19,35 @@ struct Policy<'a> {
 impl<'a> Explainer<'a> {
     pub(super) fn policies(&mut self, names: &[PolicyName], info: &RequestInfo<'_>) -> StepResult {
         let policies = self.live(names).map_err(|why| Outcome::response(503, why))?;
+        self.list(&policies);
         if policies.iter().any(|policy| self.denies(*policy, info.client)) {
             return Err(Outcome::response(403, format!("{} is on a deny list", info.client)));
         }
         policies.iter().for_each(|policy| self.limits(*policy, info.client));
         self.cors(&policies, info)?;
-        policies.iter().try_for_each(|policy| self.access(*policy, info))
+        policies.iter().try_for_each(|policy| self.rules(*policy, info).and_then(|()| self.access(*policy, info)))
+    }
+
+    /// Lists the policies in order, including those that an earlier response keeps from being evaluated.
+    fn list(&mut self, policies: &[Policy<'_>]) {
+        for (index, Policy { origin, body }) in policies.iter().enumerate() {
+            self.record(Stage::Policy, format!("{} of {}", index + 1, policies.len()), origin, contents(body));
+        }
     }
 
     /// Applies policies to a passthrough connection, where only the peer address is known.
     pub(super) fn connection_policies(&mut self, names: &[PolicyName]) -> StepResult {
         let peer = self.request.peer;
-        for policy in self.live(names).map_err(Outcome::closed)? {
+        let policies = self.live(names).map_err(Outcome::closed)?;
+        self.list(&policies);
+        for policy in policies {
             if self.denies(policy, peer) || self.allows(policy, peer) == Some(false) {
                 return Err(Outcome::closed(format!("{peer} is denied")));
             }
-            if policy.body.basic.is_some() || policy.body.external.is_some() {
+            if !policy.body.rules.is_empty() {
+                return Err(Outcome::closed("a policy has rules, which apply only to HTTP requests"));
+            }
+            if has_authentication(policy.body) {
                 return Err(Outcome::closed(
                     "a policy requires credentials, which the proxy cannot see with TLS passthrough",
                 ));
@@ -108,6 +122,25 @@ impl<'a> Explainer<'a> {
         Ok(())
     }
 
+    fn rules(&mut self, Policy { origin, body }: Policy<'_>, info: &RequestInfo<'_>) -> StepResult {
+        if body.rules.is_empty() {
+            return Ok(());
+        }
+        let found = Rules::new(&body.rules).map_err(|why| Outcome::response(503, why))?.find(info);
+        let detail = match found {
+            Ok(Some(index)) => format!("rules[{index}] matches"),
+            Ok(None) => "no rule matches".to_owned(),
+            Err(_) => "a rule may match another interpretation of the path".to_owned(),
+        };
+        self.record(Stage::Policy, "rules", origin, detail);
+        let found = found.map_err(|_| Outcome::response(400, "the path is ambiguous and could bypass a rule"))?;
+        let Some(rule) = found.and_then(|index| body.rules.get(index)) else { return Ok(()) };
+        Err(match &rule.location {
+            Some(url) => Outcome::Redirect { status: rule.status, location: info.url(url) },
+            None => Outcome::response(rule.status, "a rule of a policy responds"),
+        })
+    }
+
     fn access(&mut self, policy: Policy<'_>, info: &RequestInfo<'_>) -> StepResult {
         let Policy { origin, body } = policy;
         let has_choice = has_choice(body);
@@ -128,20 +161,36 @@ impl<'a> Explainer<'a> {
                 otherwise: Outcome::response(401, "missing or invalid credentials"),
             }
         });
+        let token = body.jwt.as_ref().map(|jwt| self.jwt(jwt, origin));
         let approval = body.external.as_ref().map(|external| self.external(external, origin, info));
-        match (password, approval) {
-            (Some(_), Some(Ok(approval))) if has_choice => {
-                self.conditions.push(Condition { any_of: vec![Need::Password, Need::Approval], ..approval });
-            }
-            (Some(password), Some(Err(otherwise))) if has_choice => {
-                self.conditions.push(Condition { otherwise, ..password })
-            }
-            (password, approval) => {
-                self.conditions.extend(password);
-                self.conditions.extend(approval.transpose()?);
-            }
+        let mut checks = password.into_iter().chain(token).map(Ok).chain(approval);
+        if !has_choice {
+            return checks.try_for_each(|check| check.map(|condition| self.conditions.push(condition)));
+        }
+        // The last check decides the response if none passes.
+        let (mut any_of, mut last) = (Vec::new(), None);
+        for check in checks {
+            let Condition { any_of: needs, otherwise } =
+                check.unwrap_or_else(|otherwise| Condition { any_of: Vec::new(), otherwise });
+            any_of.extend(needs);
+            last = Some(otherwise);
+        }
+        match last {
+            Some(otherwise) if any_of.is_empty() => return Err(otherwise),
+            last => self.conditions.extend(last.map(|otherwise| Condition { any_of, otherwise })),
         }
         Ok(())
+    }
+
+    fn jwt(&mut self, jwt: &Jwt, origin: &[ObjectRef]) -> Condition {
+        let keys = match &jwt.keys {
+            Jwks::File(_) => "a ConfigMap or Secret",
+            Jwks::Remote { host, .. } => host.as_str(),
+        };
+        let mut detail = format!("issuer {}, audience {}, keys from {keys}", jwt.issuer, jwt.audiences.join(" or "));
+        detail.extend(jwt.claim_headers.iter().map(|(claim, header)| format!("; {claim} sets {header}")));
+        self.record(Stage::Policy, "JWT", origin, detail);
+        Condition { any_of: vec![Need::Token], otherwise: Outcome::response(401, "missing or invalid bearer token") }
     }
 
     fn external(
@@ -168,5 +217,29 @@ impl<'a> Explainer<'a> {
 
 /// Returns whether credentials can replace an address on the allow list.
 fn has_choice(body: &PolicyBody) -> bool {
-    body.satisfy == Satisfy::Any && (body.basic.is_some() || body.external.is_some())
+    body.satisfy == Satisfy::Any && has_authentication(body)
+}
+
+fn has_authentication(body: &PolicyBody) -> bool {
+    body.basic.is_some() || body.jwt.is_some() || body.external.is_some()
+}
+
+/// Names what a policy configures. Header values are omitted, because they may be credentials.
+fn contents(body: &PolicyBody) -> String {
+    let rules = count(body.rules.len(), "rule");
+    let names: BTreeSet<_> = body.response_headers.iter().map(|header| header.name.as_str()).collect();
+    let response_headers = format!("response headers ({})", Vec::from_iter(names).join(", "));
+    let parts = [
+        (!body.deny.is_empty(), "deny list"),
+        (body.limits.is_some(), "limits"),
+        (body.cors.is_some(), "CORS"),
+        (!body.rules.is_empty(), rules.as_str()),
+        (body.allow.is_some(), "allow list"),
+        (body.basic.is_some(), "basic auth"),
+        (body.jwt.is_some(), "JWT"),
+        (body.external.is_some(), "external auth"),
+        (body.request_headers.is_some(), "request headers"),
+        (!body.response_headers.is_empty(), response_headers.as_str()),
+    ];
+    parts.into_iter().filter_map(|(is_set, name)| is_set.then_some(name)).collect::<Vec<_>>().join(", ")
 }

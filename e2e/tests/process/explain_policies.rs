@@ -1,0 +1,52 @@
+//! `scalwsctl explain` lists the RoutePolicies of a route and predicts what they do.
+
+use anyhow::{Result, ensure};
+use e2e::operator::Operator;
+use e2e::shop::{Shop, ingress};
+
+const POLICIES: &str = "
+apiVersion: scalws.io/v1alpha1
+kind: RoutePolicy
+metadata: {name: paths, namespace: shop}
+spec:
+  requestHeaders: {set: [{name: X-Key, value: hunter2}]}
+  rules:
+  - {when: [{path: {prefix: [/a/private]}}], respond: {status: 404}}
+  - {when: [{path: {exact: [/old]}}], redirect: {status: 301, url: 'https://new.test$request_uri'}}
+---
+apiVersion: scalws.io/v1alpha1
+kind: RoutePolicy
+metadata: {name: tokens, namespace: shop}
+spec:
+  satisfy: Any
+  allowSourceRanges: [10.0.0.0/8]
+  jwt:
+    issuer: https://id.test
+    audiences: [shop]
+    jwks: {url: 'https://id.test/keys'}
+    claimsToHeaders: [{claim: sub, header: X-User}]
+";
+
+#[test]
+fn explain_lists_each_policy_with_its_source_and_evaluates_its_rules() -> Result<()> {
+    let (shop, operator) = (Shop::copy()?, Operator::new(None)?);
+    let annotated = "metadata: {annotations: {scalws.io/policy: 'paths,tokens'}, ";
+    let ingress = ingress("shop", "guarded", "a.test", "web", 80).replacen("metadata: {", annotated, 1);
+    shop.write("shop/guarded.yaml", &format!("{ingress}---{POLICIES}"))?;
+    let listed =
+        ["1 of 2 RoutePolicy/shop/paths 2 rules, request headers", "2 of 2 RoutePolicy/shop/tokens allow list, JWT"];
+    for (request, code, wanted) in [
+        ("a.test", 0, "if the bearer token is valid; otherwise the request gets 401"),
+        ("a.test", 0, "issuer https://id.test, audience shop, keys from id.test; sub sets x-user"),
+        ("a.test --client-ip 10.0.0.1", 0, "no credentials are required"),
+        ("a.test/a/private", 1, "rules RoutePolicy/shop/paths rules[0] matches"),
+        ("a.test/a%5Cprivate", 1, "gets 400"),
+        ("a.test/old?a", 0, "gets 301 to https://new.test/old?a"),
+    ] {
+        let line = format!("explain {request} --dir {} --echo -o wide", shop.manifests().display());
+        let text = operator.run(&line, code, &[])?.split_whitespace().collect::<Vec<_>>().join(" ");
+        let is_complete = text.contains(wanted) && listed.iter().all(|row| text.contains(row));
+        ensure!(is_complete && !text.contains("hunter2"), "{request}: {text}");
+    }
+    Ok(())
+}
