@@ -68,6 +68,11 @@ fn tests(filter: &[String]) -> Result<()> {
     {
         eprintln!("cluster: the test that needs the OpenTelemetry Collector will not run: {why:#}");
     }
+    if tests.iter().any(|test| test.matches(&["oauth2_proxy"]))
+        && let Err(why) = cluster::build_oauth2_proxy()
+    {
+        eprintln!("cluster: the test that needs oauth2-proxy will not run: {why:#}");
+    }
     // One at a time, because the long fault tests report latencies.
     Runner { jobs: 1, timeout: Duration::from_hours(4), env: &[("SCALWS_NIGHTLY", "1")] }.run(&tests)
 }

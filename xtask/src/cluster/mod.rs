@@ -182,6 +182,11 @@ pub(crate) fn build_otelcol() -> Result<()> {
     build::tool(&machine::go()?, programs::OTELCOL)
 }
 
+/// Builds oauth2-proxy, which only a nightly test needs.
+pub(crate) fn build_oauth2_proxy() -> Result<()> {
+    build::tool(&machine::go()?, programs::OAUTH2_PROXY)
+}
+
 /// Installs the Python clients and builds as much of a cluster as this machine can run. Tests that need more report
 /// themselves as not run.
 pub(crate) fn build_for_tests() -> Result<()> {

@@ -57,6 +57,10 @@ pub(super) const CERT_MANAGER: [Program; 2] = [
 /// The OpenTelemetry Collector, with its OTLP receiver.
 pub(super) const OTELCOL: Program = Program { module: "otelcol", ..program("otelcol", "./") };
 
+/// An external authentication service.
+pub(super) const OAUTH2_PROXY: Program =
+    Program { module: "oauth2-proxy", ..program("oauth2-proxy", "github.com/oauth2-proxy/oauth2-proxy/v7") };
+
 /// How many of [`ALL`] are the control plane.
 const CONTROL_PLANE: usize = 3;
 
@@ -108,7 +112,7 @@ pub(super) fn kubernetes(go_mod: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use super::{ALL, Mode, PEBBLE, arguments, kubernetes};
+    use super::{ALL, Mode, OAUTH2_PROXY, PEBBLE, arguments, kubernetes};
 
     #[test]
     fn servers_report_the_version_in_go_mod() {
@@ -129,7 +133,7 @@ mod tests {
     #[test]
     fn every_program_is_named_in_tools_go_or_is_ours() {
         let folder = crate::repository::root().join(super::FOLDER);
-        for program in ALL.into_iter().chain([PEBBLE]) {
+        for program in ALL.into_iter().chain([PEBBLE, OAUTH2_PROXY]) {
             let tools = std::fs::read_to_string(folder.join(program.module).join("tools.go")).unwrap();
             let ours = program.package.strip_prefix("./").is_some_and(|path| folder.join(path).is_dir());
             assert!(ours || tools.contains(&format!("\"{}\"", program.package)), "{program:?}");

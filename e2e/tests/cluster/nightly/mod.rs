@@ -1,4 +1,5 @@
 //! These tests run only in `cargo xtask nightly`.
 
 mod fault_pairs;
+mod oauth2_proxy;
 mod soak;
