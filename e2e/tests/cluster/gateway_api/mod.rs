@@ -2,6 +2,7 @@
 
 mod attacks;
 mod fields;
+mod migration;
 mod privileges;
 mod provisioning;
 mod schemas;

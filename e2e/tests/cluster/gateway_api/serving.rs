@@ -54,6 +54,16 @@ spec:
   rules: [{backendRefs: [{name: still, port: 80}]}]
 ";
 
+/// The Ingress names this policy, which also targets the route.
+const POLICY: &str = "
+apiVersion: scalws.io/v1alpha1
+kind: RoutePolicy
+metadata: {name: staff, namespace: team}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: web}]
+  rules: [{when: [{path: {prefix: [/private]}}], respond: {status: 403}}]
+";
+
 /// A cluster with a fleet, an Ingress and its backend.
 struct Fixture {
     _echo: JoinHandle<()>,
@@ -91,7 +101,30 @@ impl Fixture {
     }
 
     fn response(&self, port: u16, host: &str) -> Option<u16> {
-        self.environment.runtime.block_on(get(port, host, "/")).ok().map(|reply| reply.status.as_u16())
+        self.response_to(port, host, "/")
+    }
+
+    fn response_to(&self, port: u16, host: &str, path: &str) -> Option<u16> {
+        self.environment.runtime.block_on(get(port, host, path)).ok().map(|reply| reply.status.as_u16())
+    }
+
+    fn wait_status(&self, host: &str, path: &str, status: u16) -> Result<()> {
+        let what = format!("{host}{path} returns {status}");
+        until(TIMEOUT, &what, || Ok(self.response_to(80, host, path) == Some(status)))
+    }
+
+    /// Checks that [`POLICY`] is enforced, and that a misspelled field closes its routes.
+    fn check_policy(&self) -> Result<()> {
+        let reason = r#"{.status.conditions[?(@.type=="Accepted")].reason}"#;
+        self.wait_for("routepolicy/staff", reason, "Accepted")?;
+        for host in [STILL, ROUTED] {
+            self.wait_status(host, "/private", 403)?;
+            self.wait_status(host, "/", 200)?;
+        }
+        self.environment.plane.apply(&format!("{POLICY}  basicAuht: {{secretName: users}}\n"))?;
+        self.wait_for("routepolicy/staff", reason, "Invalid")?;
+        self.wait_status(STILL, "/", 503)?;
+        self.wait_status(ROUTED, "/", 500)
     }
 
     fn field(&self, object: &str, path: &str) -> Result<String> {
@@ -122,12 +155,19 @@ impl Fixture {
 #[test]
 fn crds_that_are_installed_after_the_controller_started_are_served() -> Result<()> {
     let Some(fixture) = Fixture::start("v1.7.0/standard")? else { return Ok(()) };
+    let plane = &fixture.environment.plane;
+    plane.kubectl(&["delete", "crd/routepolicies.scalws.io"])?;
     let (controller, _proxy) = fixture.run(&[])?;
     fixture.wait_served(80, STILL).with_context(|| controller.logs())?;
+    plane.kubectl(&["annotate", "ingress/still", "--namespace=team", "scalws.io/policy=staff"])?;
+    fixture.wait_status(STILL, "/", 503).with_context(|| controller.logs())?;
+    plane.define_fleets()?;
+    plane.apply(POLICY)?;
     fixture.install_gateway_api()?;
     fixture.wait_for_gateway_api().with_context(|| controller.logs())?;
-    ensure!(fixture.response(80, STILL) == Some(200), "the Ingress is no longer served");
+    ensure!(fixture.response_to(80, ROUTED, "/private") == Some(403), "the route is served without its policy");
     ensure!(fixture.response(18080, STILL) == Some(404), "the Ingress is served on an extra port");
+    fixture.check_policy().with_context(|| controller.logs())?;
     Ok(())
 }
 
@@ -151,5 +191,6 @@ fn with_the_gateway_api_switched_off_only_ingresses_are_served() -> Result<()> {
     fixture.wait_for("ingress/still", "{.status.loadBalancer.ingress[*].ip}", "192.0.2.1")?;
     ensure!(fixture.response(80, ROUTED) == Some(404), "the route is served");
     ensure!(fixture.field("gateway/web", PROGRAMMED)? == "Unknown", "the Gateway lost its default status");
-    Ok(())
+    // This check shares the API server to save its start.
+    super::migration::converted_ingresses_are_accepted(&fixture.environment.plane)
 }

@@ -1,0 +1,100 @@
+//! Converts Ingresses and TCP and UDP services to the Gateway API.
+//!
+//! The input of `--to gateway` is the translated configuration of each host, so aliases, canaries, conflicts and the
+//! fleet's defaults are already resolved. `host`, `paths`, `rule` and `policy` turn it into objects. `groups` translates
+//! those again, and `compare` routes generated requests through both configurations.
+
+mod annotations;
+mod compare;
+mod configuration;
+mod groups;
+mod handling;
+mod host;
+mod input;
+mod output;
+mod paths;
+mod policy;
+mod rule;
+mod streams;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+use translate::objects::IngressSettings;
+use translate::{NamespacedName, Object, ObjectId, translate};
+
+use super::dry_run;
+use super::inventory::Inventory;
+use super::nginx::Nginx;
+use super::plan::Plan;
+use super::report::{Compatibility, Remark};
+use crate::client::cluster::text;
+use configuration::Configuration;
+use input::Input;
+pub(super) use streams::streams;
+
+/// The topic of the remarks on Ingresses that are kept, and on all routes.
+const GATEWAY: &str = "gateway";
+
+const ALL_ROUTES: &str = "routes stream request bodies, are not retried after a timeout, and keep a trailing slash when \
+    they redirect to HTTPS; an ambiguous spelling of a path with a redirect or rewrite may get 400; the fleet's defaults \
+    for timeouts, buffers, load balancing and error pages do not apply to routes";
+
+/// Replaces the Ingresses of `plan` with Gateways, routes and RoutePolicies, except where that is not safe.
+pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan, acme: bool) -> Result<()> {
+    let settings: IngressSettings = serde_json::from_value(plan.values["fleet"]["ingress"].clone())?;
+    let selected = nginx.converted_ingresses(inventory, plan).selected;
+    let (state, _) = dry_run::cluster_state(inventory, plan, &selected, &settings, acme)?;
+    let translation = translate(&state);
+    let configuration = Configuration::of(&translation)?;
+    let tcp_routes = plan.objects.iter().filter(|object| object["kind"] == "TCPRoute");
+    let tcp_services = tcp_routes.map(|route| {
+        let backend = &route["spec"]["rules"][0]["backendRefs"][0];
+        NamespacedName::new(text(&route["metadata"]["namespace"]), text(&backend["name"]))
+    });
+    let input = Input {
+        inventory,
+        settings: &settings,
+        ingresses: selected.iter().map(|ingress| (ingress.key(), ingress)).collect(),
+        translation: &translation,
+        configuration: &configuration,
+        hosts: &configuration.hosts(),
+        tcp_services: tcp_services.collect(),
+    };
+    let existing = inventory.all("RoutePolicy").chain(inventory.all("ReferenceGrant")).map(|(_, object)| object);
+    let specs = existing.chain(&plan.objects).filter_map(|object| {
+        let id = Object::from_value(object.clone()).ok()?.id();
+        Some((id, object["spec"].clone()))
+    });
+
+    let mut objects: BTreeMap<ObjectId, _> = BTreeMap::new();
+    for group in groups::convert(&input, &state, specs.collect())? {
+        let output = match group.output {
+            Ok(output) => output,
+            Err(why) => {
+                let remark = Remark::new(Compatibility::Differs, GATEWAY, format!("remains an Ingress: {why}"));
+                group.ingresses.iter().for_each(|key| plan.remark(key, remark.clone()));
+                continue;
+            }
+        };
+        for (key, ingress) in group.ingresses.iter().filter_map(|key| Some((key, input.ingresses.get(key)?))) {
+            let needed = output.objects.iter().filter(|(_, (_, ingresses))| ingresses.contains(key));
+            plan.ingresses.remove(key);
+            plan.replaced.insert(key.clone(), needed.map(|(id, _)| id.clone()).collect());
+            annotations::not_carried_over(ingress, nginx.prefix())
+                .into_iter()
+                .for_each(|remark| plan.remark(key, remark));
+        }
+        let differences = group.differences.into_iter().map(|((key, _), remark)| (key, remark));
+        output.remarks.into_iter().chain(differences).for_each(|(key, remark)| plan.remark(&key, remark));
+        objects.extend(output.objects.into_iter().map(|(id, (object, _))| (id, object)));
+    }
+    if !objects.is_empty() {
+        plan.settings.push(Remark::new(Compatibility::Differs, GATEWAY, ALL_ROUTES));
+    }
+    objects.retain(|_, object| !plan.objects.contains(object));
+    plan.objects.extend(objects.into_values());
+    Ok(())
+}
