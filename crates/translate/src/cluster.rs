@@ -40,6 +40,8 @@ pub struct Settings {
     pub fleets_are_fixed: bool,
     /// Forces `tenancy.crossNamespacePaths` on for `default_fleet`.
     pub cross_namespace_paths: bool,
+    /// Whether a fleet without a ProxyFleet allows ExternalName Services in every namespace.
+    pub allow_external_names: bool,
     /// The fleet of classes without parameters.
     pub default_fleet: FleetName,
     /// The `spec.controller` to serve, by default [`INGRESS_CONTROLLER`].
@@ -65,6 +67,7 @@ impl Settings {
             fleets: BTreeMap::from([(default_fleet.clone(), FleetSettings { http_port, https_port })]),
             fleets_are_fixed: true,
             cross_namespace_paths: false,
+            allow_external_names: false,
             default_fleet,
             ingress_controller: INGRESS_CONTROLLER.to_owned(),
             allow_loopback_endpoints: false,
@@ -121,6 +124,8 @@ pub struct ClusterState {
     gateways: BTreeSet<ObjectId>,
     /// The ReferenceGrants, by [`grant_pairs`].
     grants: Table<NamespacedName, SmallSet<ObjectId>>,
+    /// The RoutePolicies, by namespace.
+    route_policies: Table<Box<str>, SmallSet<ObjectId>>,
 }
 
 impl ClusterState {
@@ -144,6 +149,7 @@ impl ClusterState {
             gateway_classes: BTreeSet::new(),
             gateways: BTreeSet::new(),
             grants: Table::default(),
+            route_policies: Table::default(),
         }
     }
 
@@ -197,6 +203,9 @@ impl ClusterState {
             }
             Object::Gateway(class) if class.kind() == GATEWAY_CLASS => drop(self.gateway_classes.insert(object.id())),
             Object::Gateway(gateway) if gateway.kind() == "Gateway" => drop(self.gateways.insert(object.id())),
+            Object::Gateway(policy) if policy.kind() == "RoutePolicy" => {
+                self.route_policies.or_default(&object.key().namespace).insert(object.id(), ());
+            }
             Object::Gateway(grant) => {
                 for pair in grant_pairs(grant) {
                     self.grants.or_default(&pair).insert(object.id(), ());
@@ -215,6 +224,9 @@ impl ClusterState {
         }
         if kind == "Gateway" {
             self.gateways.remove(&ObjectId::new(kind, key.clone()));
+        }
+        if kind == "RoutePolicy" {
+            self.route_policies.remove_nested(&key.namespace, &ObjectId::new(kind, key.clone()));
         }
         if kind == "ReferenceGrant" {
             let id = ObjectId::new(kind, key.clone());
@@ -252,8 +264,13 @@ impl ClusterState {
 
     /// Returns whether a namespace has Ingresses or Gateway API objects. Sorts them on every call.
     pub(crate) fn has_objects_in(&self, namespace: &str) -> bool {
-        let mut keys = self.ingress_keys().chain(self.gateway_objects().map(|object| object.key()));
-        keys.any(|key| *key.namespace == *namespace)
+        self.namespaces_with_objects().any(|one| one == namespace)
+    }
+
+    /// Returns the namespace of each Ingress and Gateway API object, except policies, which a forbidden namespace keeps.
+    pub(crate) fn namespaces_with_objects(&self) -> impl Iterator<Item = &str> {
+        let others = self.gateway_objects().filter(|object| !object.kind().ends_with("Policy"));
+        self.ingress_keys().chain(others.map(|object| object.key())).map(|key| &*key.namespace)
     }
 
     fn tables(&self) -> [&Objects; 9] {
@@ -313,7 +330,7 @@ impl ClusterState {
         self.ingresses.sorted().into_iter().map(|(key, _)| key)
     }
 
-    /// Returns all Gateway API objects, sorted.
+    /// Returns all Gateway API objects and RoutePolicies, sorted.
     pub fn gateway_objects(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.gateway.sorted().into_iter().map(|(_, object)| object)
     }
@@ -342,6 +359,12 @@ impl ClusterState {
     pub(crate) fn grants(&self, from: &str, to: &str) -> Vec<&GatewayObject> {
         let ids = self.grants.get(&NamespacedName::new(from, to)).into_iter().flat_map(SmallSet::keys);
         ids.filter_map(|id| self.gateway_object(id)).collect()
+    }
+
+    /// Returns the RoutePolicies of a namespace, sorted by name.
+    pub(crate) fn route_policies(&self, namespace: &str) -> Vec<&Arc<Object>> {
+        let ids = self.route_policies.get(&namespace.into()).into_iter().flat_map(SmallSet::keys);
+        ids.filter_map(|id| self.gateway.get(id)).collect()
     }
 
     pub(crate) fn ingress(&self, key: &NamespacedName) -> Option<&Ingress> {

@@ -22,6 +22,7 @@ pub fn translate(cluster: &ClusterState) -> Translation {
     let mut translation = Translation::default();
     fleets(cluster, &mut stages, &mut translation);
     attach_all(cluster, &mut stages);
+    compile_policies(cluster, &mut stages, &mut translation);
     parse_all(cluster, &mut stages);
     resolve_gateway_api(cluster, &mut stages);
     claim_all(cluster, &mut stages);
@@ -252,6 +253,15 @@ fn attach_all(cluster: &ClusterState, stages: &mut Stages) {
 fn prepared<'a>(cluster: &'a ClusterState, stages: &'a mut Stages, unit: Unit) -> View<'a> {
     read_references(cluster, stages, unit.declared_reads(cluster, stages));
     View::new(cluster, stages, &unit)
+}
+
+fn compile_policies(cluster: &ClusterState, stages: &mut Stages, translation: &mut Translation) {
+    let ids = gateway_ids(cluster, |kind| kind == "RoutePolicy");
+    for namespace in ids.iter().map(|id| id.key().namespace.clone()).collect::<BTreeSet<_>>() {
+        let policies = prepared(cluster, stages, Unit::Policies(namespace.clone())).compile_policies(&namespace);
+        translation.drafts.extend(policies.drafts.clone());
+        stages.route_policies.insert(namespace, policies);
+    }
 }
 
 fn resolve_gateway_api(cluster: &ClusterState, stages: &mut Stages) {

@@ -7,17 +7,20 @@
 //! - [`spelling`]: suggestions for misspelled names.
 //! - [`objects`]: Kubernetes types, their validation, and our CRDs.
 //! - `fleet_name`, `claim_dates` and `cluster`: the input, all objects, the settings and the dates of edited claims.
+//! - `claim_record`: who claimed each host before a restart, from which the engine derives dates.
 //! - `model`: host claims, findings, drafts and the output.
 //! - `references`: Services and Secrets as pools, certificates and policies.
 //! - `tenancy`: host ownership and namespace caps, across both inputs.
 //! - `ingress` and `gateway`: the two inputs, which never import each other. Annotations are listed in
 //!   `ingress/annotations/table.rs`.
+//! - `route_policy`: compiles the RoutePolicies that both inputs use.
 //! - `fleet`: ports, listeners and the default backend.
 //! - `stages`: the units of work, their order and their declared reads.
 //! - `engine` and `full`: run the changed units, or all of them.
 //! - [`webhook`]: reviews one object for the validating webhook.
 
 mod claim_dates;
+mod claim_record;
 mod cluster;
 pub mod collections;
 mod engine;
@@ -29,12 +32,14 @@ mod ingress;
 mod model;
 pub mod objects;
 mod references;
+mod route_policy;
 pub mod spelling;
 mod stages;
 mod tenancy;
 pub mod webhook;
 
 pub use claim_dates::ClaimDates;
+pub use claim_record::ClaimRecord;
 pub use cluster::{
     BUILTIN_CLASS, BUILTIN_GATEWAY_CLASSES, Change, ClusterState, FleetName, FleetSettings, INGRESS_CONTROLLER,
     Settings,
@@ -45,6 +50,7 @@ pub use full::translate;
 pub use gateway::placement::GATEWAY_CLASS_LABEL;
 pub use ingress::annotations;
 pub use ingress::class::ForeignClass;
+pub use ingress::output::is_private_name;
 pub use model::{
     AcmeChallenge, AcmeHost, BackendRef, CertificateRequest, Condition, Delta, Draft, Finding, FleetConfig, FleetDelta,
     GatewayDraft, GatewayPort, GatewayService, GatewayStatus, Infrastructure, ListenerDraft, Members, ParentDraft,
@@ -53,3 +59,4 @@ pub use model::{
 pub use objects::{DecodeError, NamespacedName, Object, ObjectId, SecretBytes};
 pub use references::certificate::leaf_of;
 pub use references::pool::set_name;
+pub use references::route_policy::route_policy_resources;

@@ -99,6 +99,9 @@ pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetSta
     let usable = |ports, public| {
         let mut settings = object.map(|object| (*object.spec.ingress).clone()).unwrap_or_default();
         settings.tenancy.cross_namespace_paths |= global.cross_namespace_paths && *name == global.default_fleet;
+        if global.allow_external_names && object.is_none() {
+            settings.tenancy.external_names.0.push("*".to_owned());
+        }
         let (bad, extra) = object.map_or((&[][..], &[][..]), |it| (&it.bad_settings, &it.spec.extra_ports));
         let rules = Rules::new(&ObjectId::new("ProxyFleet", name.key().clone()), settings, bad, public);
         let public = FleetSettings { http_port: rules.http_port, https_port: rules.https_port };
@@ -137,6 +140,7 @@ fn gateway_fleet(ports: FleetPorts, rules: &Rules) -> GatewayFleet {
         acme: rules.settings.tls.acme,
         tenancy: rules.settings.tenancy.clone(),
         address_policies: rules.policies.address_lists(),
+        blocked_agents: rules.policies.agents().cloned(),
         global_auth: rules.policies.auth().cloned(),
         no_auth_paths: rules.settings.no_auth_paths.clone(),
         recording: rules.plain.routing.recording.clone(),

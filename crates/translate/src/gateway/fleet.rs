@@ -21,6 +21,8 @@ pub(crate) struct GatewayFleet {
     pub(crate) tenancy: Tenancy,
     /// The fleet's allow and deny lists.
     pub(crate) address_policies: Vec<Policy>,
+    /// The policy of `blockedUserAgents`, for HTTP routes only.
+    pub(crate) blocked_agents: Option<Policy>,
     pub(crate) global_auth: Option<Policy>,
     /// The paths that are exempt from `global_auth`.
     pub(crate) no_auth_paths: Vec<String>,

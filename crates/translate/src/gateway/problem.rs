@@ -84,7 +84,7 @@ impl DraftParts {
             resources.extend(fleet.iter().flat_map(|fleet| ids.iter().map(|id| ((*fleet).clone(), id.clone()))));
         };
         match &status {
-            GatewayStatus::Class { .. } => {}
+            GatewayStatus::Class { .. } | GatewayStatus::RoutePolicy => {}
             GatewayStatus::Gateway { listeners, .. } | GatewayStatus::ListenerSet { listeners } => {
                 listeners.iter().for_each(|listener| add(fleets.first(), &listener.resources));
             }

@@ -19,7 +19,7 @@ pub(crate) struct Registration {
     pub(crate) hosts: BTreeMap<HostKey, (HostClaim, Option<Arc<ModeRequest>>)>,
     /// Sorted and unique.
     pub(crate) slots: Vec<(PathSlot, Contender)>,
-    /// The entries in [`super::hosts::AuthUsers`], for the host in `auth-url` and for the wildcard that covers it.
+    /// The entries in [`super::hosts::AuthUsers`], for each host that decides on authentication and its wildcard.
     pub(crate) auth_users: Vec<(HostKey, (AuthPath, Claimant))>,
 }
 
@@ -44,16 +44,23 @@ impl Registration {
         let mut slots: Vec<_> = parsed.slots().collect();
         slots.sort_unstable();
         slots.dedup();
-        Registration { hosts: hosts.collect(), slots, auth_users: auth_users(parsed).unwrap_or_default() }
+        Registration { hosts: hosts.collect(), slots, auth_users: auth_users(parsed, choices) }
     }
 }
 
-fn auth_users(parsed: &Parsed) -> Option<Vec<(HostKey, (AuthPath, Claimant))>> {
-    let AuthService { host, path } = parsed.annotations.access.external.as_ref()?.service()?;
-    // A canary has no hosts, and its `auth-url` is not used.
-    let key = parsed.hosts().next()?.with(&host?);
-    let user = (path, Claimant { weak: false, created: parsed.created, source: parsed.key.clone() });
-    Some(key.parent().into_iter().chain([key]).map(|key| (key, user.clone())).collect())
+fn auth_users(parsed: &Parsed, choices: Option<&TlsChoices>) -> Vec<(HostKey, (AuthPath, Claimant))> {
+    let policies = choices.into_iter().flat_map(|choices| &choices.resolved().route_policies);
+    let of_policies =
+        policies.flat_map(|policy| &policy.servers).map(|(to, target)| AuthService::new(Some(to), target));
+    let services = parsed.annotations.access.external.iter().map(External::service).chain(of_policies);
+    let mut users = Vec::new();
+    for AuthService { host, path } in services.flatten() {
+        // A canary has no hosts, and its `auth-url` is not used.
+        let Some(key) = parsed.hosts().next().zip(host).map(|(own, host)| own.with(&host)) else { continue };
+        let user = (path, Claimant { weak: false, created: parsed.created, source: parsed.key.clone() });
+        users.extend(key.parent().into_iter().chain([key]).map(|key| (key, user.clone())));
+    }
+    users
 }
 
 /// A rejected Ingress keeps its modes, or the requests that they match would reach other routes.

@@ -1,12 +1,15 @@
-//! A route combines the policies of its fleet with the policy of its Ingress.
+//! A route combines the policies of its fleet with those of its Ingress.
 
-use config::{ExternalAuth, ObjectRef, PolicyBody, Satisfy};
+use std::sync::Arc;
+
+use config::{ExternalAuth, ObjectRef, PolicyBody, Rule, RuleCondition, RuleTest, Satisfy, TextMatch};
 
 use super::annotations::{Access, External};
 use crate::model::SharedResources;
 use crate::objects::IngressSettings;
 use crate::references::policy::Policy;
 use crate::references::pool;
+use crate::references::route_policy::Compiled;
 
 /// The policies of a fleet. They are separate resources, so `satisfy: any` on an Ingress cannot bypass them.
 #[derive(Debug, PartialEq, Eq)]
@@ -14,6 +17,7 @@ pub(crate) struct FleetPolicies {
     blocked: Option<Policy>,
     deny: Option<Policy>,
     allow: Option<Policy>,
+    agents: Option<Policy>,
     auth: Option<Policy>,
 }
 
@@ -21,6 +25,11 @@ impl FleetPolicies {
     /// Returns the allow and deny lists, in the order in which they apply.
     pub(crate) fn address_lists(&self) -> Vec<Policy> {
         [&self.blocked, &self.deny, &self.allow].into_iter().flatten().cloned().collect()
+    }
+
+    /// Returns the policy of `blockedUserAgents`, which only HTTP routes can have.
+    pub(crate) fn agents(&self) -> Option<&Policy> {
+        self.agents.as_ref()
     }
 
     pub(crate) fn auth(&self) -> Option<&Policy> {
@@ -39,13 +48,21 @@ impl FleetPolicies {
         let mut shared = SharedResources::default();
         let external = auth.map(|auth| external(&mut shared, &origin.namespace, auth, false));
         let auth = make("fleet-auth", PolicyBody { external, ..PolicyBody::default() }, shared);
+        let rules = Vec::from_iter(deny_user_agents(&settings.blocked_user_agents));
         FleetPolicies {
+            agents: make("fleet-agents", PolicyBody { rules, ..PolicyBody::default() }, SharedResources::default()),
             blocked: lists("fleet-blocked", &settings.blocked_sources, &[]),
             deny: lists("fleet-deny", &settings.defaults.denylist_source_range, &[]),
             allow: lists("fleet-allow", &[], &settings.defaults.allowlist_source_range),
             auth,
         }
     }
+}
+
+fn deny_user_agents(regexes: &[String]) -> Option<Rule> {
+    let test = RuleTest::Header("user-agent".to_owned(), regexes.iter().cloned().map(TextMatch::Regex).collect());
+    let when = vec![RuleCondition { test, not: false }];
+    (!regexes.is_empty()).then_some(Rule { when, status: 403, location: None, body: None, content_type: None })
 }
 
 /// Completes external authentication with its pool.
@@ -65,19 +82,25 @@ pub(crate) fn address_suffices(access: &Access) -> bool {
     access.satisfy == Satisfy::Any && (access.basic.is_some() || access.external.is_some())
 }
 
-/// Returns the policies of a route, which may be `exempt` from authentication. Global auth is last, so its headers win.
+/// Returns the policies of a route, which may be `exempt` from authentication.
+///
+/// Global auth is last, so its headers win, unless a rule of a RoutePolicy could then respond before it.
 pub(crate) fn of_route<'a>(
     fleet: &'a FleetPolicies,
     access: &Access,
+    attached: &'a [Arc<Compiled>],
     own: Option<&'a Policy>,
     exempt: bool,
 ) -> impl Iterator<Item = &'a Policy> + use<'a> {
-    let policies = [
+    let global = fleet.auth.as_ref().filter(|_| access.global_auth && !exempt);
+    let has_rules = attached.iter().any(|policy| policy.has_rules);
+    let of_fleet = [
         fleet.blocked.as_ref(),
         fleet.deny.as_ref().filter(|_| access.deny.is_none()),
         fleet.allow.as_ref().filter(|_| access.allow.is_none() && !address_suffices(access)),
-        own,
-        fleet.auth.as_ref().filter(|_| access.global_auth && !exempt),
+        fleet.agents.as_ref(),
+        global.filter(|_| has_rules),
     ];
-    policies.into_iter().flatten()
+    let attached = attached.iter().map(move |policy| policy.resource(exempt));
+    of_fleet.into_iter().chain(attached).chain([own, global.filter(|_| !has_rules)]).flatten()
 }

@@ -1,12 +1,12 @@
-//! Annotations are resolved against the Secrets and ConfigMaps that they refer to.
+//! Annotations are resolved against the Secrets, ConfigMaps and RoutePolicies that they refer to.
 //!
 //! A missing or invalid object rejects the whole Ingress until it is fixed.
 
 use std::sync::Arc;
 
-use config::{BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, Leaf, PolicyBody};
+use config::{BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, Leaf, PolicyBody, Template};
 
-use super::annotations::{Annotations, Basic, ClientCertificates, External, Rejection, header_template};
+use super::annotations::{Annotations, Basic, ClientCertificates, External, POLICY, Rejection, header_template};
 use super::parse::Parsed;
 use super::rules::FleetView;
 use super::{canary, object_ref, policies};
@@ -15,10 +15,13 @@ use crate::objects::{IngressSettings, NamespacedName, StringMap};
 use crate::references::address;
 use crate::references::certificate::CertificateState;
 use crate::references::files::{self, Files};
+use crate::references::grant::Referrer;
 use crate::references::policy::Policy;
 use crate::references::pool::Server;
+use crate::references::route_policy::Compiled;
+use crate::tenancy::caps;
 
-/// The end of the rejection for a missing Secret or ConfigMap.
+/// The end of the rejection for a missing Secret, ConfigMap or RoutePolicy.
 pub(crate) const MISSING: &str = "does not exist; create it";
 
 /// The values that annotations take from referenced objects.
@@ -40,6 +43,8 @@ pub(crate) struct ResolvedAnnotations {
     pub(crate) policy: Option<Policy>,
     /// The policy of routes below `noAuthPaths`.
     pub(crate) policy_without_auth: Option<Policy>,
+    /// The RoutePolicies, in order.
+    pub(crate) route_policies: Vec<Arc<Compiled>>,
 }
 
 /// The result for an Ingress without annotations.
@@ -54,6 +59,7 @@ pub(crate) static NONE: ResolvedAnnotations = ResolvedAnnotations {
     backend_certificate: None,
     policy: None,
     policy_without_auth: None,
+    route_policies: Vec::new(),
 };
 
 /// Resolves the annotations of an Ingress. Returns `None` instead of [`NONE`] to save memory.
@@ -81,6 +87,12 @@ impl<'a> Resolver<'a> {
         self.of("custom-headers", &routing.custom_headers, Self::response_headers);
         self.of("proxy-ssl-secret", upstream.tls.as_ref().and_then(|tls| tls.secret.as_ref()), Self::backend_tls);
         self.of("mirror-target", &upstream.mirror, |_, mirror| reachable(&mirror.server));
+        for key in &access.policies {
+            match self.route_policy(key) {
+                Ok(policy) => self.found.route_policies.push(policy),
+                Err(why) => self.found.rejections.push(Rejection { annotation: POLICY.to_owned(), why }),
+            }
+        }
         self.policies();
         if routing.passthrough && self.parsed.annotations.rejections.is_empty() {
             let hosts = self.parsed.domains.iter();
@@ -123,6 +135,7 @@ impl<'a> Resolver<'a> {
 
     fn client_auth(&mut self, wanted: &ClientCertificates) -> Result<(ClientAuth, SecretFile), String> {
         let ClientCertificates { secret, verify, depth, subject } = wanted.clone();
+        Referrer::ingress(&self.parsed.key.namespace).check(self.view, "Secret", &secret)?;
         let missing = || Err("ca.crt is missing; add the client CA bundle".to_owned());
         let read = self.files(&secret)?.ca_bundle.clone().unwrap_or_else(missing);
         let file = read.map_err(|why| unusable(&secret, &why))?;
@@ -133,15 +146,41 @@ impl<'a> Resolver<'a> {
         for (key, value) in self.headers(map)?.iter() {
             let name = key.to_ascii_lowercase();
             config::text::changeable_header(&name).map_err(|why| format!("ConfigMap {map}: {why}"))?;
-            if !self.settings.tenancy.allowed_response_headers.iter().any(|one| one.eq_ignore_ascii_case(key)) {
-                return Err(format!(
-                    "the header {key} of ConfigMap {map} is not allowed; the fleet owner must add it to \
-                     spec.ingress.tenancy.allowedResponseHeaders"
-                ));
-            }
+            self.check_response_header(key, "ConfigMap", map)?;
             self.found.response_headers.push((name, value.to_owned()));
         }
         Ok(())
+    }
+
+    fn check_response_header(&self, name: &str, kind: &str, object: &NamespacedName) -> Result<(), String> {
+        if self.settings.tenancy.allowed_response_headers.iter().any(|one| one.eq_ignore_ascii_case(name)) {
+            return Ok(());
+        }
+        Err(format!(
+            "the header {name} of {kind} {object} is not allowed; the fleet owner must add it to \
+             spec.ingress.tenancy.allowedResponseHeaders"
+        ))
+    }
+
+    fn route_policy(&mut self, key: &NamespacedName) -> Result<Arc<Compiled>, String> {
+        let view = self.view;
+        let policy = view.route_policy(key).ok_or_else(|| format!("RoutePolicy {key} {MISSING}"))?;
+        let policy = policy.bind(&key.namespace, caps::of(&self.settings.tenancy, &key.namespace).policy_bytes)?;
+        policy
+            .response_header_names
+            .iter()
+            .try_for_each(|name| self.check_response_header(name, "RoutePolicy", key))?;
+        if self.parsed.annotations.routing.passthrough && policy.requires_http() {
+            return Err(format!(
+                "the authentication and rules of RoutePolicy {key} cannot be enforced on passthrough connections; \
+                 remove ssl-passthrough, or use another policy"
+            ));
+        } else if self.parsed.annotations.routing.passthrough && policy.has_http_settings {
+            let message = format!("only the address lists of RoutePolicy {key} apply to passthrough connections");
+            let field = format!("metadata.annotations[{POLICY}]");
+            self.found.findings.push(Finding::note(reasons::PASSTHROUGH, field, message));
+        }
+        Ok(Arc::clone(policy))
     }
 
     fn backend_tls(&mut self, secret: &NamespacedName) -> Result<(), String> {
@@ -226,15 +265,23 @@ impl<'a> Resolver<'a> {
         external.server.iter().try_for_each(reachable)?;
         let unverified = self.parsed.annotations.upstream.unverified;
         let mut auth = policies::external(shared, &self.parsed.key.namespace, external, unverified);
-        if let Some(file) = self.of("auth-proxy-set-headers", &external.headers, Self::auth_headers) {
+        let mut headers = self.of("auth-proxy-set-headers", &external.headers, Self::auth_headers).unwrap_or_default();
+        // The first policy takes precedence, as it does for the headers of the backend request.
+        for (name, value) in self.found.route_policies.iter().rev().flat_map(|policy| &policy.auth_request_headers) {
+            headers.retain(|(other, _)| other != name);
+            headers.push((name.clone(), value.clone()));
+        }
+        if external.headers.is_some() || !headers.is_empty() {
+            let too_many = |_| "the RoutePolicies change too many authRequestHeaders; remove some".to_owned();
+            let file = SecretFile::of_headers(&headers).map_err(too_many)?;
             shared.file(&file);
             auth.secret_headers = Some(file.digest);
         }
         Ok(auth)
     }
 
-    /// Returns the headers as a secret file, because their values are often credentials.
-    fn auth_headers(&mut self, map: &NamespacedName) -> Result<SecretFile, String> {
+    /// Returns the headers of a ConfigMap. They travel as a secret file, because their values are often credentials.
+    fn auth_headers(&mut self, map: &NamespacedName) -> Result<Vec<(String, Template)>, String> {
         let mut headers = Vec::new();
         for (key, value) in self.headers(map)?.iter() {
             let name = key.to_ascii_lowercase();
@@ -247,9 +294,8 @@ impl<'a> Resolver<'a> {
             let value = (!value.is_empty()).then(|| header_template(value)).transpose().map_err(unread)?;
             headers.push((name, value.unwrap_or_default()));
         }
-        let bytes = serde_json::to_vec(&headers).unwrap_or_default();
-        config::read_secret_headers(&bytes).map_err(|why| format!("ConfigMap {map} is invalid: {why}"))?;
-        Ok(SecretFile::new(bytes))
+        SecretFile::of_headers(&headers).map_err(|why| format!("ConfigMap {map} is invalid: {why}"))?;
+        Ok(headers)
     }
 }
 

@@ -50,7 +50,7 @@ impl Condition {
 pub struct Draft {
     /// The findings to report as Events.
     pub findings: Vec<Finding>,
-    /// The conditions of the object as a whole. Ingresses, routes and policies have none.
+    /// The conditions of the object as a whole. Ingresses, routes and BackendTLSPolicies have none.
     pub conditions: Vec<Condition>,
     /// How much of the object is served.
     pub served: Served,
@@ -103,6 +103,8 @@ pub enum GatewayStatus {
     Route(Vec<ParentDraft>),
     /// A BackendTLSPolicy, with one entry per Gateway whose routes use one of its Services; at most 16.
     Policy(Vec<ParentDraft>),
+    /// A RoutePolicy, which has only [`Draft::conditions`].
+    RoutePolicy,
 }
 
 /// The status of one listener.

@@ -149,10 +149,12 @@ reasons! {
     RULE_INVALID = "RuleInvalid";
     /// A rule of a route has no backend that may get requests.
     NO_BACKEND = "NoBackend";
-    /// A Gateway API object refers to something that is missing, unusable or not granted.
+    /// A Gateway API object or a fleet refers to something that is missing, unusable or not granted.
     REFERENCE_INVALID = "ReferenceInvalid";
     /// A field of a Gateway API object has no effect.
     FIELD_IGNORED = "FieldIgnored";
+    /// The keys of a RoutePolicy are fetched without TLS.
+    UNENCRYPTED = "KeysUnencrypted";
 }
 
 /// Truncates a string to 200 characters for use in a message.

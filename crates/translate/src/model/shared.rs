@@ -1,6 +1,6 @@
 //! A shared resource exists once per fleet, for as long as any unit refers to it.
 
-use config::{CertificateName, Kind, MemberSetName, PoolName, Resource, ResourceId, SecretDigest};
+use config::{CertificateName, Kind, MemberSetName, PoolName, Resource, ResourceId, SecretDigest, Template};
 
 use super::Members;
 use crate::collections::{SmallMap, SmallSet};
@@ -17,6 +17,12 @@ impl SecretFile {
     pub(crate) fn new(bytes: Vec<u8>) -> SecretFile {
         let digest = SecretDigest(blake3::hash(&bytes).to_hex().as_str().into());
         SecretFile { digest, bytes: SecretBytes::new(bytes) }
+    }
+
+    /// Encodes request headers. The error contains no value.
+    pub(crate) fn of_headers(headers: &[(String, Template)]) -> Result<SecretFile, &'static str> {
+        let file = SecretFile::new(serde_json::to_vec(headers).unwrap_or_default());
+        config::read_secret_headers(file.bytes.as_slice()).map(|_| file)
     }
 
     pub(crate) fn concat(files: &[SecretFile]) -> SecretFile {

@@ -4,8 +4,8 @@ use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
-use super::FleetTemplateSpec;
 use super::proxy_fleet::{GROUP, ProxyFleetSpec, ProxyFleetStatus, VERSION};
+use super::{FleetTemplateSpec, RoutePolicySpec};
 
 /// The description in `kubectl explain proxyfleet`.
 const DESCRIPTION: &str = "ProxyFleet declares a set of proxy pods that share one configuration. It serves no routes \
@@ -14,6 +14,10 @@ const DESCRIPTION: &str = "ProxyFleet declares a set of proxy pods that share on
 /// The description in `kubectl explain proxyfleettemplate`.
 const TEMPLATE_DESCRIPTION: &str = "ProxyFleetTemplate gives each Gateway of a GatewayClass its own proxies. It has no \
                                     effect until a GatewayClass or a Gateway references it in its parameters.";
+
+/// The description in `kubectl explain routepolicy`.
+const POLICY_DESCRIPTION: &str = "RoutePolicy adds access control, header changes and fixed responses to the Ingresses \
+                                  and Gateway API routes of its namespace.";
 
 /// The columns of `kubectl get proxyfleets`: name, type, path.
 const COLUMNS: [(&str, &str, &str); 8] = [
@@ -43,19 +47,49 @@ pub fn fleet_template_definition() -> Value {
     definition("ProxyFleetTemplate", "pft", TEMPLATE_DESCRIPTION, schema::<FleetTemplateSpec>())
 }
 
+/// Returns the CustomResourceDefinition of RoutePolicy.
+pub fn route_policy_definition() -> Value {
+    let mut spec = schema::<RoutePolicySpec>();
+    preserve_unknown_fields(&mut spec);
+    let mut definition = definition("RoutePolicy", "rpol", POLICY_DESCRIPTION, spec);
+    let version = &mut definition["spec"]["versions"][0];
+    version["subresources"] = json!({ "status": {} });
+    version["additionalPrinterColumns"] = json!([
+        { "name": "ACCEPTED", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Accepted\")].status" },
+        { "name": "REASON", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Accepted\")].reason" },
+        { "name": "AGE", "type": "date", "jsonPath": ".metadata.creationTimestamp" },
+    ]);
+    let mut conditions = schema::<ProxyFleetStatus>()["properties"]["conditions"].take();
+    conditions["description"] = "Accepted and ResolvedRefs. What one fleet refuses is reported on the routes.".into();
+    version["schema"]["openAPIV3Schema"]["properties"]["status"] =
+        json!({ "type": "object", "description": "The status.", "properties": { "conditions": conditions } });
+    definition
+}
+
+/// Otherwise the API server would drop a misspelled `basicAuth`, and the policy would admit every request.
+fn preserve_unknown_fields(schema: &mut Value) {
+    if schema["type"] == "object" {
+        schema["x-kubernetes-preserve-unknown-fields"] = true.into();
+    }
+    schema.get_mut("items").into_iter().for_each(preserve_unknown_fields);
+    let properties = schema.get_mut("properties").and_then(Value::as_object_mut);
+    properties.into_iter().flat_map(Map::values_mut).for_each(preserve_unknown_fields);
+}
+
 fn definition(kind: &str, short_name: &str, description: &str, spec: Value) -> Value {
     let singular = kind.to_ascii_lowercase();
+    let plural = singular.strip_suffix('y').map_or_else(|| format!("{singular}s"), |stem| format!("{stem}ies"));
     json!({
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
-        "metadata": { "name": format!("{singular}s.{GROUP}") },
+        "metadata": { "name": format!("{plural}.{GROUP}") },
         "spec": {
             "group": GROUP,
             "scope": "Namespaced",
             "names": {
                 "kind": kind,
                 "listKind": format!("{kind}List"),
-                "plural": format!("{singular}s"),
+                "plural": plural,
                 "singular": singular,
                 "shortNames": [short_name],
                 "categories": ["scalws"],
@@ -164,6 +198,7 @@ mod tests {
         let mut found = Vec::new();
         faults(schema, "", &mut found);
         faults(&fleet_template_definition()["spec"]["versions"][0]["schema"]["openAPIV3Schema"], "", &mut found);
+        faults(&route_policy_definition()["spec"]["versions"][0]["schema"]["openAPIV3Schema"], "", &mut found);
         assert!(found.is_empty(), "{found:#?}\n{schema:#}");
         let spec = &schema["properties"]["spec"];
         assert_eq!(spec["required"], json!(["workload"]));

@@ -11,7 +11,8 @@ use zeroize::Zeroize;
 use super::gateway::RawObject;
 use super::validate::{self, Fault};
 use super::{
-    BadSetting, FleetTemplate, GatewayObjectSpec, NamespacedName, Object, ObjectMeta, ProxyFleet, Secret, SecretBytes,
+    BadSetting, DecodedRoutePolicy, FleetTemplate, GatewayObject, GatewayObjectSpec, NamespacedName, Object,
+    ObjectMeta, PolicyTarget, ProxyFleet, RoutePolicySpec, Secret, SecretBytes,
 };
 
 /// An error from [`Object::from_value`].
@@ -42,7 +43,7 @@ pub enum DecodeError {
 /// A supported kind, its API versions (preferred first), and whether it is namespaced.
 type KnownKind = (&'static str, &'static [&'static str], bool);
 
-const KINDS: [KnownKind; 19] = [
+const KINDS: [KnownKind; 20] = [
     ("Ingress", &["networking.k8s.io/v1"], true),
     ("IngressClass", &["networking.k8s.io/v1"], false),
     ("Service", &["v1"], true),
@@ -52,6 +53,7 @@ const KINDS: [KnownKind; 19] = [
     ("Namespace", &["v1"], false),
     ("ProxyFleet", &["scalws.io/v1alpha1"], true),
     ("ProxyFleetTemplate", &["scalws.io/v1alpha1"], true),
+    ("RoutePolicy", &["scalws.io/v1alpha1"], true),
     ("GatewayClass", GATEWAY_VERSIONS, false),
     ("Gateway", GATEWAY_VERSIONS, true),
     ("ListenerSet", GATEWAY_VERSIONS, true),
@@ -139,6 +141,7 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
             let bad_settings = bad_settings(&mut value);
             typed(value).map(|template| Object::FleetTemplate(FleetTemplate { bad_settings, ..template }))
         }
+        "RoutePolicy" => route_policy(value),
         "GatewayClass" => gateway(value, GatewayObjectSpec::GatewayClass),
         "Gateway" => gateway(value, GatewayObjectSpec::Gateway),
         "ListenerSet" => gateway(value, GatewayObjectSpec::ListenerSet),
@@ -203,6 +206,42 @@ fn bad_settings(value: &mut Value) -> Box<[BadSetting]> {
 
 fn gateway<S: DeserializeOwned>(value: Value, wrap: fn(S) -> GatewayObjectSpec) -> Result<Object, Fault> {
     typed::<RawObject<S>>(value).map(|whole| Object::Gateway(whole.object(wrap)))
+}
+
+/// Tolerates an invalid spec, because failing would leave the targets unprotected or keep an older version.
+fn route_policy(mut value: Value) -> Result<Object, Fault> {
+    let metadata: ObjectMeta = typed(value["metadata"].clone()).map_err(|(f, v, w)| (format!("metadata.{f}"), v, w))?;
+    remove_nulls(&mut value);
+    let bytes = value["spec"].to_string().len();
+    let targets = value["spec"]["targetRefs"].as_array().into_iter().flatten().map(|target| {
+        let text = |field: &str| target[field].as_str().map(str::to_owned);
+        let [group, kind, name] = ["group", "kind", "name"].map(|field| text(field).unwrap_or_default());
+        PolicyTarget { group, kind, name, section_name: text("sectionName") }
+    });
+    let only_targets = RoutePolicySpec { target_refs: targets.collect(), ..RoutePolicySpec::default() };
+    let wrap = |spec, fault| GatewayObjectSpec::RoutePolicy(Box::new(DecodedRoutePolicy { spec, bytes, fault }));
+    let fault = match (bytes <= DecodedRoutePolicy::BYTES_MAX).then(|| typed::<RawObject<RoutePolicySpec>>(value)) {
+        Some(Ok(whole)) => return Ok(Object::Gateway(whole.object(|spec| wrap(spec, None)))),
+        // The start of serde's message quotes the value, which may be a credential.
+        Some(Err((field, _, why))) => Some((
+            if field == "." { "spec".to_owned() } else { shown(&field, 600) },
+            why.rsplit_once(", expected ").map_or(why.clone(), |(_, expected)| format!("expected {expected}")),
+        )),
+        None => None,
+    };
+    Ok(Object::Gateway(GatewayObject { metadata, spec: wrap(only_targets, fault), unknown: Box::default() }))
+}
+
+/// Removes the fields that are null, as the API server does.
+fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, field| !field.is_null());
+            fields.values_mut().for_each(remove_nulls);
+        }
+        Value::Array(entries) => entries.iter_mut().for_each(remove_nulls),
+        _ => {}
+    }
 }
 
 /// Decodes a Secret without serde, so that values are zeroized and never appear in errors.

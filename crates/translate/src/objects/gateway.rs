@@ -1,4 +1,4 @@
-//! One type wraps all Gateway API kinds.
+//! One type wraps all Gateway API kinds and RoutePolicy, which follows their conventions.
 
 use gateway_types::{
     BackendTlsPolicySpec, GatewayClassSpec, GatewaySpec, GrpcRouteSpec, HttpRouteSpec, ListenerSetSpec,
@@ -8,6 +8,7 @@ use serde::{Deserialize, Deserializer};
 use serde_ignored::Path;
 
 use super::meta::ObjectMeta;
+use super::route_policy::RoutePolicySpec;
 
 /// An object of the Gateway API.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +45,24 @@ pub enum GatewayObjectSpec {
     ReferenceGrant(ReferenceGrantSpec),
     /// The spec of a BackendTLSPolicy.
     BackendTlsPolicy(Box<BackendTlsPolicySpec>),
+    /// The spec of a RoutePolicy, which is in the group `scalws.io`.
+    RoutePolicy(Box<DecodedRoutePolicy>),
+}
+
+/// The spec of a RoutePolicy. One that cannot be decoded is kept, so that its targets fail closed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DecodedRoutePolicy {
+    /// Has only `targetRefs` if there is a `fault`, or if `bytes` exceeds [`DecodedRoutePolicy::BYTES_MAX`].
+    pub spec: RoutePolicySpec,
+    /// The size of the spec as compact JSON.
+    pub bytes: usize,
+    /// The field that cannot be decoded, and why.
+    pub fault: Option<(String, String)>,
+}
+
+impl DecodedRoutePolicy {
+    /// The size limit of one policy.
+    pub const BYTES_MAX: usize = 128 << 10;
 }
 
 impl GatewayObject {
@@ -60,6 +79,7 @@ impl GatewayObject {
             GatewayObjectSpec::UdpRoute(_) => "UDPRoute",
             GatewayObjectSpec::ReferenceGrant(_) => "ReferenceGrant",
             GatewayObjectSpec::BackendTlsPolicy(_) => "BackendTLSPolicy",
+            GatewayObjectSpec::RoutePolicy(_) => "RoutePolicy",
         }
     }
 
@@ -115,7 +135,7 @@ pub(super) struct RawObject<S> {
 }
 
 impl<S> RawObject<S> {
-    pub(super) fn object(self, wrap: fn(S) -> GatewayObjectSpec) -> GatewayObject {
+    pub(super) fn object(self, wrap: impl FnOnce(S) -> GatewayObjectSpec) -> GatewayObject {
         let (spec, unknown) = self.spec;
         GatewayObject { metadata: self.metadata, spec: wrap(spec), unknown: unknown.into() }
     }

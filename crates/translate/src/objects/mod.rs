@@ -9,6 +9,7 @@ mod ingress_settings;
 mod listener_settings;
 mod meta;
 mod proxy_fleet;
+mod route_policy;
 mod secret;
 mod service;
 mod settings_check;
@@ -21,26 +22,32 @@ use std::sync::Arc;
 
 use config::ObjectRef;
 
-pub use crd::{fleet_definition, fleet_template_definition, settings_schema};
+pub use crd::{fleet_definition, fleet_template_definition, route_policy_definition, settings_schema};
 pub use decode::{DecodeError, supported_kinds};
 pub use fleet_template::{
     FleetTemplate, FleetTemplateSpec, Quantities, Resources, ServiceSettings, ServiceType, TemplateLimits,
     TrafficPolicy,
 };
-pub use gateway::{GatewayObject, GatewayObjectSpec};
+pub use gateway::{DecodedRoutePolicy, GatewayObject, GatewayObjectSpec};
 pub use ingress::{
     Backend, ClassParameters, HttpPath, HttpRule, Ingress, IngressClass, IngressClassSpec, IngressSpec, IngressTls,
     PortRef, ResourceBackend, Rule, ServiceBackend,
 };
 pub use ingress_settings::{BadSetting, Caps, GlobalAuth, IngressSettings, Namespaces, RouteDefaults, Tenancy};
 pub use listener_settings::{
-    AccessLog, ClientSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts, PublicPorts, TlsSettings,
-    TlsVersion,
+    AccessLog, ClientSettings, CompressionSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts,
+    PublicPorts, TlsSettings, TlsVersion,
 };
 pub use meta::{NO_TIME, NameParts, NamespacedName, ObjectMeta, StringMap};
 pub use proxy_fleet::{
     ExtraPort, FleetCondition, FleetListener, FleetProtocol, GROUP as FLEET_GROUP, ProxyFleet, ProxyFleetSpec,
     ProxyFleetStatus, StuckAgent, VERSION as FLEET_VERSION, Workload, WorkloadKind,
+};
+pub use route_policy::{
+    PolicyBasicAuth, PolicyClaimHeader, PolicyCondition, PolicyCors, PolicyExternalAuth, PolicyHeaderMatch, PolicyJwks,
+    PolicyJwt, PolicyLimits, PolicyRate, PolicyRedirect, PolicyRequestHeader, PolicyRequestHeaders, PolicyResponse,
+    PolicyResponseHeader, PolicyResponseHeaders, PolicyRule, PolicySatisfy, PolicyTarget, PolicyTextMatch,
+    PolicyUsersFormat, RoutePolicySpec,
 };
 pub use secret::{ConfigMap, Namespace, Secret, SecretBytes};
 pub use service::{
@@ -71,7 +78,7 @@ pub enum Object {
     ProxyFleet(ProxyFleet),
     /// `scalws.io/v1alpha1` ProxyFleetTemplate.
     FleetTemplate(FleetTemplate),
-    /// Any kind of `gateway.networking.k8s.io`.
+    /// Any kind of `gateway.networking.k8s.io`, or a `scalws.io/v1alpha1` RoutePolicy.
     Gateway(GatewayObject),
 }
 

@@ -52,8 +52,8 @@ pub struct Secret {
 
 impl Secret {
     /// The keys that are kept. Others are discarded to save memory; Helm release Secrets in particular are large.
-    pub const VALUES: [&str; 7] =
-        ["auth", "ca.crl", "ca.crt", "tls.crt", "tls.key", Secret::ACME_CHALLENGE, Secret::ACME_STATE];
+    pub const VALUES: [&str; 8] =
+        ["auth", "ca.crl", "ca.crt", "jwks.json", "tls.crt", "tls.key", Secret::ACME_CHALLENGE, Secret::ACME_STATE];
     /// The key of an [`crate::AcmeChallenge`].
     pub const ACME_CHALLENGE: &str = "scalws-challenge.json";
     /// The key of the state of an ACME order, which only the controller reads.
@@ -84,8 +84,8 @@ impl fmt::Debug for ConfigMap {
 }
 
 impl ConfigMap {
-    /// The keys that are kept: the CA bundle of a BackendTLSPolicy (`spec.validation.caCertificateRefs`).
-    pub const VALUES: [&str; 1] = ["ca.crt"];
+    /// The keys that are kept: the CA bundle of a BackendTLSPolicy, and the key set of a RoutePolicy.
+    pub const VALUES: [&str; 2] = ["ca.crt", "jwks.json"];
 }
 
 /// The size limits of a ConfigMap that is used for headers.

@@ -1,9 +1,12 @@
-//! Password files and CA bundles are extracted from a Secret without any of its other contents.
+//! Password files, CA bundles and key sets are extracted from a Secret without any of its other contents.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use config::limits::JWKS_BYTES_MAX;
 use config::{CaBundleError, Leaf, ParsedCaBundle};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::pem;
@@ -25,6 +28,8 @@ pub(crate) struct Files {
     /// The names in `ca.crt` if it holds only server certificates, which a backend must then present itself.
     pub(crate) pinned: Option<Arc<[Leaf]>>,
     pub(crate) has_private_key: bool,
+    /// From [`JWKS`]; `None` without that key.
+    pub(crate) key_set: Option<Result<SecretFile, String>>,
 }
 
 /// A non-empty password file.
@@ -35,6 +40,9 @@ pub(crate) struct Users {
     /// The number of users that were dropped for an invalid name or hash.
     pub(crate) excluded: usize,
 }
+
+/// The key of a JSON Web Key Set in a Secret or ConfigMap.
+pub(crate) const JWKS: &str = "jwks.json";
 
 /// Describes the supported hashes in messages.
 pub(crate) const HASHES: &str = "a supported hash: bcrypt (cost up to 14), apr1, md5-crypt, SHA or sha-crypt (up to \
@@ -52,6 +60,7 @@ impl Files {
             ca_bundle: value("ca.crt").map(|bytes| ca_bundle(bytes, value("ca.crl"))),
             pinned: value("ca.crt").and_then(server_certificates),
             has_private_key: value("tls.key").is_some(),
+            key_set: value(JWKS).map(key_set),
         })
     }
 }
@@ -95,6 +104,30 @@ pub(crate) fn ca_bundle(certificates: &[u8], revoked: Option<&[u8]>) -> Result<S
         Ok(_) => file(text.into_bytes()),
         Err(error @ CaBundleError::Crl) => Err(format!("ca.crl: {error}")),
         Err(error) => Err(format!("ca.crt: {error}")),
+    }
+}
+
+/// Checks that a JSON Web Key Set (RFC 7517 section 5) has keys, and only public ones.
+pub(crate) fn key_set(bytes: &[u8]) -> Result<SecretFile, String> {
+    #[derive(Deserialize)]
+    struct KeySet {
+        keys: Vec<PrivateParts>,
+    }
+    /// RFC 7518 section 6.
+    #[derive(Deserialize)]
+    struct PrivateParts {
+        d: Option<IgnoredAny>,
+        k: Option<IgnoredAny>,
+    }
+    if bytes.len() > JWKS_BYTES_MAX {
+        return Err(format!("{JWKS} exceeds {JWKS_BYTES_MAX} bytes"));
+    }
+    match serde_json::from_slice::<KeySet>(bytes).map(|set| set.keys) {
+        Ok(keys) if keys.iter().any(|key| key.d.is_some() || key.k.is_some()) => {
+            Err(format!("{JWKS} contains a private or symmetric key; store only public keys"))
+        }
+        Ok(keys) if !keys.is_empty() => file(bytes.to_vec()),
+        _ => Err(format!("{JWKS} must be a JSON object with a non-empty list `keys`")),
     }
 }
 

@@ -6,9 +6,11 @@ pub(crate) mod backend;
 pub(crate) mod certificate;
 pub(crate) mod derived;
 pub(crate) mod files;
+pub(crate) mod grant;
 mod pem;
 pub(crate) mod policy;
 pub(crate) mod pool;
+pub(crate) mod route_policy;
 
 use std::sync::Arc;
 
@@ -16,6 +18,7 @@ use crate::objects::{ConfigMap, NamespacedName};
 use backend::ServiceInfo;
 use certificate::CertificateState;
 use files::Files;
+use route_policy::RoutePolicy;
 
 /// Read access to referenced objects. `None` means that the object does not exist.
 pub(crate) trait ReferenceView {
@@ -24,4 +27,5 @@ pub(crate) trait ReferenceView {
     fn certificate(&self, key: &NamespacedName) -> &CertificateState;
     fn files(&self, key: &NamespacedName) -> Option<&Files>;
     fn config_map(&self, key: &NamespacedName) -> Option<&ConfigMap>;
+    fn route_policy(&self, key: &NamespacedName) -> Option<&RoutePolicy>;
 }

@@ -7,6 +7,7 @@ use crate::gateway::class::{self, Target};
 use crate::gateway::parent::{self, Parent};
 use crate::gateway::{infrastructure, route};
 use crate::objects::{GatewayObjectSpec, NamespacedName, ObjectId};
+use crate::route_policy::{self, references};
 
 /// Returns the keys of a GatewayClass and its fleet or template.
 pub(super) fn class(cluster: &ClusterState, name: &str) -> Vec<Key> {
@@ -86,6 +87,8 @@ pub(super) fn route_output(route: &route::Route) -> Vec<Key> {
         keys.extend(attachment.fleet.clone().map(Key::Fleet));
         keys.extend(attachment.has_client_certificate.then(|| Key::ClientCertificate(attachment.gateway.clone())));
     }
+    keys.extend(route.policy_references().into_iter().map(Key::RoutePolicy));
+    keys.extend(route.policy_targets().into_iter().map(Key::PoliciesOf));
     keys.extend(route.entries().into_iter().map(|entry| Key::PortOwners(entry.host)));
     for service in route.services().into_iter().filter(|_| !route.attachments.is_empty()) {
         keys.extend(grants(route.id.key(), &service));
@@ -103,6 +106,18 @@ pub(super) fn policy_status(cluster: &ClusterState, id: &ObjectId) -> Vec<Key> {
     let targets = cluster.gateway_object(id).map(backend_tls::targets).unwrap_or_default();
     let services = targets.into_iter().flat_map(|to| [Key::Backend(to.service.clone()), Key::TlsPolicies(to.service)]);
     services.chain([Key::Attached(id.clone())]).collect()
+}
+
+pub(super) fn route_policies(cluster: &ClusterState, namespace: &str) -> Vec<Key> {
+    let mut keys = Vec::new();
+    for (_, policy) in cluster.route_policies(namespace).into_iter().filter_map(|object| route_policy::decoded(object))
+    {
+        let targets = policy.spec.target_refs.iter().filter_map(|target| references::target_id(namespace, target));
+        keys.extend(targets.map(Key::Object));
+        keys.extend(references::secrets(namespace, &policy.spec).map(Key::Files));
+        keys.extend(references::config_map(namespace, &policy.spec).map(Key::ConfigMap));
+    }
+    keys
 }
 
 fn grants(from: &NamespacedName, to: &NamespacedName) -> Option<Key> {

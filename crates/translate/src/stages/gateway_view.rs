@@ -18,9 +18,12 @@ use crate::gateway::parent::{self, Parent, ParentView};
 use crate::gateway::placement::Placement;
 use crate::gateway::route::backend::ClientCertificate;
 use crate::gateway::route::output::{self, RouteOutput, RouteView};
+use crate::gateway::route::policies::PolicyView;
 use crate::gateway::route::{self, Route};
 use crate::model::{Draft, HostKey};
 use crate::objects::{FleetTemplate, GatewayObject, NamespacedName, Object, ObjectId, StringMap};
+use crate::references::route_policy::TargetPolicies;
+use crate::route_policy::{self, NamespacePolicies, TargetView};
 use crate::tenancy::port_owner::PortOwner;
 
 /// Each function returns `None` if its object is missing or does not belong to this controller.
@@ -45,6 +48,11 @@ impl View<'_> {
 
     pub(crate) fn resolve_policy(&self, id: &ObjectId) -> Option<Arc<TlsPolicy>> {
         backend_tls::resolve(self, id, self.object(id)?).map(Arc::new)
+    }
+
+    pub(crate) fn compile_policies(&self, namespace: &str) -> NamespacePolicies {
+        let previous = self.stages.route_policies.get(&namespace.into());
+        route_policy::build(self, namespace, self.cluster.route_policies(namespace), previous)
     }
 
     pub(crate) fn route_output(&self, id: &ObjectId) -> Option<Arc<RouteOutput>> {
@@ -135,6 +143,19 @@ impl TlsPolicyView for View<'_> {
     fn tls_policies(&self, service: &NamespacedName) -> Option<&TlsPolicies> {
         self.reads(|| Key::TlsPolicies(service.clone()));
         self.stages.gateway.policies_of.get(service)
+    }
+}
+
+impl TargetView for View<'_> {
+    fn target(&self, id: &ObjectId) -> Option<&GatewayObject> {
+        self.object(id)
+    }
+}
+
+impl PolicyView for View<'_> {
+    fn policies_of(&self, target: &ObjectId) -> Option<&TargetPolicies> {
+        self.reads(|| Key::PoliciesOf(target.clone()));
+        self.stages.route_policies.get(&target.key().namespace)?.by_target.get(target)
     }
 }
 

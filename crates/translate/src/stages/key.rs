@@ -33,6 +33,10 @@ pub(crate) enum Key {
     Certificate(NamespacedName),
     /// The password files and CA bundle in a Secret.
     Files(NamespacedName),
+    /// A compiled RoutePolicy.
+    RoutePolicy(NamespacedName),
+    /// The RoutePolicies whose `targetRefs` name an object.
+    PoliciesOf(ObjectId),
     /// An Ingress after parsing and admission.
     Parsed(NamespacedName),
     /// The certificates and resolved annotations of an Ingress.
@@ -53,7 +57,7 @@ pub(crate) enum Key {
     Coverage(NamespacedName),
     /// The Ingresses and routes of a capped namespace before admission.
     AdmissionQueue(Tenant),
-    /// A Gateway API object, read by its own first unit.
+    /// A Gateway API object, read by its own first unit and by the RoutePolicies that target it.
     Object(ObjectId),
     GatewayClass(Box<str>),
     /// The labels of a Namespace.

@@ -22,6 +22,7 @@ use crate::references::backend::BackendState;
 use crate::references::certificate::CertificateState;
 use crate::references::derived::DerivedSets;
 use crate::references::files::Files;
+use crate::route_policy::NamespacePolicies;
 use crate::tenancy::caps::Tenant;
 use crate::tenancy::claims::Claims;
 
@@ -35,6 +36,8 @@ pub(crate) struct Stages {
     pub(crate) backends: Table<NamespacedName, BackendState>,
     pub(crate) certificates: Table<NamespacedName, CertificateState>,
     pub(crate) files: Table<NamespacedName, Arc<Files>>,
+    /// By namespace.
+    pub(crate) route_policies: Table<Box<str>, NamespacePolicies>,
     /// The resource that each Secret with an ACME challenge has produced.
     pub(crate) challenges: Table<NamespacedName, (FleetName, ResourceId)>,
     pub(crate) canaries: Canaries,

@@ -28,12 +28,16 @@ pub(crate) enum Unit {
     Parse(NamespacedName),
     /// Admits the Ingresses and routes of a namespace with caps.
     Caps(Tenant),
+    /// Declares the reads of [`Unit::Policies`], once for any number of changed policies.
+    PolicyReads(Box<str>),
     /// Resolves a Service and its EndpointSlices.
     Backend(NamespacedName),
     /// Reads the certificate in a Secret.
     Certificate(NamespacedName),
     /// Reads the password files and CA bundle in a Secret.
     Files(NamespacedName),
+    /// Compiles the RoutePolicies of a namespace.
+    Policies(Box<str>),
     /// Resolves the references of an Ingress, and registers its claims and canary routes.
     Tls(NamespacedName),
     /// Resolves the certificates of a Gateway or ListenerSet, and registers the claims of its listeners.
@@ -72,6 +76,7 @@ impl Key {
             Key::AliasClaims(key) => Some(Unit::Alias(key.clone())),
             Key::AdmissionQueue(tenant) => Some(Unit::Caps(tenant.clone())),
             Key::Claims(key) => Some(Unit::host(key.clone())),
+            Key::PoliciesOf(id) if id.kind().ends_with("Route") => Some(Unit::RouteOutput(id.clone())),
             _ => None,
         }
     }
@@ -84,6 +89,8 @@ impl Key {
             Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) | Key::AuthUsers(_) => true,
             Key::GatewayClass(_) | Key::Namespace(_) | Key::Grants(_) | Key::Addresses(_) | Key::Parent(_) => true,
             Key::ClientCertificate(_) | Key::TlsPolicies(_) | Key::FleetTemplate(_) | Key::Ports(_) => true,
+            Key::RoutePolicy(_) => true,
+            Key::PoliciesOf(_) => self.reader().is_none(),
             // The later units of a route are found through its first.
             Key::Fleet(_) => {
                 matches!(reader, Unit::Parent(_) | Unit::Route(_) | Unit::ClassStatus(_) | Unit::Challenge(_))
@@ -124,6 +131,7 @@ impl Unit {
         use Unit::{Backend, Caps, Certificate, Files, Fleet, Listeners, Parent, Parse, Placements, Route, Tls};
         matches!(self, Placements | Fleet(_) | Parent(_) | Route(_) | Parse(_) | Caps(_))
             || matches!(self, Backend(_) | Certificate(_) | Files(_) | Tls(_) | Listeners(_))
+            || matches!(self, Unit::PolicyReads(_) | Unit::Policies(_))
     }
 
     pub(crate) fn parent_status(id: ObjectId) -> Unit {
@@ -142,7 +150,8 @@ impl Unit {
     pub(crate) fn declared_reads(&self, cluster: &ClusterState, stages: &Stages) -> Vec<Key> {
         let mut keys = Vec::new();
         match self {
-            Unit::Placements => {}
+            Unit::Placements | Unit::PolicyReads(_) => {}
+            Unit::Policies(namespace) => keys = gateway_reads::route_policies(cluster, namespace),
             Unit::Fleet(name) => {
                 keys.extend(name.gateway().map(Key::Placement));
                 keys.push(Key::ProxyFleet(name.clone()));
@@ -189,6 +198,7 @@ impl Unit {
                 keys.push(Key::Parsed(key.clone()));
                 if let Some(parsed) = stages.parsed(key) {
                     keys.extend(parsed.secrets().map(Key::Certificate));
+                    keys.extend(parsed.grantable_secrets().filter_map(|(from, secret)| grant_read(from, secret)));
                     keys.extend(parsed.fleet.clone().map(Key::Fleet));
                     keys.extend(annotation_reads(&parsed.annotations));
                     if !parsed.canary_routes.is_empty() || parsed.annotations.routing.passthrough {
@@ -258,14 +268,21 @@ pub(crate) fn annotation_reads(
         access.external.as_ref().and_then(|external| external.headers.clone()).map(Key::ConfigMap),
         routing.custom_headers.clone().map(Key::ConfigMap),
     ];
-    keys.into_iter().flatten()
+    keys.into_iter().flatten().chain(access.policies.iter().cloned().map(Key::RoutePolicy))
 }
 
 /// Returns the keys of a fleet's default backend and default certificate.
 pub(crate) fn fleet_reads(name: &FleetName, state: Option<&FleetState>) -> Vec<Key> {
     let Some(rules) = state.and_then(FleetState::rules) else { return Vec::new() };
     let service = rules.default_backend.iter().map(|(service, _)| Key::Backend(service.clone()));
-    service.chain(fleet::default_certificate(name, rules).map(Key::Certificate)).collect()
+    let secret = fleet::default_certificate(name, rules);
+    let grants = secret.as_ref().and_then(|secret| grant_read(&name.namespace, secret));
+    service.chain(grants).chain(secret.map(Key::Certificate)).collect()
+}
+
+/// Returns the key of the ReferenceGrants that a reference from namespace `from` needs, if any.
+fn grant_read(from: &str, to: &NamespacedName) -> Option<Key> {
+    (*from != *to.namespace).then(|| Key::grants(from, &to.namespace))
 }
 
 /// Returns the keys through which Ingresses read the classes of a fleet.

@@ -22,6 +22,7 @@ use crate::objects::{ConfigMap, Ingress, IngressClass, NamespacedName, ProxyFlee
 use crate::references::backend::{self, BackendState, ServiceInfo};
 use crate::references::certificate::CertificateState;
 use crate::references::files::Files;
+use crate::references::route_policy::RoutePolicy;
 use crate::references::{ReferenceView, acme};
 use crate::tenancy::claims::HostClaims;
 
@@ -127,6 +128,11 @@ impl ReferenceView for View<'_> {
     fn config_map(&self, key: &NamespacedName) -> Option<&ConfigMap> {
         self.reads(|| Key::ConfigMap(key.clone()));
         self.cluster.config_map(key)
+    }
+
+    fn route_policy(&self, key: &NamespacedName) -> Option<&RoutePolicy> {
+        self.reads(|| Key::RoutePolicy(key.clone()));
+        self.stages.route_policies.get(&key.namespace)?.by_name.get(key).map(Arc::as_ref)
     }
 }
 

@@ -44,16 +44,16 @@ impl FromIterator<Finding> for Checked {
     }
 }
 
-/// Checks an Ingress of our classes, a ProxyFleet or a ProxyFleetTemplate. Anything else has no problems.
+/// Checks an Ingress of our classes or an object of our own kinds. Anything else has no problems.
 pub(super) fn check(classes: &Classes, object: Value) -> Checked {
-    let is_own_kind = matches!(object["kind"].as_str(), Some("ProxyFleet" | "ProxyFleetTemplate"));
+    let is_own_kind = matches!(object["kind"].as_str(), Some("ProxyFleet" | "ProxyFleetTemplate" | "RoutePolicy"));
     if !is_own_kind && object["kind"] != "Ingress" {
         return Checked::default();
     }
     match Object::from_value(object) {
         Ok(Object::Ingress(object)) => ingress(classes, object),
         Ok(Object::FleetTemplate(object)) => template(&object),
-        Ok(object) => proxy_fleet(object),
+        Ok(object) => in_isolation(object),
         Err(DecodeError::Invalid { field, value, why, .. }) if is_own_kind => {
             Checked::from_iter([Finding::warning(reasons::REJECTED, field, format!("{value}: {why}"))])
         }
@@ -61,14 +61,15 @@ pub(super) fn check(classes: &Classes, object: Value) -> Checked {
     }
 }
 
-/// Translates the fleet on its own. No class refers to it, so its Secret and Service are not looked up.
-fn proxy_fleet(object: Object) -> Checked {
+/// Translates a ProxyFleet or RoutePolicy on its own. The objects that it refers to are not looked up.
+fn in_isolation(object: Object) -> Checked {
     let settings =
         Settings { fleets: [].into(), builtin_classes: false, opens_ports: false, ..Settings::local(80, 443) };
     let (mut cluster, id) = (ClusterState::new(settings), object.id());
     cluster.apply(&Change::Put(Arc::new(object)));
     let translation = full::translate(&cluster);
-    translation.drafts.get(&id).into_iter().flat_map(|draft| draft.findings.iter().cloned()).collect()
+    let findings = translation.drafts.get(&id).into_iter().flat_map(|draft| &draft.findings);
+    findings.filter(|finding| finding.reason != reasons::REFERENCE_INVALID).cloned().collect()
 }
 
 fn template(template: &FleetTemplate) -> Checked {

@@ -8,7 +8,7 @@ use testkit::Rng;
 use translate::{Change, ClusterState, Settings, translate};
 
 use crate::support::proxy::{INTRUDER, Outcome, Proxy, Request, Response};
-use crate::support::{self, object, shared_hosts};
+use crate::support::{self, gateway_api, object, shared_hosts};
 
 /// The hosts of rules. The empty one is a rule without a host.
 const HOSTS: [&str; 9] = ["h.x.io", "h.x.io", "h.x.io", "h.x.io", "g.x.io", "www.h.x.io", "*.x.io", "", ""];
@@ -43,11 +43,15 @@ impl Cluster {
             let (namespace, created) = (*rng.pick(&["a", "a", "a", "b", "b", "c"]), rng.index(5));
             ingress(rng, hosts, namespace, &format!("i{i}"), created)
         });
+        let ingresses = ingresses.collect();
+        let mut policies = policies(rng);
+        // Its service is on a host that other namespaces compete for.
+        policies[0]["spec"] = json!({"externalAuth": {"url": "http://h.x.io/p/q/r"}});
         Cluster {
-            ingresses: ingresses.collect(),
+            ingresses,
             tenancy: json!({"crossNamespacePaths": is_crowded || rng.one_in(4)}),
             hosts,
-            referenced: ["a", "b", "c", INTRUDER].into_iter().flat_map(referenced).collect(),
+            referenced: ["a", "b", "c", INTRUDER].into_iter().flat_map(referenced).chain(policies).collect(),
         }
     }
 
@@ -70,7 +74,7 @@ impl Cluster {
         let namespace = self.ingresses[at]["metadata"]["namespace"].as_str().unwrap().to_owned();
         match rng.index(10) {
             0..=2 => {
-                let kind = *rng.pick(&["Secret", "Secret", "Service", "ConfigMap"]);
+                let kind = *rng.pick(&["Secret", "Secret", "Service", "ConfigMap", "RoutePolicy", "RoutePolicy"]);
                 let (name, deletes) = (*rng.pick(&["0", "0", "1"]), rng.one_in(2));
                 let is_hit = |value: &Value| {
                     let metadata = &value["metadata"];
@@ -88,7 +92,8 @@ impl Cluster {
             }
             3 | 4 => format!("refused Ingress {at}: {}", refuse(rng, &mut self.ingresses[at])),
             5 => {
-                self.tenancy["namespaceCaps"][&namespace] = json!({*rng.pick(&["hosts", "routes", "pools"]): 1});
+                self.tenancy["namespaceCaps"][&namespace] =
+                    json!({*rng.pick(&["hosts", "routes", "pools", "policyBytes"]): 1});
                 format!("capped {}", self.tenancy)
             }
             6 => format!("enlarged Ingress {at}: {}", enlarge(rng, &mut self.ingresses[at])),
@@ -116,7 +121,7 @@ impl Cluster {
 /// Returns two each of Service, Secret and ConfigMap.
 pub(crate) fn referenced(namespace: &str) -> Vec<Value> {
     let objects = PAIRS.iter().enumerate().flat_map(|(i, (chain, key))| {
-        let secret = json!({"tls.crt": chain, "tls.key": key, "ca.crt": chain, "auth": "ann:{SHA}piGucRdTwGb7+i3S1svNik60+fw="});
+        let secret = json!({"tls.crt": chain, "tls.key": key, "ca.crt": chain, "auth": "ann:{SHA}piGucRdTwGb7+i3S1svNik60+fw=", "jwks.json": r#"{"keys": [{}]}"#});
         let parts = [
             ("Service", "spec", json!({"ports": [{"port": 80}]})),
             ("Secret", "stringData", secret),
@@ -127,6 +132,12 @@ pub(crate) fn referenced(namespace: &str) -> Vec<Value> {
         })
     });
     objects.collect()
+}
+
+/// Returns two RoutePolicies for each namespace.
+pub(crate) fn policies(rng: &mut Rng) -> Vec<Value> {
+    let names = ["a", "b", "c", INTRUDER].into_iter().flat_map(|namespace| [(namespace, "o0"), (namespace, "o1")]);
+    names.map(|(namespace, name)| gateway_api::route_policy(rng, namespace, name, 0)).collect()
 }
 
 fn backend(name: &str) -> Value {
@@ -165,6 +176,7 @@ pub(crate) fn ingress(rng: &mut Rng, hosts: &[&str], namespace: &str, name: &str
         ("from-to-www-redirect", json!(true), rng.one_in(8)),
         ("app-root", json!("/p"), rng.one_in(4)),
         ("canary", json!(true), rng.one_in(12)),
+        ("scalws.io/policy", json!(rng.pick(&["o0", "o1", "o1,o0"])), rng.one_in(4)),
     ];
     extras.into_iter().filter(|(.., is_set)| *is_set).for_each(|(name, value, _)| annotations[name] = value);
     let count = *rng.pick(&[0, 1, 1, 1, 1, 1, 1, 2, 2, 2]);
@@ -302,7 +314,8 @@ fn a_newer_namespace_disables_neither_the_owners_protected_routes_nor_an_authent
         };
         let is_protected = |response: &Response| {
             let namespace = response.route.as_ref().map(|(source, _)| &source.namespace);
-            namespace == response.owner.as_ref() && has(response, &["/allowlist-", "/auth-type", "/auth-url"])
+            namespace == response.owner.as_ref()
+                && has(response, &["/allowlist-", "/auth-type", "/auth-url", "/policy"])
         };
         let authenticates = |request: &Request<'_>| {
             let named = format!("//{}/", request.host);

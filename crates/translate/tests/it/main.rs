@@ -11,6 +11,7 @@ mod fail_closed;
 mod fleets;
 mod gateway_fleets;
 mod mixed;
+mod route_policies;
 mod scale;
 mod stories;
 mod support;

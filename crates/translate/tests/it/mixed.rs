@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use testkit::Rng;
 use translate::{Change, ClusterState, Engine, FleetName, ObjectId, Settings, Translation, translate};
 
+use crate::edits::{NOW, restart_after};
 use crate::fail_closed::{self, REQUEST_PATHS, requests};
 use crate::support::gateway_api::{self, NAMESPACES, manifest};
 use crate::support::proxy::{INTRUDER, Outcome, Proxy, Request, Response};
@@ -31,6 +32,7 @@ impl Cluster {
             }
             cluster.put(value);
         }
+        fail_closed::policies(rng).into_iter().for_each(|policy| drop(cluster.put(policy)));
         cluster.put(shared_hosts::fleet(&json!({"crossNamespacePaths": rng.one_in(5)})));
         ["a", "b"].into_iter().for_each(|from| drop(cluster.put(gateway_api::grant(from))));
         let kinds = [
@@ -38,6 +40,7 @@ impl Cluster {
             ("ListenerSet", rng.index(2)),
             ("Route", 3 + rng.index(6)),
             ("Ingress", rng.index(3)),
+            ("RoutePolicy", rng.index(3)),
         ];
         for (kind, i) in kinds.into_iter().flat_map(|(kind, count)| (0..count).map(move |i| (kind, i))) {
             let (namespace, created) = (*rng.pick(&NAMESPACES), rng.index(5));
@@ -65,6 +68,10 @@ impl Cluster {
         match kind {
             "Ingress" => fail_closed::ingress(rng, &INGRESS_HOSTS, namespace, name, created),
             "Policy" => gateway_api::tls_policy(rng, namespace, name, created),
+            "RoutePolicy" => match self.pick(rng, &[&["Gateway", "ListenerSet"], &ROUTE_KINDS[..]].concat()) {
+                Some(target) => gateway_api::targeted_policy(rng, &target, name, created),
+                None => gateway_api::route_policy(rng, namespace, name, created),
+            },
             "ListenerSet" if !gateways.is_empty() => {
                 gateway_api::listener_set(rng, &gateways, namespace, name, created)
             }
@@ -81,7 +88,16 @@ impl Cluster {
 
     /// Makes one random change that the guarantee covers.
     fn disturb(&mut self, rng: &mut Rng) -> Option<Change> {
-        Some(match rng.index(13) {
+        Some(match rng.index(16) {
+            13..=15 => {
+                let mut policy = self.pick(rng, &["RoutePolicy"])?;
+                // Deleting a policy detaches it from its targets, which the guarantee excludes.
+                if policy["spec"]["targetRefs"].is_null() && rng.one_in(2) {
+                    return Some(self.delete(policy));
+                }
+                gateway_api::break_policy(rng, &mut policy);
+                self.put(policy)
+            }
             0 | 1 => self.delete(self.pick(rng, &["Secret", "Service", "ConfigMap", "ReferenceGrant"])?),
             2 => {
                 let mut value = self.pick(rng, &["Secret", "ConfigMap"])?;
@@ -100,7 +116,7 @@ impl Cluster {
             }
             6 => {
                 let mut fleet = self.0.get("ProxyFleet/scalws/default")?.clone();
-                let cap = json!({*rng.pick(&["hosts", "routes", "pools"]): 1 + rng.index(2)});
+                let cap = json!({*rng.pick(&["hosts", "routes", "pools", "policyBytes"]): 1 + rng.index(2)});
                 fleet["spec"]["ingress"]["tenancy"]["namespaceCaps"][*rng.pick(&NAMESPACES)] = cap;
                 self.put(fleet)
             }
@@ -119,7 +135,10 @@ impl Cluster {
     /// Makes any change.
     fn change(&mut self, rng: &mut Rng) -> Option<Change> {
         let (namespace, name, created) = (*rng.pick(&NAMESPACES), format!("n{}", rng.index(4)), rng.index(5));
-        let value = match rng.index(27) {
+        let value = match rng.index(32) {
+            27 | 28 => self.generate(rng, "RoutePolicy", namespace, &name, created),
+            29 | 30 => rng.pick(&fail_closed::policies(&mut Rng::new(created as u64))).clone(),
+            31 => return Some(self.delete(self.pick(rng, &["RoutePolicy"])?)),
             0..=4 => return self.disturb(rng),
             5..=7 => {
                 let kinds = [
@@ -211,11 +230,11 @@ impl Cluster {
     }
 
     fn describe(&self) -> String {
-        let kinds = [&["Gateway", "ListenerSet", "Ingress", "ProxyFleet"], &ROUTE_KINDS[..]].concat();
+        let kinds = [&["Gateway", "ListenerSet", "Ingress", "ProxyFleet", "RoutePolicy"], &ROUTE_KINDS[..]].concat();
         let lines = self
             .of_kinds(&kinds)
             .into_iter()
-            .map(|one| format!("{} {} {}\n", one["kind"], one["metadata"], one["spec"]));
+            .map(|one| format!("{} {} {:.2000}\n", one["kind"], one["metadata"], one["spec"].to_string()));
         lines.collect::<String>().replace('"', "")
     }
 }
@@ -243,9 +262,10 @@ fn fleet(rng: &mut Rng) -> Value {
         ("/spec", "listeners", json!([listener(8080, "HTTP"), listener(*rng.pick(&[8443, 8443, 8080]), "HTTPS")])),
         ("/spec/ingress", "defaultBackend", json!({"service": "edge"})),
         ("/spec/ingress", "blockedSources", json!([rng.pick(&["10.0.0.0/8", "10.0.0.0/8", "invalid"])])),
+        ("/spec/ingress", "blockedUserAgents", json!([rng.pick(&["a", "b"])])),
         ("/spec/ingress", "globalAuth", json!({"url": "http://h.x.io/p"})),
         ("/spec/ingress/tenancy", "globalAuthOptOut", json!(["a"])),
-        ("/spec/ingress/tenancy", "caps", json!({"routes": 3})),
+        ("/spec/ingress/tenancy", "caps", json!({"routes": 3, "policyBytes": 200})),
     ];
     for (at, field, value) in options.into_iter().filter(|_| rng.one_in(3)) {
         fleet.pointer_mut(at).unwrap()[field] = value;
@@ -378,13 +398,16 @@ fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
 }
 
 #[test]
-fn editing_old_objects_never_admits_or_diverts_a_request() {
+fn editing_old_objects_seen_or_unseen_never_admits_or_diverts_a_request() {
     let mut dated = 0;
     for seed in 0..testkit::scaled(60, 2_000) {
         let mut rng = Rng::new(seed);
         let mut cluster = Cluster::random(&mut rng);
         let shares_hosts =
             cluster.0["ProxyFleet/scalws/default"]["spec"]["ingress"]["tenancy"]["crossNamespacePaths"] == true;
+        // As in a cluster, the fleet fixes the protocol of each port.
+        let ports = json!([{"port": 9000, "protocol": "TCP"}, {"port": 9000, "protocol": "UDP"}]);
+        cluster.0.get_mut("ProxyFleet/scalws/default").unwrap()["spec"]["extraPorts"] = ports;
         // The intruder has the oldest object of each kind, and none of them claims anything yet.
         let mut ingress = manifest("Ingress", INTRUDER, "old", 0, json!({"ingressClassName": "none", "rules": [{}]}));
         ingress["apiVersion"] = json!("networking.k8s.io/v1");
@@ -395,7 +418,7 @@ fn editing_old_objects_never_admits_or_diverts_a_request() {
         let routes = ROUTE_KINDS.map(|kind| manifest(kind, INTRUDER, "old", 0, json!({})));
         [ingress, gateway, set].into_iter().chain(routes).for_each(|value| drop(cluster.put(value)));
         let mut engine = Engine::new(Settings::local(80, 443));
-        engine.apply_and_date_claims(cluster.changes(), &[].into());
+        engine.apply_and_date_claims(cluster.changes(), &[].into(), NOW);
         let responses = |engine: &Engine| {
             let proxy = Proxy::new(&engine.translation());
             let ports = [ListenerName::tcp(9000), ListenerName::udp(9000)].map(|port| (proxy.connect(port), false));
@@ -405,11 +428,16 @@ fn editing_old_objects_never_admits_or_diverts_a_request() {
         for _ in 0..5 {
             let kind = *rng.pick(&["Ingress", "Route", "Route", "Gateway", "ListenerSet"]);
             let edit = cluster.put(cluster.generate(&mut rng, kind, INTRUDER, "old", 0));
-            engine.apply_and_date_claims(vec![edit], &[].into());
+            if rng.index(2) == 0 {
+                engine.apply_and_date_claims(vec![edit], &[].into(), NOW);
+            } else {
+                engine = restart_after(&engine, vec![edit]);
+            }
             dated += usize::from(!engine.cluster().claim_dates().is_empty());
             for ((before, is_shared), (after, _)) in before.iter().zip(responses(&engine)) {
                 let Some(kind) = violation(before, &after, *is_shared) else { continue };
-                panic!("seed {seed}: {kind}\n{before:?}\n{after:?}\n{}", cluster.describe());
+                let dates = engine.cluster().claim_dates().encode(usize::MAX);
+                panic!("seed {seed}: {kind}\n{before:?}\n{after:?}\n{dates}{}", cluster.describe());
             }
         }
     }
@@ -425,9 +453,21 @@ fn the_engine_matches_the_full_translation_while_it_dates_claims() {
         let mut engine = Engine::new(Settings::local(80, 443));
         let (mut follower, mut step) = (Translation::default(), cluster.changes());
         for number in 0..20 {
-            follower.apply(&engine.apply_and_date_claims(step, &[].into()));
+            follower.apply(&engine.apply_and_date_claims(step, &[].into(), NOW));
             assert!(translate(engine.cluster()) == follower, "seed {seed}, step {number}\n{}", cluster.describe());
             dated += usize::from(!engine.cluster().claim_dates().is_empty());
+            if number % 5 == 0 && follower.fleets.contains_key(&FleetName::new("scalws", "default")) {
+                let [running, restarted] = [&engine, &restart_after(&engine, Vec::new())].map(|engine| {
+                    let proxy = Proxy::new(&engine.translation());
+                    requests(&REQUEST_PATHS).map(|request| proxy.send(request)).collect::<Vec<_>>()
+                });
+                let changed = running.iter().zip(&restarted).find(|(running, restarted)| running != restarted);
+                assert!(
+                    changed.is_none(),
+                    "seed {seed}, step {number}: a restart changed {changed:?}\n{}",
+                    cluster.describe()
+                );
+            }
             step = (0..rng.index(3)).filter_map(|_| cluster.change(&mut rng)).collect();
             let kind = *rng.pick(&["Ingress", "Gateway", "ListenerSet", "HTTPRoute"]);
             if let Some(old) = cluster.pick(&mut rng, &[kind]) {

@@ -7,7 +7,7 @@
 //! - `secrets`, `configMaps`: values; `CERTIFICATE` and `KEY` are replaced by a generated pair, and `CA` by a
 //!   certificate without names.
 //! - `fleet` (`spec.ingress`), `ingresses` (short form, annotations without prefix) and `objects` (manifests).
-//! - `gatewayApi`: specs by `Kind/namespace/name`, each optionally with the day on which it was `created`.
+//! - `gatewayApi`: specs, also of RoutePolicies, by `Kind/namespace/name`, each optionally with the day on which it was `created`.
 //! - `inCluster`: there are no built-in classes, and ports are not opened on request.
 //!
 //! Each part of `expect` must match exactly, and unlisted findings fail. `actions`, `resources` and `needs` match
@@ -136,7 +136,7 @@ fn gateway_api((name, mut spec): (String, Value)) -> Value {
     let day = spec.as_object_mut().unwrap().remove("created").and_then(|day| day.as_u64());
     let created = day.map(|day| format!("2024-01-{day:02}T00:00:00Z"));
     json!({
-        "apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "spec": spec,
+        "apiVersion": support::gateway_api::api_version(kind), "kind": kind, "spec": spec,
         "metadata": {"namespace": namespace, "name": name, "creationTimestamp": created},
     })
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::collections::Table;
 use crate::engine::Engine;
-use crate::engine::edits::Entry;
+use crate::engine::entries::Entry;
 use crate::gateway::class;
 use crate::gateway::parent::Parent;
 use crate::gateway::route::output::RouteOutput;
@@ -34,6 +34,7 @@ impl Engine {
     /// Queues the first unit of a Gateway API object that was created, changed or deleted.
     pub(super) fn gateway_object_changed(&mut self, id: &ObjectId) {
         let exists = self.cluster.object(id).is_some();
+        self.queue_policies_for(id);
         self.queue.extend(matches!(id.kind(), "GatewayClass" | "Gateway").then_some(Unit::Placements));
         match id.kind() {
             "GatewayClass" => {

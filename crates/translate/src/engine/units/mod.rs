@@ -6,6 +6,7 @@ mod gateway;
 mod hosts;
 mod ingress;
 mod invalidate;
+mod policies;
 mod references;
 
 use super::Engine;
@@ -38,6 +39,8 @@ impl Engine {
             Unit::Backend(key) => self.backend(unit, key),
             Unit::Certificate(key) => self.certificate(unit, key),
             Unit::Files(key) => self.files(unit, key),
+            Unit::PolicyReads(namespace) => self.policy_reads(namespace),
+            Unit::Policies(namespace) => self.policies(unit, namespace),
             Unit::Tls(key) => self.tls(unit, key),
             Unit::Host(_, key) => self.host(unit, key),
             Unit::Alias(key) => self.alias(unit, key),

@@ -63,6 +63,12 @@ impl<'a> Backends<'a> {
         Backends { view, route, client_certificate, ports, policies, unresolved: Vec::new(), findings: Vec::new() }
     }
 
+    /// Records a reference without which a rule cannot be served. Returns the problem of that rule.
+    pub(super) fn unresolvable(&mut self, problem: Problem) -> Problem {
+        self.unresolved.push(problem.clone());
+        Problem { reason: "UnsupportedValue", ..problem }
+    }
+
     /// Adds the pool for a reference to `shared`. A failure is recorded with its `consequence`.
     pub(super) fn pool(
         &mut self,

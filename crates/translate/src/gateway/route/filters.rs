@@ -4,11 +4,14 @@ use config::{
     ExtAuthz, ExternalAuth, HeaderChanges, Mirror, PathRewrite, Piece, PolicyBody, Redirect, RedirectPath,
     ShareChanges, Template, text,
 };
-use gateway_types::{Cors, Filter, Header, HeaderModifier, PathModifier, RequestMirror, RequestRedirect};
+use gateway_types::{
+    Cors, Filter, Header, HeaderModifier, LocalReference, PathModifier, RequestMirror, RequestRedirect,
+};
 
 use super::backend::{Backends, Traffic};
 use crate::gateway::problem::Problem;
 use crate::model::{SharedResources, shorten};
+use crate::objects::{FLEET_GROUP, NamespacedName, ObjectId};
 use crate::references::policy::Policy;
 
 /// The effect of a list of filters.
@@ -19,6 +22,8 @@ pub(super) struct Filters {
     pub(super) mirrors: Vec<Mirror>,
     /// CORS comes first, because browsers send no credentials with a preflight.
     pub(super) policies: Vec<Policy>,
+    /// The RoutePolicies that ExtensionRef filters name, each with the field of its filter.
+    pub(super) references: Vec<(String, NamespacedName)>,
     pub(super) has_auth: bool,
     /// Whether an authorization service cannot be resolved, so that no request may pass.
     pub(super) is_closed: bool,
@@ -44,14 +49,17 @@ pub(super) fn read(
     for (at, spec) in specs.iter().enumerate() {
         let field = format!("{field}.filters[{at}]");
         let kind = spec.kind.as_str();
-        if !["RequestMirror", "ExternalAuth"].contains(&kind) && specs[..at].iter().any(|other| other.kind == kind) {
+        let may_repeat = ["RequestMirror", "ExternalAuth", "ExtensionRef"].contains(&kind);
+        if !may_repeat && specs[..at].iter().any(|other| other.kind == kind) {
             return Err(Problem::new("IncompatibleFilters", field, format!("{kind} may appear only once")));
         }
         check_fields(spec, &field)?;
-        if spec.extension_ref.is_some() {
-            let problem = Problem::new("InvalidKind", &field, "there are no extension filters; remove it");
-            backends.unresolved.push(problem.clone());
-            return Err(Problem { reason: "UnsupportedValue", ..problem });
+        if let Some(reference) = &spec.extension_ref {
+            let Some(key) = route_policy(backends.route, reference) else {
+                let message = "the only extension filter is group scalws.io, kind RoutePolicy; correct or remove it";
+                return Err(backends.unresolvable(Problem::new("InvalidKind", &field, message)));
+            };
+            filters.references.push((field.clone(), key));
         }
         filters.change(spec).map_err(|why| Problem::unsupported(&field, why))?;
         match scope {
@@ -70,6 +78,12 @@ pub(super) fn read(
         return Err(Problem::new("IncompatibleFilters", format!("{field}.filters"), message));
     }
     Ok(filters)
+}
+
+/// Returns the RoutePolicy that a filter of `route` refers to, or `None` for another kind.
+pub(super) fn route_policy(route: &ObjectId, reference: &LocalReference) -> Option<NamespacedName> {
+    let is_policy = reference.group == FLEET_GROUP && reference.kind == "RoutePolicy";
+    is_policy.then(|| NamespacedName::new(&route.key().namespace, &reference.name))
 }
 
 /// Checks that exactly the field that `type` names is set. The API server does so, but a manifest directory does not.

@@ -1,13 +1,14 @@
 //! A route is attached to the listeners that admit it, and claims its hostnames on them.
 //!
-//! [`output`] later builds its [`fragment`]s from the [`matches`] and the [`rule`]s, with their [`filters`] and
-//! [`backend`]s. A [`stream`] route has only backends.
+//! [`output`] later builds its [`fragment`]s from the [`matches`] and the [`rule`]s, with their [`filters`],
+//! [`policies`] and [`backend`]s. A [`stream`] route has only backends.
 
 pub(crate) mod backend;
 mod filters;
 mod fragment;
 mod matches;
 pub(crate) mod output;
+pub(crate) mod policies;
 mod rule;
 mod spec;
 mod stream;
@@ -104,6 +105,21 @@ impl Route {
     pub(crate) fn services(&self) -> BTreeSet<NamespacedName> {
         let references = self.spec().map(RouteSpec::service_references).unwrap_or_default();
         references.iter().filter_map(|reference| backend::service(&self.id, reference)).collect()
+    }
+
+    /// Returns the RoutePolicies that the filters of the route name.
+    pub(crate) fn policy_references(&self) -> BTreeSet<NamespacedName> {
+        let rules = self.spec().map(RouteSpec::rules).unwrap_or_default();
+        let references =
+            rules.iter().flat_map(|rule| rule.filters).filter_map(|filter| filter.extension_ref.as_deref());
+        references.filter_map(|reference| filters::route_policy(&self.id, reference)).collect()
+    }
+
+    /// Returns the route and its parents, any of which a RoutePolicy may target.
+    pub(crate) fn policy_targets(&self) -> BTreeSet<ObjectId> {
+        let gateways = self.attachments.iter().map(|attachment| ObjectId::new("Gateway", attachment.gateway.clone()));
+        let sites = self.attachments.iter().flat_map(|attachment| attachment.sites.iter().flatten());
+        gateways.chain(sites.map(|site| site.listener.parent.clone())).chain([self.id.clone()]).collect()
     }
 
     /// Returns what the route counts against the caps of a fleet. Services are not read, so that creating one cannot

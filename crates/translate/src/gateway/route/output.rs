@@ -8,6 +8,7 @@ use gateway_types::ParentReference;
 
 use super::backend::{Backends, ClientCertificate, Traffic};
 use super::fragment::{self, Content, Extent};
+use super::policies::{Inherited, ListenerPolicies, PolicyContext, PolicyView};
 use super::rule::{self, Rules};
 use super::spec::RouteSpec;
 use super::{Attachment, Route, Site, stream};
@@ -15,7 +16,6 @@ use crate::cluster::FleetName;
 use crate::gateway::backend_tls::TlsPolicyView;
 use crate::gateway::class::GatewayClassView;
 use crate::gateway::parent::listener::hostname;
-use crate::gateway::parent::status::OwnerView;
 use crate::gateway::problem::{DraftParts, Problem, condition};
 use crate::model::{
     BackendRef, Condition, Draft, Finding, GatewayStatus, HostKey, ParentDraft, Severity, SharedResources, reasons,
@@ -25,7 +25,7 @@ use crate::tenancy::port_claims::ListenerMode;
 use crate::tenancy::port_owner::{Conflict, Decision};
 
 /// Read access to the results of all earlier stages.
-pub(crate) trait RouteView: TlsPolicyView + OwnerView + GatewayClassView {
+pub(crate) trait RouteView: TlsPolicyView + PolicyView + GatewayClassView {
     fn client_certificate(&self, gateway: &NamespacedName) -> ClientCertificate;
     /// Returns why a route exceeds a cap of the fleet.
     fn exceeded_cap(&self, route: &ObjectId, fleet: &FleetName) -> Option<&str>;
@@ -46,9 +46,10 @@ pub(crate) struct RouteOutput {
     pub(crate) draft: Arc<Draft>,
 }
 
-/// The rules and references of a route for the listeners that agree on fleet, client certificate and passthrough.
+/// The rules and references of a route for the listeners that agree on fleet, client certificate, passthrough and
+/// policies.
 struct Variant<'a> {
-    key: (Option<&'a FleetName>, ClientCertificate, bool),
+    key: (Option<&'a FleetName>, ClientCertificate, bool, Inherited<'a>),
     rules: Rules,
     backends: Backends<'a>,
 }
@@ -70,15 +71,23 @@ struct Builder<'a> {
     view: &'a dyn RouteView,
     route: &'a Route,
     spec: RouteSpec<'a>,
+    policies: ListenerPolicies<'a>,
     variants: Vec<Variant<'a>>,
     placements: BTreeMap<Slot<'a>, Placement>,
     findings: Vec<Finding>,
 }
 
 pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<RouteOutput> {
-    let spec = route.spec()?;
-    let mut builder =
-        Builder { view, route, spec, variants: Vec::new(), placements: BTreeMap::new(), findings: Vec::new() };
+    let (spec, policies) = (route.spec()?, ListenerPolicies::new(view, route));
+    let mut builder = Builder {
+        view,
+        route,
+        spec,
+        policies,
+        variants: Vec::new(),
+        placements: BTreeMap::new(),
+        findings: Vec::new(),
+    };
     builder.report_spec();
     let placed = route.attachments.iter().map(|attachment| {
         let sites = attachment.sites.iter().flatten().map(Some).chain(attachment.sites.is_err().then_some(None));
@@ -211,11 +220,12 @@ impl<'a> Builder<'a> {
     }
 
     /// Returns the position of the variant for a parent and its listener, which is built on first use.
-    fn variant(&mut self, attachment: &'a Attachment, site: Option<&Site>) -> usize {
+    fn variant(&mut self, attachment: &'a Attachment, site: Option<&'a Site>) -> usize {
         let (view, route) = (self.view, self.spec.0);
         let certificate = attachment.has_client_certificate.then(|| view.client_certificate(&attachment.gateway));
         let is_passthrough = site.is_some_and(|site| site.mode == ListenerMode::TlsPassthrough);
-        let key = (attachment.fleet.as_ref(), certificate.flatten(), is_passthrough);
+        let inherited = self.policies.of(attachment.fleet.as_ref(), site);
+        let key = (attachment.fleet.as_ref(), certificate.flatten(), is_passthrough, inherited);
         self.variants.iter().position(|variant| variant.key == key).unwrap_or_else(|| {
             let mut backends = Backends::new(view, &self.route.id, key.1.clone());
             let fleet = key.0.and_then(|fleet| view.gateway_fleet(fleet));
@@ -224,9 +234,10 @@ impl<'a> Builder<'a> {
                 _ if is_passthrough => Traffic::Passthrough,
                 _ => Traffic::Tcp,
             };
+            let context = PolicyContext { view, route: &self.route.id, fleet, inherited: key.3.as_deref() };
             let rules = match route.stream_rules() {
-                Some(specs) => stream::build(&mut backends, route, specs, traffic, fleet),
-                None => rule::build(&mut backends, self.spec, fleet),
+                Some(specs) => stream::build(&mut backends, route, specs, traffic, context),
+                None => rule::build(&mut backends, self.spec, context),
             };
             self.variants.push(Variant { key, rules, backends });
             self.variants.len() - 1

@@ -10,17 +10,19 @@ use gateway_types::SessionPersistence;
 use super::backend::{Backends, Traffic};
 use super::filters::{self, Filters, Scope};
 use super::matches;
+use super::policies::{BoundPolicy, PolicyContext};
 use super::spec::{RouteSpec, RuleSpec};
 use crate::gateway::fleet::GatewayFleet;
 use crate::gateway::problem::Problem;
 use crate::model::{Finding, SharedResources, reasons, shorten};
 use crate::references::policy::Policy;
 use crate::references::pool::usual_port;
+use crate::references::route_policy::smallest_body_limit;
 
 /// The largest request body that is kept for a retry.
 const REPLAY_BYTES: u32 = 64 << 10;
 
-/// The rules of a route, for one fleet and one client certificate.
+/// The rules of a route, for one fleet, one client certificate and one list of inherited policies.
 #[derive(Default)]
 pub(super) struct Rules {
     /// Their ranks lack the precedence of the hostname.
@@ -34,7 +36,7 @@ pub(super) struct Rules {
     pub(super) dropped: Vec<Problem>,
 }
 
-pub(super) fn build(backends: &mut Backends<'_>, route: RouteSpec<'_>, fleet: Option<&GatewayFleet>) -> Rules {
+pub(super) fn build(backends: &mut Backends<'_>, route: RouteSpec<'_>, context: PolicyContext<'_>) -> Rules {
     let mut rules = Rules::default();
     let metadata = &route.0.metadata;
     // gRPC clients see 503 as UNAVAILABLE, which the API requires (`GRPCRouteRule.backendRefs`).
@@ -60,7 +62,7 @@ pub(super) fn build(backends: &mut Backends<'_>, route: RouteSpec<'_>, fleet: Op
         let mut builder =
             Builder { backends, route, index, field: &field, failure, shared: SharedResources::default() };
         // An invalid rule is built too, so that its references are reported.
-        let actions = builder.actions(spec, &rules.matches[first..], fleet);
+        let actions = builder.actions(spec, &rules.matches[first..], context);
         match problem.map_or(actions, Err) {
             Ok(actions) => {
                 rules.actions.extend(actions);
@@ -92,11 +94,16 @@ impl Builder<'_, '_> {
         &mut self,
         spec: &RuleSpec<'_>,
         matches: &[Match],
-        fleet: Option<&GatewayFleet>,
+        context: PolicyContext<'_>,
     ) -> Result<Vec<RouteAction>, Problem> {
+        let fleet = context.fleet;
         let filters = filters::read(self.backends, &mut self.shared, spec.filters, self.field, Scope::Rule(self.index));
         let forward = self.forward(spec);
-        let (Filters { changes, redirect, mirrors, policies, has_auth, is_closed }, mut forward) = (filters?, forward?);
+        let Filters { changes, redirect, mirrors, policies, references, has_auth, is_closed } = filters?;
+        let bound = context.bind(self.field, spec.name, &references);
+        let (bound, mut forward) = (bound.map_err(|problem| self.backends.unresolvable(problem))?, forward?);
+        let body_limit = smallest_body_limit(bound.iter().filter_map(|policy| policy.compiled.body_bytes));
+        forward.options.body_bytes = body_limit.or(forward.options.body_bytes);
         let rewrites_path =
             changes.path.is_some() || forward.options.share_changes.iter().any(|one| one.path.is_some());
         (forward.path, forward.host, forward.request_headers) = (changes.path, changes.host, changes.request_headers);
@@ -109,7 +116,9 @@ impl Builder<'_, '_> {
             None if has_weight && has_pool => Action::Forward(forward),
             None => Action::Respond(self.failure),
         };
-        if matches!(action, Action::Respond(_)) && !has_weight {
+        // The rules of its own policy may respond to every request.
+        let has_own_rules = bound.iter().any(|policy| policy.is_own && policy.compiled.has_rules);
+        if matches!(action, Action::Respond(_)) && !has_weight && !has_own_rules {
             let message = format!("no backend has a weight above 0, so the rule returns {}", self.failure);
             self.backends.findings.push(Finding::warning(
                 reasons::NO_BACKEND,
@@ -124,19 +133,26 @@ impl Builder<'_, '_> {
         let base = RouteAction { response_headers: changes.response_headers, recording, ..RouteAction::of(action) };
 
         let (cors, auth) = policies.split_at(usize::from(spec.filters.iter().any(|filter| filter.cors.is_some())));
-        let lists = fleet.iter().flat_map(|fleet| &fleet.address_policies);
+        let lists = fleet.iter().flat_map(|fleet| fleet.address_policies.iter().chain(&fleet.blocked_agents));
+        let (inherited, own): (Vec<&BoundPolicy<'_>>, Vec<_>) = bound.iter().partition(|policy| policy.is_inherited);
+        // No tenant's rule may respond before the fleet has authenticated the request.
+        let is_global_first = inherited.iter().any(|policy| policy.compiled.has_rules);
         let replaced = |fleet: &GatewayFleet| {
             has_auth && fleet.tenancy.global_auth_opt_out.contains(self.route.0.metadata.namespace())
         };
         let mut actions = Vec::new();
         for one in matches {
-            let is_exempt = |fleet: &GatewayFleet| !rewrites_path && lies_below(&one.path, &fleet.no_auth_paths);
-            let global = fleet
-                .filter(|fleet| !replaced(fleet) && !is_exempt(fleet))
-                .and_then(|fleet| fleet.global_auth.as_ref());
+            let is_exempt = !rewrites_path && fleet.is_some_and(|fleet| lies_below(&one.path, &fleet.no_auth_paths));
+            let global =
+                fleet.filter(|fleet| !replaced(fleet) && !is_exempt).and_then(|fleet| fleet.global_auth.as_ref());
+            let inherited = inherited.iter().filter_map(|policy| policy.compiled.resource(is_exempt && !policy.is_own));
+            let own = own.iter().filter_map(|policy| policy.compiled.resource(false));
+            let (first, later) = if is_global_first { (global, None) } else { (None, global) };
             let mut action = base.clone();
             // The rule's own authorization service may belong to the tenant and responds to the client, so it comes last.
-            for Policy { name, shared } in lists.clone().chain(cors).chain(global).chain(auth) {
+            for Policy { name, shared } in
+                lists.clone().chain(first).chain(inherited).chain(cors).chain(later).chain(own).chain(auth)
+            {
                 action.policies.push(name.clone());
                 self.shared.extend(shared);
             }

@@ -13,6 +13,7 @@ pub(super) struct RouteSpec<'a>(pub(super) &'a GatewayObject);
 /// A rule of an HTTPRoute or GRPCRoute.
 #[derive(Default)]
 pub(super) struct RuleSpec<'a> {
+    pub(super) name: Option<&'a str>,
     pub(super) matches: Vec<MatchSpec<'a>>,
     pub(super) filters: &'a [Filter],
     pub(super) backends: &'a [Backend],
@@ -86,6 +87,7 @@ impl<'a> RouteSpec<'a> {
 
 fn rules<'a, M>(rules: Option<&'a [Rule<M>]>, wrap: fn(&'a M) -> MatchSpec<'a>) -> Vec<RuleSpec<'a>> {
     let read = |rule: &'a Rule<M>| RuleSpec {
+        name: rule.name.as_deref(),
         matches: rule.matches.iter().map(wrap).collect(),
         filters: &rule.filters,
         backends: &rule.backend_refs,

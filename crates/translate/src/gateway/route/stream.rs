@@ -4,11 +4,12 @@ use config::{Action, Match, OrderKey, RouteAction, Share};
 use gateway_types::StreamRule;
 
 use super::backend::{Backends, Traffic};
+use super::policies::PolicyContext;
 use super::rule::Rules;
-use crate::gateway::fleet::GatewayFleet;
 use crate::gateway::problem::Problem;
 use crate::model::{Finding, SharedResources, reasons};
 use crate::objects::GatewayObject;
+use crate::references::policy::Policy;
 
 /// Builds the first rule. If it is invalid, the route keeps its match and refuses all traffic.
 pub(super) fn build(
@@ -16,7 +17,7 @@ pub(super) fn build(
     route: &GatewayObject,
     specs: &[StreamRule],
     traffic: Traffic,
-    fleet: Option<&GatewayFleet>,
+    context: PolicyContext<'_>,
 ) -> Rules {
     let (metadata, field) = (&route.metadata, "spec.rules[0]");
     let tie = (metadata.namespace().to_owned(), metadata.name().to_owned(), 0);
@@ -31,12 +32,15 @@ pub(super) fn build(
         }
     });
     let mut action = RouteAction::of(Action::Stream(shares.collect()));
-    for policy in fleet.iter().flat_map(|fleet| &fleet.address_policies) {
+    let attached = route_policies(backends, context, field, specs.first().and_then(|rule| rule.name.as_deref()));
+    let of_fleet = context.fleet.iter().flat_map(|fleet| &fleet.address_policies);
+    for policy in of_fleet.chain(attached.iter().flatten().copied()) {
         action.policies.push(policy.name.clone());
         shared.extend(&policy.shared);
     }
     let mut dropped = Vec::new();
     let invalid = config::check_route(&only.path, &action).err().map(|why| Problem::unsupported(field, why));
+    let invalid = attached.err().map(|problem| backends.unresolvable(problem)).or(invalid);
     // An unknown field of a later rule could take traffic away from the first.
     if let Some(problem) = route.unknown.first().map(|field| Problem::unknown_field(field)).or(invalid) {
         dropped.push(problem.so("all traffic is refused until this is fixed"));
@@ -51,4 +55,27 @@ pub(super) fn build(
             .push(Problem::unsupported("spec.rules[1]", "only the first rule gets traffic; move all backends to it"));
     }
     Rules { matches: vec![only], actions: vec![action], shared, regex_bytes: 0, dropped }
+}
+
+/// Returns the RoutePolicies of the rule at `field`. Fails if one of them could not be enforced on a stream.
+fn route_policies<'a>(
+    backends: &mut Backends<'_>,
+    context: PolicyContext<'a>,
+    field: &str,
+    rule_name: Option<&str>,
+) -> Result<Vec<&'a Policy>, Problem> {
+    let bound = context.bind(field, rule_name, &[])?;
+    if let Some(policy) = bound.iter().find(|policy| policy.compiled.requires_http()) {
+        let message = format!(
+            "the authentication and rules of RoutePolicy {} cannot be enforced without HTTP; limit its targets with \
+             sectionName, or use another policy",
+            policy.key
+        );
+        return Err(Problem::new("PolicyInvalid", field, message));
+    }
+    for policy in bound.iter().filter(|policy| policy.compiled.has_http_settings) {
+        let message = format!("only the address lists of RoutePolicy {} apply to this kind of route", policy.key);
+        backends.findings.push(Finding::note(reasons::FIELD_IGNORED, field, message));
+    }
+    Ok(bound.iter().filter_map(|policy| policy.compiled.resource(false)).collect())
 }

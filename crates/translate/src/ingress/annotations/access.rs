@@ -25,6 +25,8 @@ pub(crate) struct Access {
     pub(crate) client_certificates: Option<ClientCertificates>,
     pub(crate) limits: Option<Limits>,
     pub(crate) cors: Option<Cors>,
+    /// The RoutePolicies, in order and without duplicates.
+    pub(crate) policies: Vec<NamespacedName>,
 }
 
 /// Basic authentication (RFC 7617).
@@ -94,6 +96,7 @@ impl Access {
             client_certificates: client_certificates(reader),
             limits: limits(reader),
             cors: cors(reader),
+            policies: reader.policies(),
         }
     }
 
@@ -110,7 +113,8 @@ impl Access {
         let asks = other.allow.is_some() || other.basic.is_some() || other.external.is_some();
         let any = asks && self.satisfy == Satisfy::Any;
         !other.restricts_clients()
-            || (has(&self.deny, &other.deny, false)
+            || (other.policies.iter().all(|policy| self.policies.contains(policy))
+                && has(&self.deny, &other.deny, false)
                 && has(&self.client_certificates, &other.client_certificates, false)
                 && has(&self.allow, &other.allow, any)
                 && has(&self.basic, &other.basic, any)
@@ -119,17 +123,20 @@ impl Access {
     }
 
     /// Returns whether any client can be denied. An allow list of all addresses, as on ACME solvers, denies none.
+    /// Every RoutePolicy counts, because claims are decided without reading it.
     pub(crate) fn restricts_clients(&self) -> bool {
         let narrow = |allow: &Vec<Network>| allow.iter().filter(|network| network.is_all()).count() < 2;
-        self.requires_credentials() || self.deny.is_some() || self.allow.as_ref().is_some_and(narrow)
+        self.requires_credentials()
+            || !self.policies.is_empty()
+            || self.deny.is_some()
+            || self.allow.as_ref().is_some_and(narrow)
     }
 }
 
-impl External {
-    /// Returns where authentication requests go, unless no Ingress could serve that server.
-    pub(crate) fn service(&self) -> Option<AuthService> {
-        let host = self.server.as_ref().map(|server| server.host.parse()).transpose().ok()?;
-        let pieces = &self.auth.target.0;
+impl AuthService {
+    /// Returns `None` if no Ingress could serve that server.
+    pub(crate) fn new(server: Option<&Server>, Template(pieces): &Template) -> Option<AuthService> {
+        let host = server.map(|server| server.host.parse()).transpose().ok()?;
         let text = match pieces.first() {
             Some(Piece::Text(text)) => text,
             _ => "/",
@@ -139,6 +146,13 @@ impl External {
             .map_or((text, pieces.iter().any(|piece| !matches!(piece, Piece::Text(_)))), |(path, _)| (path, false));
         let path = config::normalize(path).unwrap_or_else(|_| "/".into());
         Some(AuthService { host, path: AuthPath { text: config::compared(&path).to_ascii_lowercase(), is_open } })
+    }
+}
+
+impl External {
+    /// Returns where authentication requests go, unless no Ingress could serve that server.
+    pub(crate) fn service(&self) -> Option<AuthService> {
+        AuthService::new(self.server.as_ref(), &self.auth.target)
     }
 
     /// Parses `globalAuth` with the rules of the `auth-*` annotations. The error has at least one setting.
@@ -211,7 +225,7 @@ fn external(reader: &mut Reader<'_>) -> Option<External> {
 }
 
 /// Adds the original URL as a query parameter, unless the sign-in URL already has that parameter.
-fn with_return_url(mut url: UrlTemplate, parameter: &str) -> UrlTemplate {
+pub(super) fn with_return_url(mut url: UrlTemplate, parameter: &str) -> UrlTemplate {
     let has = |part: &str| url.target.0.iter().any(|piece| matches!(piece, Piece::Text(text) if text.contains(part)));
     if !has(&format!("?{parameter}=")) && !has(&format!("&{parameter}=")) {
         let joint = if has("?") { '&' } else { '?' };
@@ -237,7 +251,9 @@ fn global_auth(reader: &mut Reader<'_>, has_its_own: bool) -> bool {
 }
 
 fn client_certificates(reader: &mut Reader<'_>) -> Option<ClientCertificates> {
-    let secret = reader.object(&a::AUTH_TLS_SECRET)?;
+    // A reference to another namespace is checked against the ReferenceGrants when it is resolved.
+    let (namespace, name) = reader.take(&a::AUTH_TLS_SECRET)?;
+    let secret = NamespacedName::new(namespace.as_deref().unwrap_or(reader.namespace), name);
     let verify = reader.take(&a::AUTH_TLS_VERIFY_CLIENT).unwrap_or(Some(ClientVerify::Required));
     let depth = reader.take(&a::AUTH_TLS_VERIFY_DEPTH).filter(|depth| *depth > 1);
     let subject = reader.take(&a::AUTH_TLS_MATCH_CN);

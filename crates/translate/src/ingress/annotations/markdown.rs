@@ -20,6 +20,7 @@ listed, the behavior matches ingress-nginx. The fleet owner can change [the pref
 - An empty value is treated as unset, unless noted.
 - An annotation whose prerequisite is missing is ignored with a Warning. If it starts with `auth-`, the Ingress is rejected.
 - An unknown annotation is ignored with a Warning. If it resembles access control or starts with `scalws.io/`, the Ingress is rejected.
+- `scalws.io/policy` attaches [RoutePolicies](route-policy.md), and `scalws.io/replaces-snippets` lists the snippets that they replace.
 ";
 
 /// Returns the contents of `docs/reference/annotations.md`.

@@ -1,11 +1,14 @@
 //! The ingress-nginx annotations are parsed into typed values, without reading any other object.
 //!
 //! To add one, give it a row in `table.rs` and read it in `access.rs`, `routing.rs` or `upstream.rs`. `grammar.rs` and
-//! `variables.rs` parse values; `reader.rs` reports invalid, unused and unknown annotations.
+//! `variables.rs` parse values; `reader.rs` reports invalid, unused and unknown annotations. `own.rs` has those of
+//! `scalws.io/`.
 
 mod access;
 mod grammar;
 mod markdown;
+mod own;
+pub(crate) mod policy_values;
 mod reader;
 mod routing;
 mod table;
@@ -15,6 +18,7 @@ mod variables;
 pub(crate) use access::{Access, AuthPath, AuthService, Basic, ClientCertificates, External};
 pub use grammar::Class;
 pub use markdown::reference_markdown;
+pub use own::{POLICY, REPLACES_SNIPPETS, snippet_digest};
 pub(crate) use routing::Routing;
 pub use table::{Entry, Group, OnInvalid, TABLE, Treatment, entries, entry};
 pub(crate) use upstream::Upstream;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Rejection;
 use super::grammar::{Bool, Class, Grammar, Invalid, Reference};
+use super::own::{self, POLICY, REPLACES_SNIPPETS, snippet_digest};
 use super::table::{Annotation, Entry, OnInvalid, Treatment, entries, entry};
 use crate::model::{Finding, reasons};
 use crate::objects::{FINDINGS_MAX, IngressSettings, NamespacedName, StringMap};
@@ -97,6 +98,12 @@ impl<'a> Reader<'a> {
         Some(NamespacedName::new(self.namespace, name))
     }
 
+    /// Reads the names of the RoutePolicies. An invalid value rejects the Ingress.
+    pub(super) fn policies(&mut self) -> Vec<NamespacedName> {
+        let read = own::policies(self.texts, self.namespace);
+        read.map_err(|why| self.rejections.push(Rejection { annotation: POLICY.to_owned(), why })).unwrap_or_default()
+    }
+
     pub(super) fn refuse<G>(&mut self, annotation: &Annotation<G>, why: &str) {
         self.refuse_name(annotation.entry.name, why.to_owned());
     }
@@ -154,6 +161,7 @@ impl<'a> Reader<'a> {
     fn report_unused(&mut self, entry: &Entry) {
         let Some(text) = self.text(entry) else { return };
         let switched_off = text == "off" || Bool::read(text) == Ok(false);
+        let replaced = own::replaced_digest(self.texts, entry.name);
         match entry.treatment {
             Treatment::Harmless => {
                 let what = format!("not needed: {}", entry.meaning);
@@ -161,8 +169,14 @@ impl<'a> Reader<'a> {
             }
             _ if switched_off => {}
             Treatment::Ignored => self.ignore_name(entry.name, entry.meaning),
+            Treatment::Snippet if replaced.is_some_and(|digest| digest == snippet_digest(text)) => {}
             Treatment::Snippet if self.settings.tenancy.ignore_snippets.contains(self.namespace) => {
                 self.ignore_name(entry.name, entry.meaning);
+            }
+            Treatment::Snippet if replaced.is_some() => {
+                let why = "the snippet has changed since it was converted, so its RoutePolicy is out of date; run \
+                           `scalwsctl migrate --write` again, or update the policy and remove the snippet";
+                self.refuse_name(entry.name, why.to_owned());
             }
             // The value is never shown: snippets often hold credentials.
             Treatment::Snippet | Treatment::Refused => self.refuse_name(entry.name, entry.meaning.to_owned()),
@@ -207,7 +221,7 @@ impl<'a> Reader<'a> {
     fn refuse_unknown_own(&mut self) {
         let is_configured = self.uses_own_prefix();
         let is_unknown = |rest| !is_configured || entry(rest).is_none();
-        let names = self.texts.iter().map(|(name, _)| name);
+        let names = self.texts.iter().map(|(name, _)| name).filter(|name| ![POLICY, REPLACES_SNIPPETS].contains(name));
         for name in names.filter(|name| name.strip_prefix(OWN_PREFIX).is_some_and(is_unknown)).take(FINDINGS_MAX) {
             let why =
                 format!("{OWN_PREFIX} defines no such annotation in this release; remove it or upgrade the controller");
@@ -248,7 +262,7 @@ fn shown(text: &str) -> String {
 }
 
 /// Describes an invalid value. Quotes either the value or its offending part, never both.
-fn describe(error: &Invalid, text: &str, Class { allowed, example, .. }: Class) -> String {
+pub(super) fn describe(error: &Invalid, text: &str, Class { allowed, example, .. }: Class) -> String {
     let (subject, problem) = match error {
         Invalid::Cidr(entry) => return format!("{} is not a valid CIDR", shown(entry)),
         Invalid::Entry(entry) => (entry.as_str(), "is not a valid entry".to_owned()),

@@ -169,9 +169,11 @@ table! {
     }
     "Client certificates" {
         AUTH_TLS_SECRET = "auth-tls-secret": Reference, Guard,
-            meaning: "the Secret with `ca.crt` and optionally `ca.crl`; applies to the whole host",
+            meaning: "the Secret with `ca.crt` and optionally `ca.crl`; applies to the whole host; another namespace \
+                must allow it with a ReferenceGrant",
             difference: "an invalid Secret closes the host, so all its Ingresses return 503; plain HTTP is never \
-                forwarded; client certificates must be X.509 version 3";
+                forwarded; a client certificate gets 400 if it is X.509 version 1 and not issued directly by a root in \
+                `ca.crt`, if it has CA:TRUE and is not itself in `ca.crt`, or in either case if there is a `ca.crl`";
         AUTH_TLS_VERIFY_CLIENT = "auth-tls-verify-client": Verify, Refuse,
             meaning: "the verification mode", default: "on", needs: "auth-tls-secret";
         AUTH_TLS_VERIFY_DEPTH = "auth-tls-verify-depth": Depth, Refuse,
@@ -306,7 +308,7 @@ table! {
         PROXY_SSL_SECRET = "proxy-ssl-secret": Reference, Refuse,
             meaning: "`ca.crt` replaces the system CAs; `tls.crt` is the client certificate for the backend",
             needs: TLS, difference: OWN;
-        PROXY_SSL_VERIFY = "proxy-ssl-verify": Switch, Default,
+        PROXY_SSL_VERIFY = "proxy-ssl-verify": SwitchOrBool, Default,
             meaning: "verifies the certificates of the backend, the auth-url service and the mirror", default: "on", needs: TLS,
             difference: "on by default; off takes effect only where the fleet owner allows it";
         PROXY_SSL_VERIFY_DEPTH = "proxy-ssl-verify-depth": Depth, Refuse,
@@ -407,10 +409,11 @@ table! {
     }
     "Snippets and ModSecurity" {
         "configuration-snippet": Snippet,
-            "nginx snippets are not supported; use custom-headers, rewrite-target, a redirect or allowlist-source-range";
+            "nginx snippets are not supported; use a RoutePolicy, which `scalwsctl migrate --write` can generate";
         "server-snippet": Snippet,
-            "nginx snippets are not supported; create an Ingress for each location, with its redirect or allow list";
-        "auth-snippet": Snippet, "nginx snippets are not supported; use auth-proxy-set-headers";
+            "nginx snippets are not supported; use a RoutePolicy, which `scalwsctl migrate --write` can generate";
+        "auth-snippet": Snippet,
+            "nginx snippets are not supported; use a RoutePolicy, which `scalwsctl migrate --write` can generate";
         "stream-snippet": Snippet,
             "nginx snippets are not supported; use ssl-passthrough or a Service of type LoadBalancer";
         "enable-modsecurity": Snippet, "ModSecurity is not supported; run a web application firewall in front of the fleet";
@@ -422,6 +425,9 @@ table! {
     "Removed from ingress-nginx" {
         "secure-backends": Refused, "no longer supported; use backend-protocol: HTTPS";
         "secure-verify-ca-secret": Refused, "no longer supported; use proxy-ssl-secret";
+        "session-cookie-hash": Harmless, "the value of the affinity cookie is opaque";
+        "global-rate-limit": Ignored, "limits are counted per proxy; use limit-rps or limit-rpm";
+        "enable-opentracing": Ignored, "OpenTracing is not supported; use enable-opentelemetry";
         "lua-resty-waf": Snippet, "Lua is not supported; run a web application firewall in front of the fleet";
     }
 }

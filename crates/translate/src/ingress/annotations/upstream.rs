@@ -30,6 +30,8 @@ pub(crate) struct Upstream {
     pub(crate) retries: u8,
     /// Lacks what depends on a path or pool. An empty cookie path means the path of the route.
     pub(crate) options: ForwardOptions,
+    /// The value of `proxy-body-size`, without the fleet's default.
+    pub(crate) own_body_bytes: Option<u64>,
     pub(crate) mirror: Option<Mirror>,
     /// The Service for error pages, and for requests while the backend has no endpoint.
     pub(crate) default_backend: Option<NamespacedName>,
@@ -71,6 +73,7 @@ impl Upstream {
             has_tls || auth_server.chain(mirror.iter().map(|mirror| &mirror.server)).any(|server| server.https);
         // 0 selects the maximum.
         let tries = reader.take(&a::PROXY_NEXT_UPSTREAM_TRIES).unwrap_or(defaults.proxy_next_upstream_tries);
+        let own_body_bytes = reader.take(&a::PROXY_BODY_SIZE);
         Upstream {
             protocol,
             tls: has_tls.then(|| tls(reader)),
@@ -79,7 +82,8 @@ impl Upstream {
             host: reader.take(&a::UPSTREAM_VHOST),
             timeouts: timeouts(reader),
             retries: u8::try_from(tries.wrapping_sub(1)).unwrap_or(RETRIES_MAX).min(RETRIES_MAX),
-            options: options(reader, protocol),
+            options: options(reader, protocol, own_body_bytes.unwrap_or(defaults.proxy_body_size)),
+            own_body_bytes,
             mirror,
             default_backend: reader.take(&a::DEFAULT_BACKEND).map(|name| NamespacedName::new(reader.namespace, name)),
             fleet_backend: None,
@@ -138,9 +142,8 @@ fn milliseconds(seconds: u32) -> u64 {
     (u64::from(seconds) * 1000).min(config::limits::TIMEOUT_MS_MAX)
 }
 
-fn options(reader: &mut Reader<'_>, protocol: UpstreamProtocol) -> ForwardOptions {
+fn options(reader: &mut Reader<'_>, protocol: UpstreamProtocol, body_bytes: u64) -> ForwardOptions {
     let defaults = &reader.settings.defaults;
-    let body_bytes = reader.take(&a::PROXY_BODY_SIZE).unwrap_or(defaults.proxy_body_size);
     let head_bytes = reader.take(&a::PROXY_BUFFER_SIZE).map(|bytes| u32::try_from(bytes).unwrap_or(u32::MAX));
     let buffers_request = reader.take(&a::PROXY_REQUEST_BUFFERING).unwrap_or(defaults.proxy_request_buffering);
     ForwardOptions {
@@ -149,6 +152,7 @@ fn options(reader: &mut Reader<'_>, protocol: UpstreamProtocol) -> ForwardOption
         stream_request: !buffers_request || protocol == UpstreamProtocol::H2,
         buffer_response: reader.take(&a::PROXY_BUFFERING).unwrap_or(defaults.proxy_buffering),
         response_head_bytes: head_bytes
+            .or(Some(defaults.proxy_buffer_size))
             .filter(|bytes| *bytes > RESPONSE_HEAD_BYTES)
             .map(|bytes| bytes.min(RESPONSE_HEAD_BYTES_MAX)),
         pass_client_certificate: reader.has(&a::AUTH_TLS_SECRET)

@@ -121,6 +121,17 @@ pub(crate) fn header_template(text: &str) -> Read<Template> {
     pieces(line(text)?, variable)
 }
 
+/// Parses a header value with variables, in which `$$` is a dollar sign. It may be empty.
+pub(super) fn escaped_header_template(text: &str) -> Read<Template> {
+    let mut out = Template::default();
+    let text = if text.trim_ascii().is_empty() { "" } else { line(text)? };
+    for (at, part) in text.split("$$").enumerate() {
+        out.push(Piece::Text(if at == 0 { "" } else { "$" }.to_owned()));
+        pieces(part, variable)?.0.into_iter().for_each(|piece| out.push(piece));
+    }
+    if out.0.len() > PIECES_MAX { Err(Invalid::Reason("too many variables".to_owned())) } else { Ok(out) }
+}
+
 /// Parses variables and URL characters (RFC 3986 section 2), except `;` and `'`, as in ingress-nginx.
 fn template(text: &str) -> Read<Template> {
     let template = pieces(text, variable)?;

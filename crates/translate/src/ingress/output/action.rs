@@ -72,7 +72,8 @@ impl Builder<'_> {
         });
         let exempt = below(&rules.settings.no_auth_paths);
         let own = if exempt { &self.resolved.policy_without_auth } else { &self.resolved.policy };
-        for policy in policies::of_route(&rules.policies, &self.parsed.annotations.access, own.as_ref(), exempt) {
+        let (access, attached) = (&self.parsed.annotations.access, &self.resolved.route_policies);
+        for policy in policies::of_route(&rules.policies, access, attached, own.as_ref(), exempt) {
             self.shared.extend(&policy.shared);
             base.policies.push(policy.name.clone());
         }

@@ -112,9 +112,11 @@ impl Builder<'_> {
         };
         let pool = pool::of_service(&mut self.shared, &target.service, &target.info, target.port, &options);
         let mut policies = Vec::new();
-        for policy in
-            policies::of_route(&self.rules?.policies, &annotations.access, self.resolved.policy.as_ref(), false)
-        {
+        let (fleet, resolved) = (&self.rules?.policies, self.resolved);
+        let all =
+            policies::of_route(fleet, &annotations.access, &resolved.route_policies, resolved.policy.as_ref(), false);
+        // A connection has no User-Agent.
+        for policy in all.filter(|policy| fleet.agents().is_none_or(|agents| agents.name != policy.name)) {
             self.shared.extend(&policy.shared);
             policies.push(policy.name.clone());
         }

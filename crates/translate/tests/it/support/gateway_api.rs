@@ -1,6 +1,6 @@
 //! These generators make Gateway API objects that compete with each other and with Ingresses for a few hosts.
 //!
-//! They refer to the Services, Secrets and ConfigMaps `o0` and `o1` of their namespace.
+//! They refer to the Services, Secrets, ConfigMaps and RoutePolicies `o0` and `o1` of their namespace.
 
 use serde_json::{Value, json};
 use testkit::Rng;
@@ -10,10 +10,14 @@ pub(crate) const NAMESPACES: [&str; 5] = ["a", "a", "a", "b", "c"];
 const HOSTNAMES: [&str; 7] = ["h.x.io", "h.x.io", "g.x.io", "www.h.x.io", "*.x.io", "*.h.x.io", "*.io"];
 const GROUP: &str = "gateway.networking.k8s.io";
 
+pub(crate) fn api_version(kind: &str) -> String {
+    if kind == "RoutePolicy" { "scalws.io/v1alpha1".to_owned() } else { format!("{GROUP}/v1") }
+}
+
 pub(crate) fn manifest(kind: &str, namespace: &str, name: &str, created: usize, spec: Value) -> Value {
     let metadata =
         json!({"namespace": namespace, "name": name, "creationTimestamp": format!("2024-01-01T00:00:0{created}Z")});
-    let mut manifest = json!({"apiVersion": format!("{GROUP}/v1"), "kind": kind, "metadata": metadata});
+    let mut manifest = json!({"apiVersion": api_version(kind), "kind": kind, "metadata": metadata});
     manifest["spec"] = spec;
     manifest
 }
@@ -117,7 +121,7 @@ pub(crate) fn route(rng: &mut Rng, parents: &[&Value], namespace: &str, name: &s
         return manifest(&format!("{protocol}Route"), namespace, name, created, spec);
     }
     let is_grpc = rng.one_in(10);
-    let rules = (0..=rng.index(2)).map(|_| {
+    let rules = (0..=rng.index(2)).map(|i| {
         let path = match rng.index(8) {
             0 => json!({"type": "RegularExpression", "value": rng.pick(&["/p/.*", "/p[0-9]"])}),
             1 => json!({"type": "Exact", "value": rng.pick(&["/", "/p"])}),
@@ -125,8 +129,9 @@ pub(crate) fn route(rng: &mut Rng, parents: &[&Value], namespace: &str, name: &s
         };
         let one = if is_grpc { json!({"method": {"service": "p"}}) } else { json!({"path": path}) };
         let auth = json!({"type": "ExternalAuth", "externalAuth": {"protocol": "HTTP", "backendRef": reference(rng, json!({"port": 80}))}});
-        let filters = if rng.one_in(3) { vec![auth] } else { Vec::new() };
-        json!({"matches": [one], "filters": filters, "backendRefs": [{"name": own(rng), "port": 80}]})
+        let policy = json!({"type": "ExtensionRef", "extensionRef": {"group": "scalws.io", "kind": "RoutePolicy", "name": own(rng)}});
+        let filters: Vec<_> = [auth, policy].into_iter().filter(|_| rng.one_in(4)).collect();
+        json!({"name": format!("l{i}"), "matches": [one], "filters": filters, "backendRefs": [{"name": own(rng), "port": 80}]})
     });
     let rules: Vec<_> = rules.collect();
     let spec = json!({"parentRefs": parents, "hostnames": hostnames, "rules": rules});
@@ -147,6 +152,38 @@ pub(crate) fn tls_policy(rng: &mut Rng, namespace: &str, name: &str, created: us
     let ca = json!({"group": "", "kind": rng.pick(&["ConfigMap", "Secret"]), "name": own(rng)});
     let spec = json!({"targetRefs": [target], "validation": {"hostname": "b.x.io", "caCertificateRefs": [ca]}});
     manifest("BackendTLSPolicy", namespace, name, created, spec)
+}
+
+/// Returns a RoutePolicy without targets. Most deny the client of the model proxy.
+pub(crate) fn route_policy(rng: &mut Rng, namespace: &str, name: &str, created: usize) -> Value {
+    let spec = match rng.index(7) {
+        0 | 1 => json!({"allowSourceRanges": [rng.pick(&["10.0.0.0/8", "10.1.0.0/16"])]}),
+        2 => json!({"basicAuth": {"secretName": own(rng)}}),
+        3 => json!({"jwt": {"issuer": "i", "audiences": ["a"], "jwks": {"secretName": own(rng)}}}),
+        4 => json!({"externalAuth": {"url": "http://sso.example/"}, "authRequestHeaders": {"remove": ["cookie"]}}),
+        5 => json!({"rules": [{"respond": {"status": 403}}]}),
+        _ => json!({"requestHeaders": {"remove": ["x"]}, "maxBodyBytes": rng.index(3)}),
+    };
+    manifest("RoutePolicy", namespace, name, created, spec)
+}
+
+/// Returns a RoutePolicy for a Gateway, ListenerSet or route, or for its first listener or rule.
+pub(crate) fn targeted_policy(rng: &mut Rng, target: &Value, name: &str, created: usize) -> Value {
+    let mut policy = route_policy(rng, target["metadata"]["namespace"].as_str().unwrap(), name, created);
+    let (kind, name, section) = (&target["kind"], &target["metadata"]["name"], rng.one_in(3).then_some("l0"));
+    policy["spec"]["targetRefs"] = json!([{"group": GROUP, "kind": kind, "name": name, "sectionName": section}]);
+    policy
+}
+
+/// Makes a RoutePolicy unknown in part, undecodable, invalid or too large.
+pub(crate) fn break_policy(rng: &mut Rng, policy: &mut Value) {
+    let (field, value) = match rng.index(4) {
+        0 => ("future", json!(true)),
+        1 => ("rules", json!(1)),
+        2 => ("denySourceRanges", json!(["x"])),
+        _ => ("denySourceRanges", json!(["1".repeat(128 << 10)])),
+    };
+    policy["spec"][field] = value;
 }
 
 /// Gets a part of an object refused by an unknown field or an unsupported value. Returns its location.

@@ -31,7 +31,7 @@ pub(crate) enum Outcome {
     Status(u16),
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Response {
     pub(crate) outcome: Outcome,
     /// The owner of the host, or `None` if only the catch-all matches the name.
@@ -161,7 +161,9 @@ impl Proxy {
                 let route = external.target.literal().and_then(|path| find(table?, path)?.1);
                 route.is_some_and(|route| act(route) == Outcome::Forwarded(INTRUDER.to_owned()))
             });
-            (policy.allow.is_some() || policy.basic.is_some() || !authenticated).then_some(Outcome::Denied)
+            let has_credentials = policy.basic.is_some() || policy.jwt.is_some();
+            let denies_all = policy.rules.iter().any(|rule| rule.when.is_empty());
+            (policy.allow.is_some() || has_credentials || denies_all || !authenticated).then_some(Outcome::Denied)
         })
     }
 }

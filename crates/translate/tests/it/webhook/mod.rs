@@ -104,6 +104,8 @@ fn an_object_that_is_invalid_in_itself_is_denied() {
         (own("ProxyFleet", json!({ "addresses": ["not a name"] })), "spec.addresses[0]"),
         (own("ProxyFleetTemplate", json!({ "limits": { "addresses": ["10.0.0.0/33"] } })), "spec.limits.addresses"),
         (own("ProxyFleetTemplate", json!({ "ingress": { "redirectCode": 200 } })), "redirectCode"),
+        (own("RoutePolicy", json!({ "basicAuht": {} })), "spec.basicAuht: unknown field"),
+        (own("RoutePolicy", json!({ "basicAuth": { "secretName": "missing" }, "rules": [{}] })), "spec.rules[0]"),
     ] {
         let response = create(&object);
         assert!(matches!(&response.faults[..], [fault] if fault.contains(expected)), "{expected}: {response:?}");
@@ -113,6 +115,7 @@ fn an_object_that_is_invalid_in_itself_is_denied() {
 #[test]
 fn without_a_lookup_missing_references_and_other_controllers_get_neither_a_denial_nor_a_warning() {
     let invalid = ingress(&[(ALLOW, "10.0.0.0/33")], &["/"]);
+    let target = json!({ "group": gateway_types::GROUP, "kind": "Gateway", "name": "missing" });
     let references = json!({ "tls": { "defaultCertificate": "missing" }, "defaultBackend": { "service": "missing" } });
     for object in [
         ingress(&[(ALLOW, "10.0.0.0/8"), ("auth-type", "basic"), ("auth-secret", "missing")], &["/"]),
@@ -121,6 +124,7 @@ fn without_a_lookup_missing_references_and_other_controllers_get_neither_a_denia
         with_class(invalid, "unknown"),
         own("ProxyFleet", json!({ "ingress": references })),
         own("ProxyFleetTemplate", json!({ "replicas": 3 })),
+        own("RoutePolicy", json!({ "basicAuth": { "secretName": "missing" }, "targetRefs": [target] })),
         json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": "Not valid" } }),
     ] {
         assert_eq!(create(&object), Response { uid: "1".to_owned(), ..Response::default() }, "{object}");

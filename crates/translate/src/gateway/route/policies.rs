@@ -1,0 +1,146 @@
+//! A rule gets the RoutePolicies of its listeners and their parents, of its route, and of its own filters.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use config::limits::POLICIES_MAX;
+use config::{Domain, ListenerName};
+
+use super::{Route, Site};
+use crate::cluster::FleetName;
+use crate::gateway::fleet::GatewayFleet;
+use crate::gateway::parent::status::OwnerView;
+use crate::gateway::problem::Problem;
+use crate::model::HostKey;
+use crate::objects::{NamespacedName, ObjectId};
+use crate::references::ReferenceView;
+use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
+use crate::tenancy::caps;
+use crate::tenancy::port_owner::Decision;
+
+/// The maximum number of different lists of policies among the listeners of a route. Each builds all rules again.
+const LISTS_MAX: usize = 32;
+
+/// Read access to RoutePolicies.
+pub(crate) trait PolicyView: ReferenceView + OwnerView {
+    fn policies_of(&self, target: &ObjectId) -> Option<&TargetPolicies>;
+}
+
+/// The policies of a listener and its parents, outermost first. `None` if the route exceeds [`LISTS_MAX`].
+pub(super) type Inherited<'a> = Option<Vec<&'a Arc<RoutePolicy>>>;
+
+/// Returns the policies that target an object or a section. One more than a route can have is enough to reject it.
+fn attached<'a>(view: &'a dyn PolicyView, target: &ObjectId, section: Option<&str>) -> &'a [Arc<RoutePolicy>] {
+    let all = view.policies_of(target).and_then(|all| all.get(&section.map(str::to_owned)));
+    all.map_or(&[], |all| &all[..all.len().min(POLICIES_MAX + 1)])
+}
+
+/// The policies that a route inherits, by fleet, port and hostname of the listener.
+///
+/// Merged Gateways serve the route through one fragment, which gets the policies of all of them.
+pub(super) struct ListenerPolicies<'a>(
+    Option<BTreeMap<(&'a FleetName, ListenerName, &'a Domain), Vec<&'a Arc<RoutePolicy>>>>,
+);
+
+impl<'a> ListenerPolicies<'a> {
+    pub(super) fn new(view: &'a dyn PolicyView, route: &'a Route) -> ListenerPolicies<'a> {
+        let mut levels: BTreeMap<_, [Vec<&'a Arc<RoutePolicy>>; 3]> = BTreeMap::new();
+        for attachment in &route.attachments {
+            let gateway = ObjectId::new("Gateway", attachment.gateway.clone());
+            for site in attachment.sites.iter().flatten() {
+                let Some((fleet, port)) = attachment.fleet.as_ref().zip(site.port) else { continue };
+                let parent = &site.listener.parent;
+                let own = [(&gateway, None), (parent, None), (parent, Some(&*site.name))];
+                let own = own.map(|(target, section)| attached(view, target, section));
+                // Otherwise the route's owner could place a policy first, through a Gateway that has lost the host.
+                if own.iter().any(|policies| !policies.is_empty()) && may_serve(view, fleet, port, site) {
+                    let entry = levels.entry((fleet, port, &site.host)).or_default();
+                    entry.iter_mut().zip(own).for_each(|(level, policies)| level.extend(policies));
+                }
+            }
+        }
+        let lists = levels.into_iter().map(|(key, levels)| (key, unique(levels.into_iter().flatten())));
+        let lists: BTreeMap<_, _> = lists.collect();
+        let names = lists.values().map(|list| list.iter().map(|policy| &policy.key).collect::<Vec<_>>());
+        let fits = names.collect::<BTreeSet<_>>().len() <= LISTS_MAX;
+        ListenerPolicies(fits.then_some(lists))
+    }
+
+    pub(super) fn of(&self, fleet: Option<&'a FleetName>, site: Option<&'a Site>) -> Inherited<'a> {
+        let key = fleet.zip(site).and_then(|(fleet, site)| Some((fleet, site.port?, &site.host)));
+        self.0.as_ref().map(|lists| key.and_then(|key| lists.get(&key)).cloned().unwrap_or_default())
+    }
+}
+
+/// Returns whether a listener gets the requests for any hostname of the route.
+fn may_serve(view: &dyn PolicyView, fleet: &FleetName, port: ListenerName, site: &Site) -> bool {
+    site.hostnames.iter().any(|(domain, _)| {
+        let owner = view.port_owner(&HostKey { fleet: fleet.clone(), domain: domain.clone() }, port);
+        owner.and_then(|owner| owner.listeners.get(&site.listener)).is_some_and(Decision::holds_host)
+    })
+}
+
+/// Keeps the first occurrence of each policy.
+fn unique<'a>(policies: impl Iterator<Item = &'a Arc<RoutePolicy>>) -> Vec<&'a Arc<RoutePolicy>> {
+    let mut seen = BTreeSet::new();
+    policies.filter(|policy| seen.insert(policy.key.clone())).take(POLICIES_MAX + 1).collect()
+}
+
+/// What the policies of a rule depend on, apart from the rule.
+#[derive(Clone, Copy)]
+pub(super) struct PolicyContext<'a> {
+    pub(super) view: &'a dyn PolicyView,
+    pub(super) route: &'a ObjectId,
+    pub(super) fleet: Option<&'a GatewayFleet>,
+    pub(super) inherited: Option<&'a [&'a Arc<RoutePolicy>]>,
+}
+
+/// A valid policy of a rule.
+pub(super) struct BoundPolicy<'a> {
+    pub(super) key: &'a NamespacedName,
+    pub(super) compiled: &'a Compiled,
+    /// Whether the listener or one of its parents has it.
+    pub(super) is_inherited: bool,
+    /// Whether the route or the rule has it. `noAuthPaths` then does not apply.
+    pub(super) is_own: bool,
+}
+
+impl<'a> PolicyContext<'a> {
+    /// Returns the policies of the rule at `field`, outermost first. `references` are its ExtensionRef filters, each
+    /// with its field. Fails if any policy is missing or invalid.
+    pub(super) fn bind(
+        self,
+        field: &str,
+        rule_name: Option<&str>,
+        references: &[(String, NamespacedName)],
+    ) -> Result<Vec<BoundPolicy<'a>>, Problem> {
+        let invalid = |field: &str, why: String| Problem::new("PolicyInvalid", field, why);
+        let inherited = self.inherited.ok_or_else(|| {
+            invalid(
+                field,
+                format!("the route's listeners have more than {LISTS_MAX} different sets of policies; split it"),
+            )
+        })?;
+        let mut all: Vec<(&str, &'a RoutePolicy, bool)> = inherited.iter().map(|it| (field, &***it, true)).collect();
+        let of_rule = rule_name.map_or(&[][..], |name| attached(self.view, self.route, Some(name)));
+        all.extend(attached(self.view, self.route, None).iter().chain(of_rule).map(|it| (field, &**it, false)));
+        for (field, key) in references {
+            let why = || format!("RoutePolicy {key} does not exist; create it");
+            let policy = self.view.route_policy(key).ok_or_else(|| Problem::new("PolicyNotFound", field, why()))?;
+            all.push((field, policy, false));
+        }
+        let mut bound: Vec<BoundPolicy<'a>> = Vec::new();
+        for (field, policy, is_inherited) in all {
+            if let Some(earlier) = bound.iter_mut().find(|earlier| *earlier.key == policy.key) {
+                earlier.is_own = true;
+                continue;
+            } else if bound.len() == POLICIES_MAX {
+                return Err(invalid(field, format!("more than {POLICIES_MAX} policies apply; remove some")));
+            }
+            let cap = self.fleet.map_or(0, |fleet| caps::of(&fleet.tenancy, &policy.key.namespace).policy_bytes);
+            let compiled = policy.bind(&self.route.key().namespace, cap).map_err(|why| invalid(field, why))?;
+            bound.push(BoundPolicy { key: &policy.key, compiled, is_inherited, is_own: !is_inherited });
+        }
+        Ok(bound)
+    }
+}

@@ -1,0 +1,98 @@
+//! A compiled RoutePolicy, in the form in which Ingresses and routes use it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use config::{Kind, PolicyName, ResourceId, Template};
+
+use super::policy::Policy;
+use super::pool::Server;
+use crate::objects::NamespacedName;
+
+/// The variants of the resources of a policy: the whole policy, and the one without authentication.
+pub(crate) const VARIANTS: [&str; 2] = ["RoutePolicy", "RoutePolicy:no-auth"];
+
+/// Returns the IDs of the resources that a RoutePolicy can have.
+pub fn route_policy_resources(key: &NamespacedName) -> [ResourceId; 2] {
+    VARIANTS.map(|variant| {
+        let name =
+            PolicyName { namespace: key.namespace.to_string(), name: key.name.to_string(), variant: variant.into() };
+        ResourceId { kind: Kind::Policy, name: name.to_name() }
+    })
+}
+
+/// A RoutePolicy, valid or not.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RoutePolicy {
+    pub(crate) key: NamespacedName,
+    /// The size of this policy and of the older ones in its namespace.
+    pub(crate) total_bytes: usize,
+    /// The error has the field and the problem.
+    pub(crate) compiled: Result<Arc<Compiled>, String>,
+}
+
+/// The policies whose `targetRefs` name one object, by `sectionName`, oldest first. Includes invalid policies.
+pub(crate) type TargetPolicies = BTreeMap<Option<String>, Vec<Arc<RoutePolicy>>>;
+
+/// A valid RoutePolicy. It depends on no fleet, so a resource name always has one content.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Compiled {
+    /// `None` if there is nothing for the proxy to enforce.
+    pub(crate) whole: Option<Policy>,
+    /// The variant for routes below `noAuthPaths`.
+    pub(crate) without_auth: Option<Policy>,
+    pub(crate) body_bytes: Option<u64>,
+    pub(crate) auth_request_headers: Vec<(String, Template)>,
+    /// The names of the response headers that are changed, in lower case.
+    pub(crate) response_header_names: Vec<String>,
+    /// The URLs of the authentication service and the key set.
+    pub(crate) servers: Vec<(Server, Template)>,
+    pub(crate) has_auth: bool,
+    pub(crate) has_rules: bool,
+    /// Whether it has limits, CORS, header changes or a body size, which have no effect on a stream.
+    pub(crate) has_http_settings: bool,
+    /// The memory of the compiled regexes.
+    pub(crate) regex_bytes: usize,
+}
+
+/// Omits the header values, which are often credentials.
+impl fmt::Debug for Compiled {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Compiled").field("whole", &self.whole).finish_non_exhaustive()
+    }
+}
+
+impl RoutePolicy {
+    /// Returns the policy for a route in `namespace`. `cap` is the fleet's `policyBytes` for the policy's namespace.
+    pub(crate) fn bind(&self, namespace: &str, cap: u32) -> Result<&Arc<Compiled>, String> {
+        let key = &self.key;
+        match &self.compiled {
+            // The reason may name the Secrets and servers of another namespace.
+            Err(_) if *key.namespace != *namespace => Err(format!("RoutePolicy {key} is invalid; contact its owner")),
+            Err(why) => Err(format!("RoutePolicy {key}: {why}")),
+            Ok(_) if cap > 0 && self.total_bytes > cap as usize => Err(format!(
+                "RoutePolicy {key} puts its namespace above its cap (policyBytes: {cap}), and older policies take \
+                 precedence; remove some, or ask the fleet owner to raise the cap in spec.ingress.tenancy"
+            )),
+            Ok(compiled) => Ok(compiled),
+        }
+    }
+}
+
+impl Compiled {
+    /// Returns the resource for a route, which may be `exempt` from authentication.
+    pub(crate) fn resource(&self, exempt: bool) -> Option<&Policy> {
+        if exempt { self.without_auth.as_ref() } else { self.whole.as_ref() }
+    }
+
+    /// Returns whether the policy can deny a request for something that a TCP, TLS or UDP stream does not show.
+    pub(crate) fn requires_http(&self) -> bool {
+        self.has_auth || self.has_rules
+    }
+}
+
+/// Returns the smallest of some body size limits, where 0 is unlimited.
+pub(crate) fn smallest_body_limit(limits: impl IntoIterator<Item = u64>) -> Option<u64> {
+    limits.into_iter().min_by_key(|bytes| (*bytes == 0, *bytes))
+}

@@ -1,0 +1,291 @@
+//! The spec of a RoutePolicy is validated and becomes the body of a policy resource.
+
+use config::{
+    AuthMethod, BasicAuth, Cors, ExternalAuth, Jwks, Jwt, Limits, PolicyBody, Rate, ResponseHeader, Satisfy, Template,
+    text,
+};
+
+use super::fields::{Parsed, each, field, header_name, invalid, networks};
+use super::rules;
+use crate::ingress::annotations::policy_values as values;
+use crate::ingress::resolve::reachable;
+use crate::model::{SecretFile, SharedResources};
+use crate::objects::{
+    ObjectId, PolicyCors, PolicyExternalAuth, PolicyJwks, PolicyJwt, PolicyLimits, PolicyRequestHeaders,
+    PolicyResponseHeaders, PolicySatisfy, PolicyTarget, RoutePolicySpec,
+};
+use crate::references::policy::Policy;
+use crate::references::pool::{self, Server};
+use crate::references::route_policy::{Compiled, VARIANTS};
+
+/// The maximum length of each list of headers. These limits are also in the CRD schema.
+const HEADERS_MAX: usize = 64;
+const TARGETS_MAX: usize = 16;
+const AUDIENCES_MAX: usize = 16;
+const CLAIMS_MAX: usize = 32;
+
+/// The contents of the Secrets and ConfigMaps that a policy refers to.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct ReferencedFiles {
+    pub(super) users: Option<SecretFile>,
+    pub(super) keys: Option<SecretFile>,
+}
+
+struct Compiler<'a> {
+    namespace: &'a str,
+    files: &'a ReferencedFiles,
+    /// The resources that authentication needs.
+    shared: SharedResources,
+    servers: Vec<(Server, Template)>,
+}
+
+/// Compiles a policy. An absent file counts as empty, so that a missing Secret hides no error in the spec.
+pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedFiles) -> Parsed<Compiled> {
+    each("spec.targetRefs", &spec.target_refs, TARGETS_MAX, target)?;
+    if spec.allow_source_ranges.as_ref().is_some_and(Vec::is_empty) {
+        return invalid("spec.allowSourceRanges", "the list is empty; add a range, or remove it to allow all clients");
+    }
+    if spec.basic_auth.is_some() && spec.jwt.is_some() && spec.satisfy == PolicySatisfy::All {
+        return invalid("spec.satisfy", "basicAuth and jwt both read Authorization; set satisfy to Any, or remove one");
+    }
+    let (rules, regex_bytes) = rules::compile(&spec.rules)?;
+    let allow = spec.allow_source_ranges.as_deref();
+    let common = PolicyBody {
+        deny: networks("spec.denySourceRanges", &spec.deny_source_ranges)?,
+        allow: allow.map(|ranges| networks("spec.allowSourceRanges", ranges)).transpose()?,
+        limits: spec.limits.as_ref().map(limits).transpose()?,
+        cors: spec.cors.as_ref().map(cors).transpose()?,
+        rules,
+        response_headers: response_headers(&spec.response_headers)?,
+        ..PolicyBody::default()
+    };
+    let mut headers = request_headers("spec.requestHeaders", &spec.request_headers, false)?;
+    let auth_request_headers = request_headers("spec.authRequestHeaders", &spec.auth_request_headers, true)?;
+    let has_http_settings = !(headers.is_empty() && common.response_headers.is_empty())
+        || (common.limits.is_some() || common.cors.is_some() || spec.max_body_bytes.is_some());
+
+    let namespace = &*id.key().namespace;
+    let mut compiler = Compiler { namespace, files, shared: SharedResources::default(), servers: Vec::new() };
+    let basic = spec.basic_auth.as_ref().map(|basic| compiler.basic(&basic.realm)).transpose()?;
+    let jwt = spec.jwt.as_ref().map(|jwt| compiler.jwt(jwt)).transpose()?;
+    let external =
+        spec.external_auth.as_ref().map(|auth| compiler.external(auth, &auth_request_headers)).transpose()?;
+    let has_auth = basic.is_some() || jwt.is_some() || external.is_some();
+    let claims = jwt.iter().flat_map(|jwt| &jwt.claim_headers).map(|(_, header)| header);
+    let identity: Vec<_> = claims.chain(external.iter().flat_map(|auth| &auth.response_headers)).cloned().collect();
+
+    let satisfy = if spec.satisfy == PolicySatisfy::Any { Satisfy::Any } else { Satisfy::All };
+    let body = PolicyBody { basic, jwt: jwt.map(Box::new), external, satisfy, ..common.clone() };
+    let whole = resource(id, VARIANTS[0], body, &headers, compiler.shared)?;
+    let response_header_names = common.response_headers.iter().map(|header| header.name.clone()).collect();
+    // The backend trusts the identity headers on every path, including those without authentication.
+    for name in identity {
+        if headers.iter().all(|(other, _)| *other != name) {
+            headers.push((name, Template::default()));
+        }
+    }
+    let without_auth = match has_auth {
+        true => resource(id, VARIANTS[1], common, &headers, SharedResources::default())?,
+        false => whole.clone(),
+    };
+    Ok(Compiled {
+        whole,
+        without_auth,
+        body_bytes: spec.max_body_bytes,
+        auth_request_headers,
+        response_header_names,
+        servers: compiler.servers,
+        has_auth,
+        has_rules: !spec.rules.is_empty(),
+        has_http_settings,
+        regex_bytes,
+    })
+}
+
+fn target(at: &str, target: &PolicyTarget) -> Parsed<()> {
+    if target.group != gateway_types::GROUP || !PolicyTarget::KINDS.contains(&target.kind.as_str()) {
+        let kinds = PolicyTarget::KINDS.join(", ");
+        let why = format!(
+            "expected the group {} and one of the kinds {kinds}; an Ingress names its policies in the annotation \
+             scalws.io/policy",
+            gateway_types::GROUP
+        );
+        return invalid(at, why);
+    }
+    Ok(())
+}
+
+fn resource(
+    id: &ObjectId,
+    variant: &str,
+    mut body: PolicyBody,
+    request_headers: &[(String, Template)],
+    mut shared: SharedResources,
+) -> Parsed<Option<Policy>> {
+    body.request_headers = headers_file("spec.requestHeaders", request_headers, &mut shared)?;
+    field("spec", Policy::new(&id.reference(), variant, body, shared))
+}
+
+/// Adds headers to `shared` as a secret file, because their values are often credentials.
+fn headers_file(
+    at: &str,
+    headers: &[(String, Template)],
+    shared: &mut SharedResources,
+) -> Parsed<Option<config::SecretDigest>> {
+    if headers.is_empty() {
+        return Ok(None);
+    }
+    let file = field(at, SecretFile::of_headers(headers))?;
+    shared.file(&file);
+    Ok(Some(file.digest))
+}
+
+impl Compiler<'_> {
+    fn file(&mut self, file: Option<&SecretFile>) -> config::SecretDigest {
+        let file = file.cloned().unwrap_or_else(|| SecretFile::new(Vec::new()));
+        self.shared.file(&file);
+        file.digest
+    }
+
+    fn basic(&mut self, realm: &str) -> Parsed<BasicAuth> {
+        field("spec.basicAuth.realm", text::header_value(realm))?;
+        let files = self.files;
+        Ok(BasicAuth { realm: realm.to_owned(), users: self.file(files.users.as_ref()) })
+    }
+
+    fn server(&mut self, at: &str, url: &str) -> Parsed<(config::PoolName, Server, Template)> {
+        let (server, target) = field(at, values::server_url(url))?;
+        field(at, reachable(&server))?;
+        self.servers.push((server.clone(), target.clone()));
+        Ok((pool::of_server(&mut self.shared, self.namespace, &server, false), server, target))
+    }
+
+    fn external(&mut self, spec: &PolicyExternalAuth, headers: &[(String, Template)]) -> Parsed<ExternalAuth> {
+        let (pool, server, target) = self.server("spec.externalAuth.url", &spec.url)?;
+        let method = match spec.method.as_str() {
+            "" | "GET" => AuthMethod::Get,
+            "HEAD" => AuthMethod::Head,
+            "POST" => AuthMethod::Post,
+            _ => return invalid("spec.externalAuth.method", "expected GET, HEAD or POST"),
+        };
+        let signin = Some(&spec.signin_url).filter(|url| !url.is_empty()).map(|url| {
+            let url = field("spec.externalAuth.signinURL", values::redirect_url(url))?;
+            field("spec.externalAuth.signinRedirectParam", values::signin_url(url, &spec.signin_redirect_param))
+        });
+        let names = &spec.response_headers;
+        Ok(ExternalAuth {
+            pool: Some(pool),
+            host: Some(server.host),
+            target,
+            method,
+            secret_headers: headers_file("spec.authRequestHeaders", headers, &mut self.shared)?,
+            response_headers: each("spec.externalAuth.responseHeaders", names, HEADERS_MAX, |at, name| {
+                header_name(at, name)
+            })?,
+            signin: signin.transpose()?,
+            always_set_cookie: spec.always_set_cookie,
+            ..ExternalAuth::default()
+        })
+    }
+
+    fn jwt(&mut self, spec: &PolicyJwt) -> Parsed<Jwt> {
+        let required = |at: &str, text: &String| match text.is_empty() {
+            true => invalid(at, "must not be empty"),
+            false => Ok(text.clone()),
+        };
+        if spec.audiences.is_empty() {
+            return invalid("spec.jwt.audiences", "at least one is required, or tokens for other services would pass");
+        }
+        Ok(Jwt {
+            issuer: required("spec.jwt.issuer", &spec.issuer)?,
+            audiences: each("spec.jwt.audiences", &spec.audiences, AUDIENCES_MAX, required)?,
+            keys: self.keys(&spec.jwks)?,
+            claim_headers: each("spec.jwt.claimsToHeaders", &spec.claims_to_headers, CLAIMS_MAX, |at, one| {
+                Ok((required(&format!("{at}.claim"), &one.claim)?, header_name(&format!("{at}.header"), &one.header)?))
+            })?,
+        })
+    }
+
+    fn keys(&mut self, PolicyJwks { url, config_map_name, secret_name }: &PolicyJwks) -> Parsed<Jwks> {
+        if [url, config_map_name, secret_name].iter().filter(|text| !text.is_empty()).count() != 1 {
+            return invalid("spec.jwt.jwks", "set exactly one of url, configMapName and secretName");
+        } else if url.is_empty() {
+            let files = self.files;
+            return Ok(Jwks::File(self.file(files.keys.as_ref())));
+        } else if url.contains('$') {
+            return invalid("spec.jwt.jwks.url", "variables are not allowed; write %24 for a dollar sign");
+        }
+        let (pool, server, target) = self.server("spec.jwt.jwks.url", url)?;
+        let target = target.literal().unwrap_or_default();
+        let target = if target.starts_with('/') { target.to_owned() } else { format!("/{target}") };
+        Ok(Jwks::Remote { pool, host: server.authority(), target })
+    }
+}
+
+fn limits(spec: &PolicyLimits) -> Parsed<Limits> {
+    let rates =
+        each("spec.limits.rates", &spec.rates, 4, |at, rate| match (rate.requests, rate.seconds.unwrap_or(1)) {
+            (0, _) | (_, 0) => invalid(at, "requests and seconds must be at least 1"),
+            (requests, seconds) => Ok(Rate { requests, seconds, burst: rate.burst }),
+        })?;
+    let status = spec.status.unwrap_or(429);
+    if spec.concurrent == Some(0) || (rates.is_empty() && spec.concurrent.is_none()) {
+        return invalid("spec.limits", "set rates, or concurrent to at least 1");
+    } else if !(400..=599).contains(&status) {
+        return invalid("spec.limits.status", format!("{status} is not a status from 400 to 599"));
+    }
+    let exempt = networks("spec.limits.exemptSourceRanges", &spec.exempt_source_ranges)?;
+    Ok(Limits { rates, concurrent: spec.concurrent, exempt, status })
+}
+
+fn cors(spec: &PolicyCors) -> Parsed<Cors> {
+    let expose = field("spec.cors.exposeHeaders", values::tokens(&spec.expose_headers))?;
+    Ok(Cors {
+        origins: field("spec.cors.allowOrigins", values::origins(&spec.allow_origins))?,
+        methods: field("spec.cors.allowMethods", values::tokens(&spec.allow_methods))?,
+        headers: field("spec.cors.allowHeaders", values::tokens(&spec.allow_headers))?,
+        expose: Some(expose).filter(|names| !names.is_empty()),
+        credentials: spec.allow_credentials,
+        max_age: spec.max_age.unwrap_or(5),
+        gateway_api: true,
+    })
+}
+
+/// Returns each name once. An empty value removes the header, and `set` takes precedence over `remove`.
+fn request_headers(at: &str, spec: &PolicyRequestHeaders, may_set_host: bool) -> Parsed<Vec<(String, Template)>> {
+    let mut headers: Vec<(String, Template)> = Vec::new();
+    each(&format!("{at}.set"), &spec.set, HEADERS_MAX, |at, header| {
+        let name = match may_set_host && header.name.eq_ignore_ascii_case("host") {
+            true => "host".to_owned(),
+            false => header_name(&format!("{at}.name"), &header.name)?,
+        };
+        if headers.iter().any(|(other, _)| *other == name) {
+            return invalid(at, format!("the header {name} is set twice; remove one"));
+        }
+        headers.push((name, field(&format!("{at}.value"), values::header_value(&header.value))?));
+        Ok(())
+    })?;
+    for name in each(&format!("{at}.remove"), &spec.remove, HEADERS_MAX, |at, name| header_name(at, name))? {
+        if headers.iter().all(|(other, _)| *other != name) {
+            headers.push((name, Template::default()));
+        }
+    }
+    Ok(headers)
+}
+
+fn response_headers(spec: &PolicyResponseHeaders) -> Parsed<Vec<ResponseHeader>> {
+    let mut headers = each("spec.responseHeaders.remove", &spec.remove, HEADERS_MAX, |at, name| {
+        let name = header_name(at, name)?;
+        Ok(ResponseHeader { name, value: Template::default(), append: false, only_on_success: false })
+    })?;
+    for (at, list, append) in
+        [("spec.responseHeaders.set", &spec.set, false), ("spec.responseHeaders.add", &spec.add, true)]
+    {
+        headers.extend(each(at, list, HEADERS_MAX, |at, header| {
+            let name = header_name(&format!("{at}.name"), &header.name)?;
+            let value = field(&format!("{at}.value"), values::header_value(&header.value))?;
+            Ok(ResponseHeader { name, value, append, only_on_success: header.only_on_success })
+        })?);
+    }
+    Ok(headers)
+}

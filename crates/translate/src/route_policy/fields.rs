@@ -1,0 +1,45 @@
+//! Parses the fields of a RoutePolicy into values, or into a problem that names the field.
+
+use config::{Network, text};
+
+use crate::gateway::problem::Problem;
+
+pub(super) type Parsed<T> = Result<T, Problem>;
+
+pub(super) fn invalid<T>(at: &str, why: impl AsRef<str>) -> Parsed<T> {
+    Err(Problem::new("Invalid", at, why))
+}
+
+/// Attributes an error to the field `at`.
+pub(super) fn field<T>(at: &str, result: Result<T, impl AsRef<str>>) -> Parsed<T> {
+    result.or_else(|why| invalid(at, why))
+}
+
+/// Parses a list of at most `max` entries. `parse` gets the path of each.
+pub(super) fn each<T, U>(
+    at: &str,
+    list: &[T],
+    max: usize,
+    mut parse: impl FnMut(&str, &T) -> Parsed<U>,
+) -> Parsed<Vec<U>> {
+    if list.len() > max {
+        return invalid(at, format!("{} entries exceed the maximum of {max}", list.len()));
+    }
+    list.iter().enumerate().map(|(index, entry)| parse(&format!("{at}[{index}]"), entry)).collect()
+}
+
+pub(super) fn networks(at: &str, texts: &[String]) -> Parsed<Vec<Network>> {
+    let mut networks = each(at, texts, usize::MAX, |at, entry| {
+        let why = |_| format!("{:?} is not a CIDR or an IP address", text::sanitize(entry, 64));
+        field(at, entry.parse::<Network>().map_err(why))
+    })?;
+    networks.sort_unstable();
+    networks.dedup();
+    Ok(networks)
+}
+
+/// Returns the lowercase name of a header that a policy may change.
+pub(super) fn header_name(at: &str, name: &str) -> Parsed<String> {
+    let name = name.to_ascii_lowercase();
+    field(at, text::changeable_header(&name)).map(|()| name)
+}

@@ -1,0 +1,182 @@
+//! The RoutePolicies of a namespace are compiled together, because they share its size limits (ADR 0089).
+//!
+//! [`references`] reads their Secrets and ConfigMaps, and [`compile`] builds their resources. Ingresses and routes use
+//! the result through [`crate::references::route_policy`], so a policy that nothing uses is sent to no proxy.
+
+mod compile;
+mod fields;
+pub(crate) mod references;
+mod rules;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use self::compile::ReferencedFiles;
+use self::references::FileReader;
+use crate::gateway::problem::{DraftParts, Problem, condition};
+use crate::model::{Draft, Finding, GatewayStatus, Served, reasons, shorten};
+use crate::objects::{DecodedRoutePolicy, GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectId};
+use crate::references::ReferenceView;
+use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
+
+/// The limit for the specs of all policies in a namespace, as compact JSON.
+const NAMESPACE_BYTES_MAX: usize = 1 << 20;
+/// The limit for the memory of all their compiled regexes.
+const NAMESPACE_REGEX_BYTES_MAX: usize = 16 << 20;
+
+/// Read access to what policies refer to.
+pub(crate) trait TargetView: ReferenceView {
+    fn target(&self, id: &ObjectId) -> Option<&GatewayObject>;
+}
+
+/// The policies of one namespace.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NamespacePolicies {
+    pub(crate) by_name: BTreeMap<NamespacedName, Arc<RoutePolicy>>,
+    pub(crate) by_target: BTreeMap<ObjectId, TargetPolicies>,
+    pub(crate) drafts: BTreeMap<ObjectId, Arc<Draft>>,
+    compilations: BTreeMap<NamespacedName, Compilation>,
+}
+
+/// The result of the compiler with its inputs, so that a change of one policy does not compile the others again.
+#[derive(Clone, Debug)]
+struct Compilation {
+    object: Arc<Object>,
+    files: ReferencedFiles,
+    result: Result<Arc<Compiled>, Problem>,
+}
+
+/// Returns the parts of an object if it is a RoutePolicy.
+pub(crate) fn decoded(object: &Object) -> Option<(&GatewayObject, &DecodedRoutePolicy)> {
+    match object {
+        Object::Gateway(whole @ GatewayObject { spec: GatewayObjectSpec::RoutePolicy(policy), .. }) => {
+            Some((whole, policy))
+        }
+        _ => None,
+    }
+}
+
+/// Compiles the policies of a namespace. `previous` only saves work.
+pub(crate) fn build(
+    view: &dyn TargetView,
+    namespace: &str,
+    mut objects: Vec<&Arc<Object>>,
+    previous: Option<&NamespacePolicies>,
+) -> NamespacePolicies {
+    objects.sort_by_key(|object| (object.metadata().creation_timestamp, object.key().clone()));
+    let (mut all, mut reader) = (NamespacePolicies::default(), FileReader::new(view, namespace));
+    let (mut total_bytes, mut regex_bytes) = (0, 0);
+    for object in objects {
+        let Some((whole, policy)) = decoded(object) else { continue };
+        let (key, spec, mut findings) = (object.key(), &policy.spec, Vec::new());
+        let (files, bad_reference) = reader.read(spec, &mut findings);
+        if policy.bytes <= DecodedRoutePolicy::BYTES_MAX {
+            total_bytes += policy.bytes;
+        }
+        let has_regex = rules::has_regex(&spec.rules);
+        let check_regexes = |total| match has_regex && total > NAMESPACE_REGEX_BYTES_MAX {
+            true => Err(above_namespace_limit("16 MiB of compiled regexes")),
+            false => Ok(()),
+        };
+        let own = check_decoded(whole, policy, total_bytes).and(check_regexes(regex_bytes)).and_then(|()| {
+            let old = previous.and_then(|previous| previous.compilations.get(key));
+            let old = old.filter(|old| Arc::ptr_eq(&old.object, object) && old.files == files);
+            let result = match old {
+                Some(old) => old.result.clone(),
+                None => compile::compile(&object.id(), spec, &files).map(Arc::new),
+            };
+            let compilation = Compilation { object: Arc::clone(object), files, result: result.clone() };
+            all.compilations.insert(key.clone(), compilation);
+            let compiled = result?;
+            regex_bytes += compiled.regex_bytes;
+            check_regexes(regex_bytes).map(|()| compiled)
+        });
+        let is_plain_text = |url: &str| url.trim_start().starts_with("http://");
+        if spec.jwt.as_ref().is_some_and(|jwt| is_plain_text(&jwt.jwks.url)) {
+            let message = "the keys are fetched without TLS, so whoever can intercept that request can forge tokens; \
+                           use https://, a ConfigMap or a Secret";
+            findings.push(Finding::warning(reasons::UNENCRYPTED, "spec.jwt.jwks.url", message));
+        }
+        let problem = own.as_ref().err().or(bad_reference.as_ref());
+        let compiled = match (&own, problem) {
+            (Ok(compiled), None) => Ok(Arc::clone(compiled)),
+            (_, problem) => Err(problem.iter().map(|it| format!("{}: {}", it.field, it.message)).collect()),
+        };
+        let result = Arc::new(RoutePolicy { key: key.clone(), total_bytes, compiled });
+        // An invalid policy keeps its targets, so that they fail closed.
+        let targets = spec.target_refs.iter();
+        let targets = targets.filter_map(|to| Some((references::target_id(namespace, to)?, to.section_name.clone())));
+        for (target, section) in targets.collect::<BTreeSet<_>>() {
+            all.by_target.entry(target).or_default().entry(section).or_default().push(Arc::clone(&result));
+        }
+        all.by_name.insert(key.clone(), result);
+        all.drafts.insert(object.id(), draft(view, (whole, policy), own.err(), bad_reference, findings));
+    }
+    all
+}
+
+fn above_namespace_limit(limit: &str) -> Problem {
+    let message = format!("this policy and the older ones of its namespace exceed {limit}; remove or shorten some");
+    Problem::new(reasons::TOO_LARGE, "spec", message)
+}
+
+/// Checks what is known without compiling the policy.
+fn check_decoded(whole: &GatewayObject, policy: &DecodedRoutePolicy, total_bytes: usize) -> Result<(), Problem> {
+    if policy.bytes > DecodedRoutePolicy::BYTES_MAX {
+        let message = format!("{} bytes exceed the limit of 128 KiB; split or shorten the policy", policy.bytes);
+        Err(Problem::new(reasons::TOO_LARGE, "spec", message))
+    } else if let Some((field, why)) = &policy.fault {
+        Err(Problem::new("Invalid", field, why))
+    } else if let Some(field) = whole.unknown.first() {
+        Err(Problem { reason: "Invalid", ..Problem::unknown_field(field) })
+    } else if total_bytes > NAMESPACE_BYTES_MAX {
+        Err(above_namespace_limit("1 MiB"))
+    } else {
+        Ok(())
+    }
+}
+
+/// Builds the status. `invalid` is a problem of the policy itself.
+fn draft(
+    view: &dyn TargetView,
+    (whole, policy): (&GatewayObject, &DecodedRoutePolicy),
+    invalid: Option<Problem>,
+    bad_reference: Option<Problem>,
+    mut findings: Vec<Finding>,
+) -> Arc<Draft> {
+    let (namespace, targets) = (whole.metadata.namespace(), &policy.spec.target_refs);
+    let missing = targets.iter().enumerate().filter_map(|(at, target)| {
+        let id = references::target_id(namespace, target)?;
+        let what = match (view.target(&id), &target.section_name) {
+            (None, _) => "does not exist".to_owned(),
+            (Some(object), Some(name)) if !references::has_section(object, name) => {
+                format!("has no listener or rule named {:?}", shorten(name))
+            }
+            _ => return None,
+        };
+        let message =
+            format!("{} {} {what}, so the policy has no effect there; correct the reference", id.kind(), id.key());
+        Some(Problem::new("TargetNotFound", format!("spec.targetRefs[{at}]"), message))
+    });
+    let missing: Vec<_> = missing.collect();
+    let closed = |problem: Problem| {
+        problem.so("the Ingresses and routes that use the policy are not served until this is fixed")
+    };
+    let (invalid, bad_reference) = (invalid.map(closed), bad_reference.map(closed));
+    let unusable = invalid.clone().or_else(|| bad_reference.clone().map(|it| Problem { reason: "Invalid", ..it }));
+    let no_target = missing.first().filter(|_| missing.len() == targets.len());
+    let conditions = vec![
+        condition("Accepted", unusable.as_ref().or(no_target)),
+        condition("ResolvedRefs", bad_reference.as_ref().or(missing.first())),
+    ];
+    let references = bad_reference.iter().chain(&missing).map(|problem| problem.finding(reasons::REFERENCE_INVALID));
+    findings.splice(0..0, invalid.iter().map(|problem| problem.finding(reasons::REJECTED)).chain(references));
+    let (generation, is_refused) = (whole.metadata.generation, unusable.is_some());
+    let status = GatewayStatus::RoutePolicy;
+    let mut draft = DraftParts { generation, findings, conditions, is_refused, fleets: Vec::new(), status }.finish();
+    // The other warnings leave the whole policy in effect.
+    if !is_refused && missing.is_empty() {
+        Arc::make_mut(&mut draft).served = Served::Full;
+    }
+    draft
+}

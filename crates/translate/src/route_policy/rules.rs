@@ -1,0 +1,72 @@
+//! The rules of a RoutePolicy become those of its policy resource.
+
+use config::limits::{RULE_CONDITIONS_MAX, RULES_MAX};
+use config::{Rule, RuleCondition, RuleTest, TextMatch};
+
+use super::fields::{Parsed, each, field, invalid, networks};
+use crate::ingress::annotations::policy_values;
+use crate::objects::{PolicyCondition, PolicyRedirect, PolicyResponse, PolicyRule, PolicyTextMatch};
+
+/// Returns the rules and the memory of their regexes.
+pub(super) fn compile(specs: &[PolicyRule]) -> Parsed<(Vec<Rule>, usize)> {
+    let rules = each("spec.rules", specs, RULES_MAX, rule)?;
+    let regex_bytes = config::check_rules(&rules).or_else(|error| match error.split_once(": ") {
+        Some((at, why)) if at.starts_with("rules[") => {
+            // The resource has no `respond` and `redirect`, so its name for the field moves into the message.
+            let (rule, part) = at.split_once('.').filter(|(_, part)| !part.starts_with("when")).unwrap_or((at, ""));
+            invalid(&format!("spec.{rule}"), if part.is_empty() { why.to_owned() } else { format!("{part}: {why}") })
+        }
+        _ => invalid("spec.rules", &error),
+    })?;
+    Ok((rules, regex_bytes))
+}
+
+/// Returns whether any rule has a regex.
+pub(super) fn has_regex(specs: &[PolicyRule]) -> bool {
+    specs.iter().flat_map(|rule| &rule.when).any(|condition| {
+        condition.path.iter().chain(&condition.host).any(|values| !values.regex.is_empty())
+            || condition.header.iter().any(|header| !header.regex.is_empty())
+    })
+}
+
+fn rule(at: &str, spec: &PolicyRule) -> Parsed<Rule> {
+    let when = each(&format!("{at}.when"), &spec.when, RULE_CONDITIONS_MAX, condition)?;
+    match (spec.respond.clone(), &spec.redirect) {
+        (Some(PolicyResponse { status, content_type, body }), None) => {
+            Ok(Rule { when, status, location: None, body, content_type })
+        }
+        (None, Some(PolicyRedirect { url, status })) => {
+            let location = Some(field(&format!("{at}.redirect.url"), policy_values::redirect_url(url))?);
+            Ok(Rule { when, status: status.unwrap_or(302), location, body: None, content_type: None })
+        }
+        _ => invalid(at, "set exactly one of respond and redirect"),
+    }
+}
+
+fn condition(at: &str, spec: &PolicyCondition) -> Parsed<RuleCondition> {
+    let test = match (&spec.path, &spec.methods, &spec.host, &spec.header, &spec.source_ranges) {
+        (Some(PolicyTextMatch { exact, prefix, regex }), None, None, None, None) => {
+            RuleTest::Path(values(exact, prefix, regex))
+        }
+        // Methods are case-sensitive (RFC 9110 section 9.1), so a denial of `post` would deny nothing.
+        (None, Some(methods), None, None, None) if methods.iter().any(|one| one.contains(char::is_lowercase)) => {
+            return invalid(&format!("{at}.methods"), "methods must be in upper case");
+        }
+        (None, Some(methods), None, None, None) => RuleTest::Method(methods.clone()),
+        (None, None, Some(PolicyTextMatch { exact, prefix, regex }), None, None) => {
+            let lowercase = |texts: &[String]| texts.iter().map(|text| text.to_ascii_lowercase()).collect::<Vec<_>>();
+            RuleTest::Host(values(&lowercase(exact), &lowercase(prefix), regex))
+        }
+        (None, None, None, Some(header), None) => {
+            RuleTest::Header(header.name.to_ascii_lowercase(), values(&header.exact, &header.prefix, &header.regex))
+        }
+        (None, None, None, None, Some(ranges)) => RuleTest::Client(networks(&format!("{at}.sourceRanges"), ranges)?),
+        _ => return invalid(at, "set exactly one of path, methods, host, header and sourceRanges"),
+    };
+    Ok(RuleCondition { test, not: spec.not })
+}
+
+fn values(exact: &[String], prefix: &[String], regex: &[String]) -> Vec<TextMatch> {
+    let texts = exact.iter().cloned().map(TextMatch::Exact).chain(prefix.iter().cloned().map(TextMatch::Prefix));
+    texts.chain(regex.iter().cloned().map(TextMatch::Regex)).collect()
+}

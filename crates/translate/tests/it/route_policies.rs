@@ -1,0 +1,153 @@
+//! RoutePolicies are validated and bounded, keep credentials out of messages, and cost nothing where they are unused.
+
+use serde_json::{Value, json};
+use translate::annotations::{POLICY, REPLACES_SNIPPETS, snippet_digest};
+use translate::{Change, Draft, Engine, NamespacedName, ObjectId, Served, Settings};
+
+use crate::support::gateway_api::manifest;
+use crate::support::{self, object};
+
+fn policy(name: &str, created: usize, spec: Value) -> Change {
+    Change::Put(object(manifest("RoutePolicy", "a", name, created, spec)))
+}
+
+fn ingress(name: &str, annotations: &Value) -> Change {
+    let backend = json!({"service": {"name": "web", "port": {"number": 80}}});
+    let paths = json!([{"path": "/", "pathType": "Prefix", "backend": backend}]);
+    let rules = json!([{"host": format!("{name}.x.io"), "http": {"paths": paths}}]);
+    let mut ingress = manifest("Ingress", "a", name, 0, json!({"ingressClassName": "nginx", "rules": rules}));
+    ingress["apiVersion"] = json!("networking.k8s.io/v1");
+    ingress["metadata"]["annotations"] = support::prefixed(annotations);
+    Change::Put(object(ingress))
+}
+
+fn engine(changes: impl IntoIterator<Item = Change>) -> Engine {
+    let mut engine = Engine::new(Settings::local(80, 443));
+    engine.apply(changes.into_iter().collect());
+    engine
+}
+
+fn draft(engine: &Engine, kind: &str, name: &str) -> Draft {
+    (*engine.translation().drafts[&ObjectId::new(kind, NamespacedName::new("a", name))]).clone()
+}
+
+fn accepted(engine: &Engine, name: &str) -> &'static str {
+    draft(engine, "RoutePolicy", name).conditions[0].reason
+}
+
+#[test]
+fn an_invalid_field_is_named_and_rejects_the_ingress() {
+    let jwt = |jwks: Value| json!({"issuer": "i", "audiences": ["a"], "jwks": jwks});
+    let when = |condition: Value| json!({"rules": [{"when": [condition], "respond": {"status": 403}}]});
+    let set = |name: &str, value: &str| json!({"requestHeaders": {"set": [{"name": name, "value": value}]}});
+    for (spec, expected) in [
+        (Value::Null, "spec: missing field"),
+        (json!({"satisfy": "any"}), "spec.satisfy: expected `All` or `Any`"),
+        (json!({"targetRefs": [{"group": "", "kind": "Ingress", "name": "i"}]}), "spec.targetRefs[0]: expected the"),
+        (json!({"allowSourceRanges": []}), "spec.allowSourceRanges: the list is empty"),
+        (json!({"denySourceRanges": ["10.0.0.0/33"]}), r#"spec.denySourceRanges[0]: "10.0.0.0/33" is not a CIDR"#),
+        (json!({"externalAuth": {"url": "http://169.254.169.254/"}}), "spec.externalAuth.url: the server"),
+        (json!({"externalAuth": {"url": "http://$host/auth"}}), "spec.externalAuth.url: $host is not allowed"),
+        (json!({"externalAuth": {"url": "http://a.io/$1"}}), "spec.externalAuth.url: $1 to $9"),
+        (json!({"externalAuth": {"url": "http://a.io", "method": "PUT"}}), "spec.externalAuth.method"),
+        (json!({"externalAuth": {"url": "http://a.io", "responseHeaders": ["Host"]}}), "responseHeaders[0]"),
+        (json!({"jwt": jwt(json!({"url": "https://localhost/keys"}))}), "spec.jwt.jwks.url: the server localhost"),
+        (json!({"jwt": jwt(json!({"url": "https://a.io/$host"}))}), "spec.jwt.jwks.url: variables"),
+        (json!({"jwt": jwt(json!({"url": "https://a.io", "secretName": "s"}))}), "spec.jwt.jwks: set exactly one"),
+        (json!({"jwt": {"issuer": "i", "audiences": [], "jwks": {"secretName": "s"}}}), "spec.jwt.audiences"),
+        (json!({"jwt": jwt(json!({"secretName": "s"})), "basicAuth": {"secretName": "s"}}), "spec.satisfy"),
+        (json!({"limits": {"status": 429}}), "spec.limits: set rates"),
+        (json!({"limits": {"rates": [{"requests": 1, "seconds": 0}]}}), "spec.limits.rates[0]"),
+        (json!({"cors": {"allowOrigins": ["example.com"]}}), "spec.cors.allowOrigins"),
+        (set("Host", "a"), "spec.requestHeaders.set[0].name"),
+        (set("a", "hunter2\r\nb: c"), "spec.requestHeaders.set[0].value: the value is invalid"),
+        (set("a", "$hunter2"), "spec.requestHeaders.set[0].value: the value has an unknown variable"),
+        (json!({"requestHeaders": {"set": "hunter2"}}), "spec.requestHeaders.set: expected a sequence"),
+        (json!({"rules": [{}]}), "spec.rules[0]: set exactly one of respond and redirect"),
+        (json!({"rules": [{"respond": {"status": 204, "body": "a"}}]}), "spec.rules[0]: body"),
+        (json!({"rules": [{"redirect": {"url": "https://$http_x/"}}]}), "spec.rules[0].redirect.url"),
+        (json!({"rules": [{"redirect": {"url": "/", "status": 200}}]}), "spec.rules[0]: status"),
+        (when(json!({})), "spec.rules[0].when[0]: set exactly one"),
+        (when(json!({"path": {}})), "spec.rules[0].when[0]: at least one value"),
+        (when(json!({"path": {"prefix": ["admin"]}})), "does not start with '/'"),
+        (when(json!({"path": {"regex": ["("]}})), "spec.rules[0].when[0]"),
+        (
+            when(json!({"path": {"prefix": ["/a"], "regexp": ["b"]}})),
+            "spec.rules[0].when[0].path.regexp: unknown field",
+        ),
+        (when(json!({"methods": ["post"]})), "methods must be in upper case"),
+    ] {
+        let engine = engine([policy("p", 0, spec.clone()), ingress("i", &json!({POLICY: "p"}))]);
+        assert_eq!(accepted(&engine, "p"), "Invalid", "{spec}");
+        for draft in [draft(&engine, "RoutePolicy", "p"), draft(&engine, "Ingress", "i")] {
+            let message = draft.findings[0].to_string();
+            assert!(draft.served == Served::Refused && message.contains(expected), "{spec}: {message}");
+            assert!(!format!("{draft:?}").contains("hunter2"), "{message}");
+        }
+    }
+}
+
+#[test]
+fn request_header_values_are_only_in_secret_files() {
+    let headers = json!({"set": [{"name": "X-Token", "value": "hunter2 $$ $host"}]});
+    let spec =
+        json!({"requestHeaders": headers, "authRequestHeaders": headers, "externalAuth": {"url": "http://sso.x.io/"}});
+    let engine = engine([policy("p", 0, spec), ingress("i", &json!({POLICY: "p"}))]);
+    let translation = engine.translation();
+    support::assert_consistent(&translation);
+    assert!(!format!("{engine:?} {translation:?}").contains("hunter2"));
+    let fleet = translation.fleets.values().next().unwrap();
+    assert!(fleet.resources.values().all(|it| !String::from_utf8_lossy(&it.bytes).contains("hunter2")));
+    let file = config::read_secret_headers(fleet.secrets.values().next().unwrap().as_slice()).unwrap();
+    let value = config::Template(vec![config::Piece::Text("hunter2 $ ".to_owned()), config::Piece::Host]);
+    assert_eq!(file, [("x-token".to_owned(), value)]);
+}
+
+#[test]
+fn the_newest_policies_above_a_size_limit_are_too_large_and_keep_their_targets() {
+    let sized = |kilobytes: usize| json!({"rules": vec![json!({"respond": {"status": 200, "body": "a".repeat(4_000)}}); kilobytes / 4]});
+    let mut oversized = sized(140);
+    oversized["targetRefs"] = json!([{"group": gateway_types::GROUP, "kind": "HTTPRoute", "name": "r"}]);
+    let listeners = json!([{"name": "http", "port": 80, "protocol": "HTTP"}]);
+    let gateway = manifest("Gateway", "a", "g", 0, json!({"gatewayClassName": "scalws", "listeners": listeners}));
+    let route = manifest("HTTPRoute", "a", "r", 0, json!({"parentRefs": [{"name": "g"}]}));
+    let policies = (1..=9).map(|age| policy(&format!("p{age}"), age, sized(120)));
+    let others = [gateway, route].map(|value| Change::Put(object(value)));
+    let mut engine = engine(policies.chain([policy("oversized", 0, oversized)]).chain(others));
+    let reasons = |engine: &Engine| ["oversized", "p8", "p9"].map(|name| accepted(engine, name));
+    assert_eq!(reasons(&engine), ["TooLarge", "Accepted", "TooLarge"]);
+    assert!(draft(&engine, "HTTPRoute", "r").findings[0].message.contains("exceed the limit of 128 KiB"));
+    engine.apply(vec![policy("p1", 1, json!({}))]);
+    assert_eq!(reasons(&engine), ["TooLarge", "Accepted", "Accepted"]);
+}
+
+#[test]
+fn editing_a_policy_resends_only_the_policy_and_reruns_only_its_users() {
+    let allow = |range: &str| json!({"allowSourceRanges": [range]});
+    let costs = [2, 50].map(|count| {
+        let others = (0..count).map(|number| ingress(&format!("i{number}"), &json!({POLICY: "other"})));
+        let policies = [policy("other", 0, allow("10.0.0.0/8")), policy("p", 1, allow("10.1.0.0/16"))];
+        let mut engine = engine(others.chain(policies).chain([ingress("user", &json!({POLICY: "p"}))]));
+        let delta = engine.apply(vec![policy("p", 1, allow("10.2.0.0/16"))]);
+        let sent: Vec<_> = delta.fleets.values().flat_map(|fleet| &fleet.puts).map(|put| put.id.to_string()).collect();
+        assert_eq!(sent, ["policy/a/p/RoutePolicy"]);
+        engine.units_run()
+    });
+    assert_eq!(costs[0], costs[1]);
+}
+
+#[test]
+fn a_snippet_is_accepted_only_while_its_digest_is_listed() {
+    let (snippet, digest) = ("deny all;\n", snippet_digest("  deny all;"));
+    for (name, listed, text, expected) in [
+        ("server-snippet", "server-snippet", snippet, None),
+        ("server-snippet", "server-snippet", "allow all;", Some("has changed since it was converted")),
+        ("server-snippet", "auth-snippet", snippet, Some("snippets are not supported")),
+        ("modsecurity-snippet", "modsecurity-snippet", snippet, Some("ModSecurity is not supported")),
+    ] {
+        let replaced = format!("configuration-snippet=0, {listed}={digest}");
+        let draft = draft(&engine([ingress("i", &json!({name: text, REPLACES_SNIPPETS: replaced}))]), "Ingress", "i");
+        assert_eq!(draft.served == Served::Refused, expected.is_some(), "{draft:?}");
+        assert!(expected.is_none_or(|expected| draft.findings[0].message.contains(expected)), "{draft:?}");
+    }
+}
