@@ -1,6 +1,6 @@
 apiVersion: v2
 name: scalws-crds
-description: The ProxyFleet CRD. Install and upgrade it before the scalws chart. The Gateway API CRDs are not included.
+description: The ProxyFleet, ProxyFleetTemplate and RoutePolicy CRDs. Install and upgrade them before the scalws chart. The Gateway API CRDs are not included.
 type: application
 version: 0.1.0
 appVersion: 0.1.0

@@ -31,14 +31,17 @@ rules:
 - apiGroups: [networking.k8s.io] # not needed with --ingress=false
   resources: [ingresses, ingressclasses]
   verbs: [list, watch]
-- apiGroups: [scalws.io] # fleet definitions
-  resources: [proxyfleets]
+- apiGroups: [scalws.io] # fleet definitions, and the policies of Ingresses and routes
+  resources: [proxyfleets, routepolicies]
   verbs: [list, watch]
-- apiGroups: [scalws.io] # fleet status
-  resources: [proxyfleets/status]
+- apiGroups: [scalws.io] # their status
+  resources: [proxyfleets/status, routepolicies/status]
   verbs: [patch]
+- apiGroups: [gateway.networking.k8s.io] # references across namespaces, also those of Ingresses and fleets
+  resources: [referencegrants]
+  verbs: [list, watch]
 - apiGroups: [gateway.networking.k8s.io] # not needed with --gateway-api=false
-  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
+  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, backendtlspolicies]
   verbs: [list, watch]
 - apiGroups: [scalws.io] # not needed with --gateway-api=false
   resources: [proxyfleettemplates]

@@ -138,6 +138,16 @@ spec:
                         rule: isCIDR(self) || isIP(self)
                     maxItems: 4096
                     type: array
+                  blockedUserAgents:
+                    description: >-
+                      Requests whose User-Agent contains a match of one of these regexes get 403
+                      (`block-user-agents`).
+                    items:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    maxItems: 256
+                    type: array
                   clients:
                     description: Timeouts and limits for clients.
                     properties:
@@ -191,6 +201,40 @@ spec:
                         maximum: 86400
                         minimum: 1
                         type: integer
+                    type: object
+                  compression:
+                    description: Response compression.
+                    properties:
+                      encodings:
+                        description: >-
+                          The content codings, preferred first; an empty list disables compression
+                          (`use-gzip`, `enable-brotli`).
+                        items:
+                          description: A content coding.
+                          enum:
+                          - gzip
+                          - br
+                          - zstd
+                          type: string
+                        maxItems: 3
+                        type: array
+                      minBytes:
+                        description: >-
+                          Responses with a smaller Content-Length are not compressed (`gzip-min-length`,
+                          `brotli-min-length`).
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 0
+                        type: integer
+                      types:
+                        description: The media types to compress; `*` matches all (`gzip-types`, `brotli-types`).
+                        items:
+                          maxLength: 128
+                          pattern: ^([*]|[-+._a-z0-9]+/[-+._a-z0-9]+)$
+                          type: string
+                        maxItems: 64
+                        minItems: 1
+                        type: array
                     type: object
                   defaultBackend:
                     description: >-
@@ -264,6 +308,12 @@ spec:
                         format: int64
                         maximum: 1125899906842624
                         minimum: 0
+                        type: integer
+                      proxyBufferSize:
+                        description: The maximum size of the response headers, in bytes (`proxy-buffer-size`).
+                        format: int32
+                        maximum: 1048576
+                        minimum: 65536
                         type: integer
                       proxyBuffering:
                         description: Buffer the response for a slow client (`proxy-buffering`).
@@ -588,6 +638,14 @@ spec:
                             maximum: 2147483647
                             minimum: 0
                             type: integer
+                          policyBytes:
+                            description: >-
+                              The maximum total size of RoutePolicies, in bytes. The built-in limit of 1 MiB
+                              always applies.
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
                           pools:
                             description: The maximum number of upstream pools.
                             format: int32
@@ -606,11 +664,16 @@ spec:
                           Allow other namespaces to add paths to a host. The owner still controls
                           certificates, TLS mode and regex mode.
                         type: boolean
-                      disableExternalName:
+                      externalNames:
                         description: >-
-                          Refuse ExternalName Services as backends of Ingresses. One can point at another
-                          namespace's Service and so bypass its access control.
-                        type: boolean
+                          Namespaces whose Ingresses may use ExternalName Services. One can point at
+                          another namespace's Service and so bypass its access control.
+                        items:
+                          maxLength: 63
+                          pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                          type: string
+                        maxItems: 4096
+                        type: array
                       globalAuthOptOut:
                         description: "Namespaces that may set `enable-global-auth: \"false\"`, and where `auth-url` replaces global authentication."
                         items:
@@ -643,6 +706,14 @@ spec:
                               type: integer
                             hosts:
                               description: The maximum number of hosts.
+                              format: int32
+                              maximum: 2147483647
+                              minimum: 0
+                              type: integer
+                            policyBytes:
+                              description: >-
+                                The maximum total size of RoutePolicies, in bytes. The built-in limit of 1 MiB
+                                always applies.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -680,11 +751,10 @@ spec:
                           the CA cannot reach the fleet.
                         type: boolean
                       defaultCertificate:
-                        description: >-
-                          The Secret, in the namespace of the ProxyFleet, for hosts without a
-                          certificate. Without it, proxies use a self-signed certificate (`--default-ssl-certificate`).
-                        maxLength: 253
-                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        description: "The Secret for hosts without a certificate: a name in the namespace of the ProxyFleet, or `namespace/name` with a ReferenceGrant. Without it, proxies use a self-signed certificate (`--default-ssl-certificate`)."
+                        maxLength: 317
+                        pattern: >-
+                          ^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                         type: string
                       http2:
                         description: Offer HTTP/2 (`use-http2`).
@@ -969,6 +1039,16 @@ spec:
                         rule: isCIDR(self) || isIP(self)
                     maxItems: 4096
                     type: array
+                  blockedUserAgents:
+                    description: >-
+                      Requests whose User-Agent contains a match of one of these regexes get 403
+                      (`block-user-agents`).
+                    items:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    maxItems: 256
+                    type: array
                   clients:
                     description: Timeouts and limits for clients.
                     properties:
@@ -1022,6 +1102,40 @@ spec:
                         maximum: 86400
                         minimum: 1
                         type: integer
+                    type: object
+                  compression:
+                    description: Response compression.
+                    properties:
+                      encodings:
+                        description: >-
+                          The content codings, preferred first; an empty list disables compression
+                          (`use-gzip`, `enable-brotli`).
+                        items:
+                          description: A content coding.
+                          enum:
+                          - gzip
+                          - br
+                          - zstd
+                          type: string
+                        maxItems: 3
+                        type: array
+                      minBytes:
+                        description: >-
+                          Responses with a smaller Content-Length are not compressed (`gzip-min-length`,
+                          `brotli-min-length`).
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 0
+                        type: integer
+                      types:
+                        description: The media types to compress; `*` matches all (`gzip-types`, `brotli-types`).
+                        items:
+                          maxLength: 128
+                          pattern: ^([*]|[-+._a-z0-9]+/[-+._a-z0-9]+)$
+                          type: string
+                        maxItems: 64
+                        minItems: 1
+                        type: array
                     type: object
                   defaultBackend:
                     description: >-
@@ -1095,6 +1209,12 @@ spec:
                         format: int64
                         maximum: 1125899906842624
                         minimum: 0
+                        type: integer
+                      proxyBufferSize:
+                        description: The maximum size of the response headers, in bytes (`proxy-buffer-size`).
+                        format: int32
+                        maximum: 1048576
+                        minimum: 65536
                         type: integer
                       proxyBuffering:
                         description: Buffer the response for a slow client (`proxy-buffering`).
@@ -1419,6 +1539,14 @@ spec:
                             maximum: 2147483647
                             minimum: 0
                             type: integer
+                          policyBytes:
+                            description: >-
+                              The maximum total size of RoutePolicies, in bytes. The built-in limit of 1 MiB
+                              always applies.
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
                           pools:
                             description: The maximum number of upstream pools.
                             format: int32
@@ -1437,11 +1565,16 @@ spec:
                           Allow other namespaces to add paths to a host. The owner still controls
                           certificates, TLS mode and regex mode.
                         type: boolean
-                      disableExternalName:
+                      externalNames:
                         description: >-
-                          Refuse ExternalName Services as backends of Ingresses. One can point at another
-                          namespace's Service and so bypass its access control.
-                        type: boolean
+                          Namespaces whose Ingresses may use ExternalName Services. One can point at
+                          another namespace's Service and so bypass its access control.
+                        items:
+                          maxLength: 63
+                          pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                          type: string
+                        maxItems: 4096
+                        type: array
                       globalAuthOptOut:
                         description: "Namespaces that may set `enable-global-auth: \"false\"`, and where `auth-url` replaces global authentication."
                         items:
@@ -1474,6 +1607,14 @@ spec:
                               type: integer
                             hosts:
                               description: The maximum number of hosts.
+                              format: int32
+                              maximum: 2147483647
+                              minimum: 0
+                              type: integer
+                            policyBytes:
+                              description: >-
+                                The maximum total size of RoutePolicies, in bytes. The built-in limit of 1 MiB
+                                always applies.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -1511,11 +1652,10 @@ spec:
                           the CA cannot reach the fleet.
                         type: boolean
                       defaultCertificate:
-                        description: >-
-                          The Secret, in the namespace of the ProxyFleet, for hosts without a
-                          certificate. Without it, proxies use a self-signed certificate (`--default-ssl-certificate`).
-                        maxLength: 253
-                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        description: "The Secret for hosts without a certificate: a name in the namespace of the ProxyFleet, or `namespace/name` with a ReferenceGrant. Without it, proxies use a self-signed certificate (`--default-ssl-certificate`)."
+                        maxLength: 317
+                        pattern: >-
+                          ^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                         type: string
                       http2:
                         description: Offer HTTP/2 (`use-http2`).
@@ -1756,3 +1896,643 @@ spec:
         type: object
     served: true
     storage: true
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: routepolicies.scalws.io
+spec:
+  group: scalws.io
+  names:
+    categories:
+    - scalws
+    kind: RoutePolicy
+    listKind: RoutePolicyList
+    plural: routepolicies
+    shortNames:
+    - rpol
+    singular: routepolicy
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: ACCEPTED
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Accepted")].reason
+      name: REASON
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: AGE
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          RoutePolicy adds access control, header changes and fixed responses to the
+          Ingresses and Gateway API routes of its namespace.
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: >-
+              Access control, headers and fixed responses for the routes that the policy is
+              attached to.
+            properties:
+              allowSourceRanges:
+                description: The CIDRs or IP addresses of the allowed clients. All others get 403.
+                items:
+                  type: string
+                minItems: 1
+                type: array
+              authRequestHeaders:
+                description: >-
+                  Changes to the headers that are sent to the externalAuth of this policy and to
+                  the auth-url of an Ingress.
+                properties:
+                  remove:
+                    description: The names of the headers to remove.
+                    items:
+                      type: string
+                    maxItems: 64
+                    type: array
+                  set:
+                    description: The headers to set, replacing those of the client.
+                    items:
+                      description: A request header.
+                      properties:
+                        name:
+                          description: The name.
+                          type: string
+                        value:
+                          description: >-
+                            The value, with variables such as $host. $$ is a dollar sign. A value that
+                            expands to nothing removes the header.
+                          type: string
+                      required:
+                      - name
+                      - value
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 64
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              basicAuth:
+                description: Basic authentication (RFC 7617).
+                properties:
+                  format:
+                    description: >-
+                      Htpasswd (the default) reads a password file from the key auth. Map reads one
+                      password hash per key.
+                    enum:
+                    - Htpasswd
+                    - Map
+                    type: string
+                  realm:
+                    description: The realm that browsers show.
+                    type: string
+                  secretName:
+                    description: The Secret with the users, in the namespace of the policy.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                required:
+                - secretName
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              cors:
+                description: Cross-origin resource sharing, as in the CORS filter of the Gateway API.
+                properties:
+                  allowCredentials:
+                    description: Whether requests may carry credentials.
+                    type: boolean
+                  allowHeaders:
+                    description: The allowed request headers, or `*`.
+                    items:
+                      type: string
+                    type: array
+                  allowMethods:
+                    description: The allowed methods, or `*`.
+                    items:
+                      type: string
+                    type: array
+                  allowOrigins:
+                    description: "The allowed origins: `*`, or `scheme://host[:port]`, where the host may start with `*.`."
+                    items:
+                      type: string
+                    type: array
+                  exposeHeaders:
+                    description: The response headers that scripts may read.
+                    items:
+                      type: string
+                    type: array
+                  maxAge:
+                    description: How long a preflight response may be cached, in seconds. Defaults to 5.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              denySourceRanges:
+                description: >-
+                  The CIDRs or IP addresses of the clients that get 403, regardless of their
+                  credentials.
+                items:
+                  type: string
+                type: array
+              externalAuth:
+                description: Asks a service whether to admit each request, as the annotation auth-url does.
+                properties:
+                  alwaysSetCookie:
+                    description: >-
+                      Passes the service's Set-Cookie to the client for every status, not only below
+                      400.
+                    type: boolean
+                  method:
+                    description: The method of the authentication request. Defaults to GET.
+                    enum:
+                    - GET
+                    - HEAD
+                    - POST
+                    type: string
+                  responseHeaders:
+                    description: >-
+                      The headers that are copied from the service's response to the backend request.
+                      Clients cannot set them.
+                    items:
+                      type: string
+                    maxItems: 64
+                    type: array
+                  signinRedirectParam:
+                    description: The query parameter of signinURL that gets the original URL. Defaults to rd.
+                    type: string
+                  signinURL:
+                    description: Where clients are redirected when the service returns 401.
+                    type: string
+                  url:
+                    description: The HTTP or HTTPS URL of the service. Its path and query may have variables.
+                    maxLength: 4096
+                    minLength: 1
+                    type: string
+                required:
+                - url
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              jwt:
+                description: "Validates the JSON Web Token (RFC 7519) in the header `Authorization: Bearer`."
+                properties:
+                  audiences:
+                    description: The aud claim must contain one of these.
+                    items:
+                      type: string
+                    maxItems: 16
+                    minItems: 1
+                    type: array
+                  claimsToHeaders:
+                    description: >-
+                      The claims that are passed to the backend as headers. Clients cannot set these
+                      headers.
+                    items:
+                      description: A claim and the header that carries it.
+                      properties:
+                        claim:
+                          description: The name of a top-level claim.
+                          type: string
+                        header:
+                          description: The name of the header.
+                          type: string
+                      required:
+                      - claim
+                      - header
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 32
+                    type: array
+                  issuer:
+                    description: The required value of the iss claim.
+                    minLength: 1
+                    type: string
+                  jwks:
+                    description: The public keys, as a JSON Web Key Set (RFC 7517). Set exactly one field.
+                    properties:
+                      configMapName:
+                        description: A ConfigMap in the namespace of the policy, with the key jwks.json.
+                        type: string
+                      secretName:
+                        description: A Secret in the namespace of the policy, with the key jwks.json.
+                        type: string
+                      url:
+                        description: The URL from which each proxy fetches the keys, without variables.
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                required:
+                - issuer
+                - audiences
+                - jwks
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              limits:
+                description: >-
+                  Limits per client address and proxy. All routes of the policy share the
+                  counters.
+                properties:
+                  concurrent:
+                    description: The maximum number of requests in flight.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
+                  exemptSourceRanges:
+                    description: The CIDRs or IP addresses of the clients without limits.
+                    items:
+                      type: string
+                    type: array
+                  rates:
+                    description: Rate limits, all of which apply.
+                    items:
+                      description: A rate of requests.
+                      properties:
+                        burst:
+                          description: The number of additional requests that are allowed at once. Defaults to 0.
+                          format: int32
+                          maximum: 2147483647
+                          minimum: 0
+                          type: integer
+                        requests:
+                          description: The number of requests per period.
+                          format: int32
+                          maximum: 2147483647
+                          minimum: 1
+                          type: integer
+                        seconds:
+                          description: The period in seconds. Defaults to 1.
+                          format: int32
+                          maximum: 2147483647
+                          minimum: 1
+                          type: integer
+                      required:
+                      - requests
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 4
+                    type: array
+                  status:
+                    description: The status of a request above a limit. Defaults to 429.
+                    format: int32
+                    maximum: 599
+                    minimum: 400
+                    type: integer
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              maxBodyBytes:
+                description: >-
+                  The maximum size of a request body. 0 is unlimited. If several limits are set
+                  for a route, the smallest applies.
+                format: int64
+                maximum: 1125899906842624
+                minimum: 0
+                type: integer
+              requestHeaders:
+                description: Changes to the headers that are sent to the backend.
+                properties:
+                  remove:
+                    description: The names of the headers to remove.
+                    items:
+                      type: string
+                    maxItems: 64
+                    type: array
+                  set:
+                    description: The headers to set, replacing those of the client.
+                    items:
+                      description: A request header.
+                      properties:
+                        name:
+                          description: The name.
+                          type: string
+                        value:
+                          description: >-
+                            The value, with variables such as $host. $$ is a dollar sign. A value that
+                            expands to nothing removes the header.
+                          type: string
+                      required:
+                      - name
+                      - value
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 64
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              responseHeaders:
+                description: "Changes to the response headers: first remove, then set, then add."
+                properties:
+                  add:
+                    description: The headers to add, keeping those of the backend.
+                    items:
+                      description: A response header.
+                      properties:
+                        name:
+                          description: The name.
+                          type: string
+                        onlyOnSuccess:
+                          description: >-
+                            Applies only to the statuses 200, 201, 204, 206, 301, 302, 303, 304, 307 and
+                            308.
+                          type: boolean
+                        value:
+                          description: The value, with variables such as $host. $$ is a dollar sign.
+                          type: string
+                      required:
+                      - name
+                      - value
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 64
+                    type: array
+                  remove:
+                    description: The names of the headers to remove.
+                    items:
+                      type: string
+                    maxItems: 64
+                    type: array
+                  set:
+                    description: The headers to set, replacing those of the backend.
+                    items:
+                      description: A response header.
+                      properties:
+                        name:
+                          description: The name.
+                          type: string
+                        onlyOnSuccess:
+                          description: >-
+                            Applies only to the statuses 200, 201, 204, 206, 301, 302, 303, 304, 307 and
+                            308.
+                          type: boolean
+                        value:
+                          description: The value, with variables such as $host. $$ is a dollar sign.
+                          type: string
+                      required:
+                      - name
+                      - value
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 64
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              rules:
+                description: >-
+                  Fixed responses and redirects. The first rule that matches responds, before
+                  this policy's authentication.
+                items:
+                  description: A fixed response or redirect. Set exactly one of respond and redirect.
+                  properties:
+                    redirect:
+                      description: A redirect.
+                      properties:
+                        status:
+                          description: The status. Defaults to 302.
+                          enum:
+                          - 301
+                          - 302
+                          - 303
+                          - 307
+                          - 308
+                          format: int32
+                          maximum: 65535
+                          minimum: 0
+                          type: integer
+                        url:
+                          description: An HTTP or HTTPS URL, or a path, with variables such as $request_uri.
+                          type: string
+                      required:
+                      - url
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    respond:
+                      description: A fixed response. To deny a request, use the status 403.
+                      properties:
+                        body:
+                          description: The body, without variables. Defaults to the reason phrase.
+                          maxLength: 4096
+                          type: string
+                        contentType:
+                          description: The Content-Type of the body. Defaults to text/plain.
+                          type: string
+                        status:
+                          description: The status.
+                          format: int32
+                          maximum: 599
+                          minimum: 200
+                          type: integer
+                      required:
+                      - status
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    when:
+                      description: >-
+                        The conditions, all of which must hold. A rule without conditions matches every
+                        request.
+                      items:
+                        description: A condition. Set exactly one of path, methods, host, header and sourceRanges.
+                        properties:
+                          header:
+                            description: Matches any value of a header. An absent header counts as empty.
+                            properties:
+                              exact:
+                                description: Whole values.
+                                items:
+                                  type: string
+                                type: array
+                              name:
+                                description: The name of the header.
+                                type: string
+                              prefix:
+                                description: String prefixes.
+                                items:
+                                  type: string
+                                type: array
+                              regex:
+                                description: >-
+                                  Regular expressions, which are unanchored, and case-sensitive unless they start
+                                  with (?i).
+                                items:
+                                  type: string
+                                type: array
+                            required:
+                            - name
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          host:
+                            description: Matches the host, in lower case and without the port.
+                            properties:
+                              exact:
+                                description: Whole values.
+                                items:
+                                  type: string
+                                type: array
+                              prefix:
+                                description: String prefixes. /admin also matches /administrator.
+                                items:
+                                  type: string
+                                type: array
+                              regex:
+                                description: >-
+                                  Regular expressions, which are unanchored, and case-sensitive unless they start
+                                  with (?i).
+                                items:
+                                  type: string
+                                type: array
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          methods:
+                            description: Matches one of these methods, in upper case.
+                            items:
+                              type: string
+                            minItems: 1
+                            type: array
+                          not:
+                            description: Inverts the condition.
+                            type: boolean
+                          path:
+                            description: Matches the normalized path, before any rewrite.
+                            properties:
+                              exact:
+                                description: Whole values.
+                                items:
+                                  type: string
+                                type: array
+                              prefix:
+                                description: String prefixes. /admin also matches /administrator.
+                                items:
+                                  type: string
+                                type: array
+                              regex:
+                                description: >-
+                                  Regular expressions, which are unanchored, and case-sensitive unless they start
+                                  with (?i).
+                                items:
+                                  type: string
+                                type: array
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          sourceRanges:
+                            description: Matches the clients with these CIDRs or IP addresses.
+                            items:
+                              type: string
+                            minItems: 1
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      maxItems: 16
+                      type: array
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 64
+                type: array
+              satisfy:
+                description: >-
+                  Whether All (the default) or Any of allowSourceRanges, basicAuth, jwt and
+                  externalAuth of this policy must pass.
+                enum:
+                - All
+                - Any
+                type: string
+              targetRefs:
+                description: >-
+                  The Gateway API objects in this namespace that the policy applies to. They lose
+                  its protection if the policy is deleted, so prefer an ExtensionRef filter for
+                  authentication. Ingresses use the annotation scalws.io/policy.
+                items:
+                  description: An object of the Gateway API in the namespace of the policy.
+                  properties:
+                    group:
+                      description: The API group.
+                      enum:
+                      - gateway.networking.k8s.io
+                      type: string
+                    kind:
+                      description: The kind.
+                      enum:
+                      - Gateway
+                      - ListenerSet
+                      - HTTPRoute
+                      - GRPCRoute
+                      - TLSRoute
+                      - TCPRoute
+                      - UDPRoute
+                      type: string
+                    name:
+                      description: The name of the object.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    sectionName:
+                      description: >-
+                        The name of a listener or rule. Defaults to the whole object, which for a
+                        Gateway includes its ListenerSets.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                  required:
+                  - group
+                  - kind
+                  - name
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 16
+                type: array
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            description: The status.
+            properties:
+              conditions:
+                description: Accepted and ResolvedRefs. What one fleet refuses is reported on the routes.
+                items:
+                  description: A condition (metav1.Condition).
+                  properties:
+                    lastTransitionTime:
+                      description: The time when the status last changed.
+                      format: date-time
+                      type: string
+                    message:
+                      description: A human-readable explanation.
+                      type: string
+                    observedGeneration:
+                      description: The ProxyFleet generation that this condition is based on.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: A machine-readable reason.
+                      type: string
+                    status:
+                      description: True, False or Unknown.
+                      type: string
+                    type:
+                      description: The condition type, such as Accepted.
+                      type: string
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - lastTransitionTime
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+            type: object
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}

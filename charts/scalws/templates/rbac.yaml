@@ -42,14 +42,18 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-# Fleet definitions.
+# Fleet definitions, and the policies of Ingresses and routes.
 - apiGroups: [scalws.io]
-  resources: [proxyfleets]
+  resources: [proxyfleets, routepolicies]
   verbs: [list, watch]
-# Fleet status.
+# Their status.
 - apiGroups: [scalws.io]
-  resources: [proxyfleets/status]
+  resources: [proxyfleets/status, routepolicies/status]
   verbs: [patch]
+# References across namespaces, also those of Ingresses and fleets.
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [referencegrants]
+  verbs: [list, watch]
 {{- if .Values.controller.ingress }}
 # Ingress configuration.
 - apiGroups: [networking.k8s.io]
@@ -63,7 +67,7 @@ rules:
 {{- if .Values.controller.gatewayApi }}
 # Gateway API configuration.
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
+  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, backendtlspolicies]
   verbs: [list, watch]
 # The parameters of GatewayClasses and Gateways.
 - apiGroups: [scalws.io]

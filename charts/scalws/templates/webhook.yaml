@@ -36,7 +36,7 @@ webhooks:
   - {apiGroups: [networking.k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [ingresses], scope: Namespaced}
   {{- else }}
   rules:
-  - {apiGroups: [scalws.io], apiVersions: [v1alpha1], operations: [CREATE, UPDATE], resources: [proxyfleets, proxyfleettemplates], scope: Namespaced}
+  - {apiGroups: [scalws.io], apiVersions: [v1alpha1], operations: [CREATE, UPDATE], resources: [proxyfleets, proxyfleettemplates, routepolicies], scope: Namespaced}
   matchConditions:
   # An upgrade applies the new settings of a release while its old controllers, which may not know them, still run.
   - name: same-release

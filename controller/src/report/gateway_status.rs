@@ -91,7 +91,7 @@ impl Report {
             is_waiting: false,
         };
         match &gateway.status {
-            GatewayStatus::Class { .. } => {}
+            GatewayStatus::Class { .. } | GatewayStatus::RoutePolicy => {}
             GatewayStatus::Gateway { listeners, addresses, .. } => {
                 self.add_listeners(&mut status, draft, listeners, addresses, context);
             }

@@ -136,8 +136,14 @@ impl<'a> Requirements<'a> {
 }
 
 impl Report {
-    /// Returns the fleets of a draft or, for a policy, those of its ancestors.
-    fn fleets_affected_by<'a>(&'a self, draft: &'a Draft) -> BTreeSet<&'a FleetName> {
+    /// Returns the fleets of a draft or, for a policy, those of its ancestors or users.
+    fn fleets_affected_by<'a>(&'a self, object: &ObjectId, draft: &'a Draft) -> BTreeSet<&'a FleetName> {
+        if object.kind() == "RoutePolicy" {
+            let ids = translate::route_policy_resources(object.key());
+            let is_user =
+                |fleet: &&FleetName| ids.iter().any(|id| self.users.contains_key(&((*fleet).clone(), id.clone())));
+            return self.fleets.keys().filter(is_user).collect();
+        }
         let Some(GatewayStatus::Policy(ancestors)) = draft.gateway.as_ref().map(|gateway| &gateway.status) else {
             return draft.fleets.iter().collect();
         };
@@ -150,18 +156,19 @@ impl Report {
 
     /// Returns the fleets on whose proxies an object must be live.
     pub(crate) fn fleets_needed_by(&self, object: &ObjectId) -> BTreeSet<&FleetName> {
-        self.drafts.get(object).map(|draft| self.fleets_affected_by(draft)).unwrap_or_default()
+        self.drafts.get(object).map(|draft| self.fleets_affected_by(object, draft)).unwrap_or_default()
     }
 
     /// Returns the object's requirements in each of its fleets.
     fn requirements<'a>(&'a self, object: &'a ObjectId, desired: &'a Fleets) -> impl Iterator<Item = Requirements<'a>> {
         let drafts = self.drafts.get(object).into_iter();
-        let pairs = drafts.flat_map(|draft| self.fleets_affected_by(draft).into_iter().map(move |name| (draft, name)));
+        let pairs = drafts
+            .flat_map(move |draft| self.fleets_affected_by(object, draft).into_iter().map(move |name| (draft, name)));
         pairs.filter_map(move |(draft, name)| {
             let fleet = self.fleets.get(name)?;
             let resources = draft.resources.iter().filter(|(of, _)| of == name).map(|(_, id)| id).collect();
             // These have no resources of their own but change those of others, so they need the newest generation.
-            let is_indirect = matches!(object.kind(), "GatewayClass" | "BackendTLSPolicy");
+            let is_indirect = matches!(object.kind(), "GatewayClass" | "BackendTLSPolicy" | "RoutePolicy");
             let changed =
                 if is_indirect { Some(fleet.version.generation) } else { fleet.redrafted.get(object).copied() };
             let requirements = Requirements::new((name, fleet), resources, changed, desired);
@@ -233,6 +240,9 @@ impl Report {
     /// Counts the agents on which an object is live. Returns `None` on a follower.
     pub(crate) fn liveness(&self, object: &ObjectId, desired: &Fleets, now_us: u64) -> Option<Liveness> {
         if !self.leads() || self.drafts.get(object).is_none_or(|draft| super::is_unused_policy(draft)) {
+            return None;
+        }
+        if object.kind() == "RoutePolicy" && self.fleets_needed_by(object).is_empty() {
             return None;
         }
         let (mut liveness, mut is_any_behind) = (Liveness::default(), false);

@@ -67,6 +67,7 @@ impl Stored {
     /// Returns whether the controller writes the status of this kind.
     pub fn has_status(kind: &str) -> bool {
         matches!(kind, "Ingress" | "ProxyFleet" | "GatewayClass" | "Gateway" | "ListenerSet" | "BackendTLSPolicy")
+            || kind == "RoutePolicy"
             || kind.ends_with("Route")
     }
 

@@ -53,8 +53,11 @@ impl GatewayPatch<'_> {
     pub(super) fn to(&self, kind: &str, status: Option<&CompleteStatus<'_>>) -> Option<Value> {
         let mut patch = match (kind, status) {
             ("GatewayClass" | "Gateway" | "ListenerSet", Some(status)) => self.whole(status),
-            // The controllerName of a class is immutable.
-            ("GatewayClass", None) => return None,
+            ("RoutePolicy", Some(status)) => {
+                json!({ "conditions": self.conditions(self.current, &status.conditions, status.generation) })
+            }
+            // The controllerName of a class is immutable, and a RoutePolicy belongs to no class.
+            ("GatewayClass" | "RoutePolicy", None) => return None,
             ("Gateway" | "ListenerSet", None) => self.reset()?,
             ("BackendTLSPolicy", _) => self.shared(&ANCESTORS, status),
             _ => self.shared(&PARENTS, status),

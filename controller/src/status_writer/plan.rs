@@ -203,7 +203,7 @@ impl Plan {
         }
         let note = |reason: &str, message| Event { kind: EventType::Normal, reason: reason.to_owned(), message };
         let is_recent = snapshot.is_recent(stored) && is_new(&note(LIVE, String::new()));
-        if is_fleet || object.kind() == "BackendTLSPolicy" || !(is_recent && report.is_fully_served(object)) {
+        if is_fleet || object.kind().ends_with("Policy") || !(is_recent && report.is_fully_served(object)) {
             return Action::Nothing;
         }
         let liveness = report.liveness(object, snapshot.desired, snapshot.now_us).filter(|liveness| liveness.live > 0);

@@ -55,7 +55,7 @@ const GATEWAY: &str = "gateway.networking.k8s.io";
 const SCALWS: &str = "scalws.io";
 
 /// Every kind that the controller watches.
-pub static SAMPLES: [Sample; 19] = [
+pub static SAMPLES: [Sample; 20] = [
     sample(NETWORKING, "v1", "Ingress", "ingresses", true, |number| {
         let backend = json!({ "service": { "name": "web", "port": { "number": 80 } } });
         let paths = json!([{ "path": "/", "pathType": "Prefix", "backend": backend }]);
@@ -115,6 +115,14 @@ pub static SAMPLES: [Sample; 19] = [
         "proxyfleettemplates",
         true,
         |number| json!({ "spec": { "replicas": port(number) } }),
+    ),
+    sample(
+        SCALWS,
+        "v1alpha1",
+        "RoutePolicy",
+        "routepolicies",
+        true,
+        |number| json!({ "spec": { "maxBodyBytes": port(number) } }),
     ),
     sample(GATEWAY, "v1", "ListenerSet", "listenersets", true, |number| {
         let listener = json!({ "name": "web", "port": port(number), "protocol": "HTTP" });

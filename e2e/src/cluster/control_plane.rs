@@ -194,8 +194,10 @@ impl ControlPlane {
         ensure!(printed.status.success(), "scalwsctl crds: {}", describe(&printed));
         let definition = String::from_utf8(printed.stdout)?;
         self.kubectl_stdin(&definition, &["apply", "--server-side", "--filename", "-"])?;
-        let [fleets, templates] = ["crd/proxyfleets.scalws.io", "crd/proxyfleettemplates.scalws.io"];
-        self.kubectl(&["wait", "--for=condition=Established", fleets, templates, "--timeout=30s"]).map(drop)
+        let [fleets, templates, policies] =
+            ["proxyfleets", "proxyfleettemplates", "routepolicies"].map(|plural| format!("crd/{plural}.scalws.io"));
+        self.kubectl(&["wait", "--for=condition=Established", &fleets, &templates, &policies, "--timeout=30s"])
+            .map(drop)
     }
 
     /// Runs `helm` and returns its stdout. Requires a cluster with nodes.

@@ -101,7 +101,19 @@ mod tests {
         ]);
         let some = some.unwrap();
         let names: Vec<_> = some.kinds.iter().map(|kind| kind.name).collect();
-        assert_eq!(names, ["Service", "EndpointSlice", "Secret", "ConfigMap", "Namespace", "ProxyFleet"]);
+        assert_eq!(
+            names,
+            [
+                "Service",
+                "EndpointSlice",
+                "Secret",
+                "ConfigMap",
+                "Namespace",
+                "ProxyFleet",
+                "RoutePolicy",
+                "ReferenceGrant"
+            ]
+        );
         assert_eq!(some.namespaces, ["a", "b"]);
     }
 

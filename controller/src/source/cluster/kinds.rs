@@ -59,7 +59,7 @@ const fn gateway(name: &'static str, plural: &'static str, versions: &'static [&
 }
 
 /// All kinds that translation reads. The versions of the Gateway API are those that its releases have served.
-pub static KINDS: [Kind; 19] = [
+pub static KINDS: [Kind; 20] = [
     ingress("Ingress", "ingresses", true),
     ingress("IngressClass", "ingressclasses", false),
     core("Service", "services", true),
@@ -68,6 +68,7 @@ pub static KINDS: [Kind; 19] = [
     core("ConfigMap", "configmaps", true),
     core("Namespace", "namespaces", false),
     fleet("ProxyFleet", "proxyfleets"),
+    fleet("RoutePolicy", "routepolicies"),
     Kind { family: Family::Gateway, ..fleet("ProxyFleetTemplate", "proxyfleettemplates") },
     Kind { namespaced: false, ..gateway("GatewayClass", "gatewayclasses", &["v1", "v1beta1"]) },
     gateway("Gateway", "gateways", &["v1", "v1beta1"]),
@@ -77,7 +78,8 @@ pub static KINDS: [Kind; 19] = [
     gateway("TLSRoute", "tlsroutes", &["v1", "v1alpha3", "v1alpha2"]),
     gateway("TCPRoute", "tcproutes", &["v1", "v1alpha2"]),
     gateway("UDPRoute", "udproutes", &["v1", "v1alpha2"]),
-    gateway("ReferenceGrant", "referencegrants", &["v1", "v1beta1"]),
+    // Ingresses and ProxyFleets need grants too.
+    Kind { family: Family::Fleet, ..gateway("ReferenceGrant", "referencegrants", &["v1", "v1beta1"]) },
     gateway("BackendTLSPolicy", "backendtlspolicies", &["v1", "v1alpha3"]),
 ];
 

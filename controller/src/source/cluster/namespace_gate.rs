@@ -12,10 +12,6 @@ use super::policy_gate::PolicyGate;
 use super::types::Output;
 use crate::source::stored::Stored;
 
-/// The only kind whose absence weakens protection. Its objects are never withdrawn, because the mass-deletion guard may
-/// keep the routes and Services that they apply to.
-const POLICY_KIND: &str = "BackendTLSPolicy";
-
 /// What the gate knows about one watch.
 #[derive(Debug, Default)]
 struct Watch {
@@ -33,9 +29,14 @@ struct Watch {
 }
 
 impl Watch {
+    /// Policies are never withdrawn, because the mass-deletion guard may keep the routes and Services that they protect.
+    fn is_policy(&self) -> bool {
+        PolicyGate::is_policy(self.kind)
+    }
+
     fn record(&mut self, output: &Output) {
         match output {
-            Output::Observed(changes) | Output::Listed { changes, .. } if self.kind != POLICY_KIND => {
+            Output::Observed(changes) | Output::Listed { changes, .. } if !self.is_policy() => {
                 for change in changes {
                     let Some(id) = change.object_id() else { continue };
                     match change {
@@ -62,7 +63,7 @@ impl Watch {
     /// Returns the outputs that add all objects to the cluster state.
     fn admit(&self) -> [Output; 2] {
         let (listed, missing) = self.listed.unwrap_or_default();
-        let objects = if self.kind == POLICY_KIND { listed } else { self.objects.len() };
+        let objects = if self.is_policy() { listed } else { self.objects.len() };
         let stored = self.stored.iter().map(|(key, stored)| (key.clone(), Some(Arc::clone(stored))));
         let changes = self.objects.values().cloned().collect();
         [Output::Listed { changes, objects, missing }, Output::Stored(stored.collect())]
@@ -70,7 +71,7 @@ impl Watch {
 
     /// Returns the outputs that remove all objects. They form a list, so the mass-deletion guard applies.
     fn withdraw(&self) -> [Output; 2] {
-        let objects = self.listed.filter(|_| self.kind == POLICY_KIND).map_or(0, |(objects, _)| objects);
+        let objects = self.listed.filter(|_| self.is_policy()).map_or(0, |(objects, _)| objects);
         let stored = self.stored.keys().map(|key| (key.clone(), None));
         let changes = self.objects.keys().map(|id| Change::Delete(id.reference())).collect();
         [Output::Listed { changes, objects, missing: false }, Output::Stored(stored.collect())]
@@ -157,7 +158,7 @@ impl NamespaceGate {
         let Some(tenant) = watch.tenant else { return Some(output) };
         watch.record(&output);
         let passes = match output {
-            Output::Observed(_) | Output::Listed { .. } if watch.kind == POLICY_KIND => true,
+            Output::Observed(_) | Output::Listed { .. } if watch.is_policy() => true,
             Output::Findings(_) => true,
             _ => self.tenants[tenant].admission == Admission::Admitted,
         };
@@ -246,7 +247,7 @@ impl NamespaceGate {
     /// Returns whether, since `ticket`, some kind was forbidden for `tenant` but was read for another tenant, and the
     /// required watches were verified. An established watch is no evidence, because RBAC applies only to new requests.
     fn is_forbidden_alone(&self, tenant: &Tenant, ticket: u64) -> bool {
-        // Routes may be waiting for the BackendTLSPolicies of `tenant`.
+        // Routes may be waiting for the policies of `tenant`.
         let mut required = self.select(&self.required).filter(|watch| !PolicyGate::applies_to(watch.kind));
         if required.any(|watch| watch.synced_ticket < ticket) {
             return false;

@@ -1,5 +1,5 @@
-//! Delays new and changed routes until the BackendTLSPolicies are known, so that no request that should be encrypted
-//! reaches a backend in plain text.
+//! Delays new and changed routes until the BackendTLSPolicies and RoutePolicies are known, so that no request reaches a
+//! backend without the encryption or access control that a policy attaches to it.
 //!
 //! The policies are known while their watch is established, or once the API server has responded that it does not serve
 //! the kind to a request that was sent after the route arrived. The CRD may have been installed since the last check.
@@ -12,7 +12,7 @@ use translate::Change;
 use super::kind_watch::KindWatch;
 use super::types::{Moment, Output, State};
 
-/// What one watch knows about BackendTLSPolicies.
+/// What one watch knows about its policies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Policies {
     Unknown,
@@ -37,7 +37,12 @@ impl PolicyGate {
         kind.ends_with("Route")
     }
 
-    /// Makes routes wait for one more watch of BackendTLSPolicies.
+    /// Returns whether the absence of an object of `kind` can weaken the protection of routes.
+    pub(super) fn is_policy(kind: &str) -> bool {
+        matches!(kind, "BackendTLSPolicy" | "RoutePolicy")
+    }
+
+    /// Makes routes wait for one more watch of policies.
     pub(super) fn add_watch(&mut self) -> PolicyWatch {
         let (known, receiver) = watch::channel(Policies::Unknown);
         self.watches.push(receiver);
@@ -74,7 +79,7 @@ impl PolicyGate {
     }
 }
 
-/// The side of the gate that a watch of BackendTLSPolicies opens.
+/// The side of the gate that a watch of policies opens.
 #[derive(Debug)]
 pub(super) struct PolicyWatch {
     known: watch::Sender<Policies>,

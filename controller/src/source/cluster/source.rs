@@ -148,7 +148,7 @@ impl Cluster {
         let tenants = scopes.iter().map(|scope| (scope.kind.name, settings.tenant(scope)));
         let namespaces = NamespaceGate::new(tenants, settings.timing.access_check_ms);
         let policies: Vec<_> =
-            scopes.iter().map(|scope| (scope.kind.name == "BackendTLSPolicy").then(|| gate.add_watch())).collect();
+            scopes.iter().map(|scope| PolicyGate::is_policy(scope.kind.name).then(|| gate.add_watch())).collect();
         for (number, (scope, mut policies)) in scopes.into_iter().zip(policies).enumerate() {
             let mut gate = PolicyGate::applies_to(scope.kind.name).then(|| gate.clone());
             let (control, mut controls) = watch::channel(Control::default());

@@ -58,7 +58,8 @@ impl Fixture {
     /// Starts with the GatewayClass `ours`, these objects and two ready pods, `a` and `b`.
     async fn with(objects: impl IntoIterator<Item = Value>, faults: impl IntoIterator<Item = Fault>) -> Fixture {
         let mut server = Server::default();
-        let kinds = SAMPLES.iter().filter(|sample| sample.resource().ends_with(gateway_types::GROUP));
+        let kinds =
+            SAMPLES.iter().filter(|it| it.resource().ends_with(gateway_types::GROUP) || it.kind == "RoutePolicy");
         kinds.for_each(|sample| server.define(sample.custom_kind()));
         let class = object("GatewayClass", "ours", json!({ "controllerName": CONTROLLER }));
         [class].into_iter().chain(objects).for_each(|object| server.apply(now_ms(), object).unwrap());
@@ -238,6 +239,36 @@ async fn classes_listener_sets_and_policies_get_a_status_without_a_new_translati
     assert!(list(&features).contains(&json!({ "name": "HTTPRoute" })), "{features}");
     fixture.worker.catch_up().await.unwrap();
     assert!(objects().iter().all(|(id, object)| Arc::ptr_eq(object, &before[id])), "a status write was translated");
+}
+
+#[tokio::test]
+async fn a_route_policy_gets_conditions_and_is_live_where_it_is_used() {
+    let policy = |name: &str, range: &str| {
+        let targets = json!([{ "group": gateway_types::GROUP, "kind": "HTTPRoute", "name": name }]);
+        let mut policy = object("RoutePolicy", name, json!({ "targetRefs": targets, "allowSourceRanges": [range] }));
+        policy["apiVersion"] = "scalws.io/v1alpha1".into();
+        policy
+    };
+    let objects = [gateway(&["one"]), route("r", &["gate"]), policy("r", "10.0.0.0/8"), policy("unused", "10.0.0.0/8")];
+    let fixture = Fixture::with(objects, []).await;
+    let accepted = |name: &str| summary(&fixture.status("RoutePolicy", name), "Accepted");
+    until("both are written", || accepted("r") == "True Accepted 1" && accepted("unused") == "False TargetNotFound 1")
+        .await;
+    fixture.applies("a", Vec::new());
+    let live = |name: &str| {
+        let id = ObjectId::new("RoutePolicy", NamespacedName::new(&fleet().namespace, name));
+        fixture
+            .publisher
+            .report
+            .read(|report| report.liveness(&id, &fixture.publisher.fleets, 0))
+            .map(|it| (it.live, it.of))
+    };
+    assert_eq!([live("r"), live("unused")], [Some((1, 2)), None]);
+
+    fixture.apply(policy("r", "10.0.0.0/33")).await;
+    let resolved = || summary(&fixture.status("HTTPRoute", "r")["parents"][0], "ResolvedRefs");
+    until("both report it", || accepted("r") == "False Invalid 2" && resolved() == "False PolicyInvalid 1").await;
+    until("nothing is left to write", || fixture.depth() == 0).await;
 }
 
 #[tokio::test]

@@ -95,14 +95,23 @@ async fn installing_and_deleting_a_crd_is_detected() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_route_is_never_active_before_the_backend_tls_policies_are_listed() {
+    routes_wait_for("BackendTLSPolicy").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_route_is_served_without_the_route_policy_crd_but_never_before_existing_policies_are_listed() {
+    routes_wait_for("RoutePolicy").await;
+}
+
+async fn routes_wait_for(kind: &'static str) {
     let timing = Timing { absent_retry_ms: 3_600_000, ..timing() };
     let controller = Controller::start(shop(), &WatchSettings { timing, ..settings() }).await;
     controller.ready().await;
-    assert_eq!(controller.watch("BackendTLSPolicy").state, State::Absent);
+    assert_eq!(controller.watch(kind).state, State::Absent);
     controller.apply(route("without-crd"));
     controller.until_has("HTTPRoute/shop/without-crd").await;
 
-    let sample = SAMPLES.iter().find(|sample| sample.kind == "BackendTLSPolicy").unwrap();
+    let sample = SAMPLES.iter().find(|sample| sample.kind == kind).unwrap();
     let mut policy = sample.object("tls", 0);
     policy["metadata"]["namespace"] = "shop".into();
     controller.api.with(|server| {
@@ -111,13 +120,13 @@ async fn a_route_is_never_active_before_the_backend_tls_policies_are_listed() {
     });
     controller.apply(policy);
     controller.apply(route("late"));
-    controller.until("the policies are forbidden", async |c| c.restarts("BackendTLSPolicy", "forbidden") > 1).await;
+    controller.until("the policies are forbidden", async |c| c.restarts(kind, "forbidden") > 1).await;
     controller.apply(gateway("unaffected"));
     controller.until_has("Gateway/shop/unaffected").await;
     assert!(!controller.has("HTTPRoute/shop/late").await);
     controller.api.with(|server| server.faults.clear());
     controller.until_has("HTTPRoute/shop/late").await;
-    assert!(controller.has("BackendTLSPolicy/shop/tls").await);
+    assert!(controller.has(&format!("{kind}/shop/tls")).await);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -13,7 +13,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 pub use acme::{ACME_NAMESPACE, AcmeArguments};
 pub use explain::ExplainArguments;
-pub use migrate::MigrateArguments;
+pub use migrate::{MigrateArguments, TargetApi};
 pub use query::{
     AgentsArguments, CheckArguments, DumpArguments, Format, Namespaces, StatusArguments, TargetArguments,
     WaitArguments, WhyArguments,
@@ -144,17 +144,18 @@ Exit codes: 0 written (missing.txt lists what could not be collected), 1 failed 
     Lint(LintArguments),
     /// Report what would work the same, differ or be refused after migrating from ingress-nginx.
     #[command(
-        after_help = "Reads Ingresses, the objects they reference, and the ingress-nginx ConfigMap and flags. Changes nothing.
+        after_help = "Reads Ingresses, the objects they reference, and the ingress-nginx ConfigMap and flags. Never changes the cluster.
 Secrets and snippets are never printed. See docs/guides/migrate-from-ingress-nginx.md.
 
 Examples:
   scalwsctl migrate examples/ingress-nginx
-  scalwsctl migrate --cluster --print-values > values.yaml
+  helm template shop charts/shop | scalwsctl migrate -
+  scalwsctl migrate --cluster --write out
   scalwsctl migrate --cluster --values values.yaml -n shop
   scalwsctl migrate manifests/ -o json | jq '.objects[] | select(.result == \"refused\")'
 
 Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused (with --strict: or differs),
-2 several installations match, 4 some input was unreadable, or no Ingress was found."
+2 several installations match, 4 some input was unreadable or an unrendered Helm release, or no Ingress was found."
     )]
     Migrate(MigrateArguments),
     /// Approve a mass deletion that the controller paused.
@@ -173,7 +174,7 @@ Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused (with --str
         after_help = "The token is reusable until it expires; the agent presents it at startup and at each certificate renewal (every 12 hours). Keep it secret: it grants a certificate for the pod. The agent rereads the token file each time, so replace it before it expires.\n\nExamples:\n  scalwsctl join-token --ca-dir /etc/scalws/ca --pod proxy-0 > proxy-0.token\n  scalwsctl join-token --ca-dir DIR --pod edge-1 --uid 7d1f0c52 --fleet scalws/edge --valid 30d\n\nExit codes: 0 printed, 1 the CA is unreadable, or a name is invalid."
     )]
     JoinToken(JoinTokenArguments),
-    /// Print the ProxyFleet CustomResourceDefinition of this release as YAML.
+    /// Print the CustomResourceDefinitions of this release as YAML.
     #[command(
         after_help = "Examples:\n  scalwsctl crds | kubectl apply --server-side --filename -\n\nExit codes: 0 printed, 1 serialization failed."
     )]

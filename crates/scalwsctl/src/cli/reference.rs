@@ -1,10 +1,11 @@
 //! Parses kinds and object references in kubectl syntax.
 
 /// Kinds that can have a status, as (name, aliases, is namespaced).
-const KINDS: [(&str, &[&str], bool); 16] = [
+const KINDS: [(&str, &[&str], bool); 17] = [
     ("Ingress", &["ingresses", "ing"], true),
     ("IngressClass", &["ingressclasses"], false),
     ("ProxyFleet", &["proxyfleets", "pf"], true),
+    ("RoutePolicy", &["routepolicies", "rpol"], true),
     ("GatewayClass", &["gatewayclasses", "gc"], false),
     ("Gateway", &["gateways", "gtw"], true),
     ("ListenerSet", &["listenersets", "lset"], true),

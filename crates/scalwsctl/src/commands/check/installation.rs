@@ -31,7 +31,7 @@ pub(super) fn server(version: &Fetched<Value>) -> Finding {
     }
 }
 
-pub(super) fn crd(fetched: &Fetched<Value>) -> Finding {
+pub(super) fn crd(fetched: &Fetched<Value>, lacks_policy_crd: bool) -> Finding {
     let check = Check("crds");
     let fix = "install or upgrade the chart scalws-crds, or: scalwsctl crds | kubectl apply --server-side -f -";
     let installed = match fetched {
@@ -47,6 +47,9 @@ pub(super) fn crd(fetched: &Fetched<Value>) -> Finding {
     };
     match missing_field(&ours["schema"]["openAPIV3Schema"], &served["schema"]["openAPIV3Schema"]) {
         Some(field) => check.warning(format!("the ProxyFleet CRD is outdated: the API server drops {field}"), fix),
+        None if lacks_policy_crd => {
+            check.warning("the RoutePolicy CRD is not installed, so routes that name a policy are not served", fix)
+        }
         None => check.ok(format!("ProxyFleet {name} has every field of this release")),
     }
 }
@@ -232,12 +235,13 @@ mod tests {
     #[test]
     fn an_outdated_crd_is_reported_with_its_missing_field() {
         let mut installed = translate::objects::fleet_definition();
-        assert_eq!(crd(&Ok(installed.clone())).outcome, Outcome::Failed, "not established");
+        assert_eq!(crd(&Ok(installed.clone()), false).outcome, Outcome::Failed, "not established");
         installed["status"] = json!({ "conditions": [{ "type": "Established", "status": "True" }] });
-        assert_eq!(crd(&Ok(installed.clone())).outcome, Outcome::Ok);
+        assert_eq!(crd(&Ok(installed.clone()), false).outcome, Outcome::Ok);
+        assert!(crd(&Ok(installed.clone()), true).message.contains("RoutePolicy CRD is not installed"));
         let listener = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/listeners/items/properties";
         installed.pointer_mut(listener).unwrap().as_object_mut().unwrap().remove("port");
-        assert!(crd(&Ok(installed)).message.ends_with("drops spec.listeners.port"));
+        assert!(crd(&Ok(installed), false).message.ends_with("drops spec.listeners.port"));
     }
 
     #[test]

@@ -92,7 +92,7 @@ pub(super) async fn run(target: &Target, format: Format) -> Result<u8> {
 pub(super) fn evaluate(snapshot: &Snapshot, target: &Target, now: SystemTime) -> Vec<Finding> {
     let mut findings = Vec::new();
     findings.extend(snapshot.server.as_ref().map(installation::server));
-    findings.extend(snapshot.crd.as_ref().map(installation::crd));
+    findings.extend(snapshot.crd.as_ref().map(|fleets| installation::crd(fleets, snapshot.lacks_policy_crd)));
     match &snapshot.installed {
         Some(Ok(installed)) => findings.extend(installation::evaluate(installed, now)),
         Some(Err(error)) => findings.push(Check("installation").lookup_failed(error, "")),

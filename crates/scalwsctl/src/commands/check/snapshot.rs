@@ -21,6 +21,8 @@ pub(crate) struct Snapshot {
     pub server: Option<Fetched<Value>>,
     /// The ProxyFleet CRD.
     pub crd: Option<Fetched<Value>>,
+    /// Whether the API server has responded that it does not have the RoutePolicy CRD.
+    pub lacks_policy_crd: bool,
     pub installed: Option<Fetched<Installed>>,
     /// The running controller replicas by name.
     pub replicas: Vec<(String, Fetched<Replica>)>,
@@ -60,8 +62,10 @@ impl Snapshot {
             if snapshot.server.insert(cluster.get("/version").await).is_err() {
                 return snapshot;
             }
-            let crd = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/proxyfleets.scalws.io";
-            snapshot.crd = Some(cluster.get(crd).await);
+            let crd = |plural| format!("/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{plural}.scalws.io");
+            snapshot.crd = Some(cluster.get(&crd("proxyfleets")).await);
+            snapshot.lacks_policy_crd =
+                matches!(cluster.get(&crd("routepolicies")).await, Err(crate::client::ClientError::NotFound(_)));
             let Ok(installed) = snapshot.installed.insert(installed(cluster).await) else { return snapshot };
             let pods = installed.namespaces.iter().take(1).flat_map(|namespace| &namespace.pods).flatten();
             let running =
