@@ -11,6 +11,7 @@ mod fleets;
 mod gateway_api;
 mod in_cluster;
 mod ingress;
+mod migration;
 mod missed_events;
 mod monitoring;
 mod nightly;
