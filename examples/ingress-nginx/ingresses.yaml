@@ -44,7 +44,7 @@ spec:
       paths:
       - {path: /, pathType: Prefix, backend: {service: {name: payments, port: {number: 443}}}}
 ---
-# Refused. Replace the snippet with allowlist-source-range: 10.0.0.0/8.
+# Refused until `migrate --write` converts the snippet.
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:

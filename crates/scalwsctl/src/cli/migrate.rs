@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{ArgGroup, Args};
+use clap::{ArgGroup, Args, ValueEnum};
 use translate::NamespacedName;
 
 use super::{Format, reference};
@@ -11,7 +11,7 @@ use super::{Format, reference};
 #[derive(Debug, Default, Args)]
 #[command(group = ArgGroup::new("source").required(true))]
 pub struct MigrateArguments {
-    /// Manifest directory. Services and Secrets are optional.
+    /// Manifest directory or file, or - for standard input. Services and Secrets are optional.
     #[arg(value_name = "DIR", group = "source")]
     pub manifests: Option<PathBuf>,
     /// Read from a cluster. Requires neither a ScalWS installation nor access to Secrets.
@@ -36,6 +36,16 @@ pub struct MigrateArguments {
     /// Print only the Helm values, with unconverted settings as comments. The exit code covers only settings.
     #[arg(long, conflicts_with_all = ["values", "output", "namespace"])]
     pub print_values: bool,
+    /// Write Helm values, converted Ingresses, RoutePolicies and open decisions to this directory, which must be new or
+    /// empty. The report then covers this output.
+    #[arg(long, value_name = "OUT", conflicts_with_all = ["print_values", "namespace"])]
+    pub write: Option<PathBuf>,
+    /// The API that --write produces [default: ingress].
+    #[arg(long, value_enum, value_name = "API", requires = "write")]
+    pub to: Option<TargetApi>,
+    /// Drop this nginx directive from snippets instead of refusing them; can be repeated and may end with `*`.
+    #[arg(long, value_name = "DIRECTIVE")]
+    pub omit: Vec<String>,
     /// Report only this namespace. All namespaces are still read, because they may share hosts.
     #[arg(short, long, value_name = "NS", value_parser = reference::name)]
     pub namespace: Option<String>,
@@ -45,6 +55,15 @@ pub struct MigrateArguments {
     /// Output format; `wide` does not truncate lists.
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     pub output: Format,
+}
+
+/// The API that `migrate --write` produces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum TargetApi {
+    /// Keep the Ingresses.
+    Ingress,
+    /// Replace the Ingresses with Gateways and routes.
+    Gateway,
 }
 
 fn config_map(text: &str) -> Result<NamespacedName, String> {

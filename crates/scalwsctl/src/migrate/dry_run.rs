@@ -10,17 +10,16 @@ use translate::{
     translate,
 };
 
+use super::backend_tls;
 use super::differences::{self, IngressIndex};
 use super::ingress::NginxIngress;
 use super::inventory::Inventory;
 use super::nginx::{Ingresses, Nginx};
 use super::placeholders::{Need, placeholder, references};
-use super::report::{Compatibility, IngressReport, Remark, Report};
-use super::{backend_tls, settings};
+use super::plan::{FLEET, Plan};
+use super::report::{Compatibility, IngressReport, Remark, Report, Summary};
 use crate::cli::ACME_NAMESPACE;
 
-/// The fleet of [`Settings::local`].
-const FLEET: (&str, &str) = ("scalws", "default");
 /// Warnings that mean traffic served by ingress-nginx is no longer served.
 const NOT_SERVED: &[&str] = &[
     reasons::REJECTED,
@@ -35,19 +34,14 @@ const NOT_SERVED: &[&str] = &[
 /// Warnings for problems that also exist under ingress-nginx.
 const BROKEN_BEFORE: &[&str] = &[reasons::SERVICE_NOT_FOUND, reasons::PORT_NOT_FOUND, reasons::SECRET_MISSING];
 
-/// Builds the report. `overrides` replaces the settings converted from the ConfigMap, and `acme` switches ACME on.
-pub(super) fn run(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>, acme: bool) -> Result<Report> {
-    let (values, mut setting_remarks) = chart_values(inventory, nginx, overrides);
-    let raw = &values["fleet"]["ingress"];
-    let settings: IngressSettings = serde_json::from_value(raw.clone())?;
-    let Ingresses { selected, invalid, left_out } = nginx.ingresses(inventory);
-    let (mut cluster_state, assumed) = cluster_state(inventory, &selected, &settings, acme)?;
-    let fleet = Object::from_value(json!({
-        "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": { "namespace": FLEET.0, "name": FLEET.1 },
-        "spec": { "workload": { "kind": "Deployment", "name": "proxies" }, "ingress": raw },
-    }))?;
-    let fleet_id = fleet.id();
-    cluster_state.apply(&Change::Put(fleet.into()));
+/// Builds the report for the inventory with `plan` applied. `acme` switches ACME on.
+pub(super) fn run(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool) -> Result<Report> {
+    let (values, mut setting_remarks) = (plan.values.clone(), plan.settings.clone());
+    let settings: IngressSettings = serde_json::from_value(values["fleet"]["ingress"].clone())?;
+    let Ingresses { selected, invalid, mut left_out } = nginx.converted_ingresses(inventory, plan);
+    let unrendered = nginx.unrendered(inventory, &mut left_out);
+    let (cluster_state, assumed) = cluster_state(inventory, plan, &selected, &settings, acme)?;
+    let fleet_id = ObjectId::new("ProxyFleet", NamespacedName::new(FLEET.0, FLEET.1));
     let translation = translate(&cluster_state);
     let of_fleet = translation.drafts.get(&fleet_id).into_iter().flat_map(|draft| &draft.findings);
     let unusable = of_fleet.filter(|finding| finding.reason == reasons::SETTING_INVALID);
@@ -57,14 +51,24 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>
     let index = IngressIndex::of(&selected, &settings);
     let reports = selected.iter().map(|ingress| {
         let mut remarks = BTreeSet::from_iter(differences::for_ingress(ingress, &index, &settings));
-        if let Some(draft) = translation.drafts.get(&ObjectId::new("Ingress", ingress.key().clone())) {
+        let planned = plan.remarks.get(ingress.key()).map_or(&[][..], Vec::as_slice);
+        let with_advice = |remark: Remark| {
+            let own = plan.advice.range((ingress.key().clone(), "")..).take_while(|((key, _), _)| key == ingress.key());
+            let advice = own.filter(|((_, name), _)| *name == remark.about).map(|(_, advice)| advice.clone()).next();
+            Remark { message: advice.unwrap_or(remark.message), ..remark }
+        };
+        remarks.extend(planned.iter().cloned());
+        let own = [ObjectId::new("Ingress", ingress.key().clone())];
+        let ids = plan.replaced.get(ingress.key()).map_or(&own[..], Vec::as_slice);
+        for draft in ids.iter().filter_map(|id| translation.drafts.get(id)) {
             remarks.extend(
                 draft
                     .findings
                     .iter()
                     // The remarks on backend TLS below say the same.
                     .filter(|finding| !backend_tls::REASONS.contains(&finding.reason))
-                    .map(|finding| remark(finding, index.shares_a_host(ingress), &settings.annotations_prefix)),
+                    .map(|finding| remark(finding, index.shares_a_host(ingress), &settings.annotations_prefix))
+                    .map(with_advice),
             );
             remarks.extend(backend_tls::remarks(ingress, index.inherits_tls(ingress), draft, &translation));
             remarks.extend(draft.certificate_requests.iter().map(|request| {
@@ -84,7 +88,7 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>
     });
     let missing = nginx.config_map.iter().filter(|name| inventory.data(name).is_none());
     let missing = missing.map(|name| format!("ConfigMap {name} is missing or forbidden, so its settings are unknown"));
-    Ok(Report {
+    let mut report = Report {
         classes: nginx.classes.clone(),
         config_map: nginx.config_map.as_ref().map(ToString::to_string),
         values,
@@ -92,21 +96,26 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>
         everywhere: differences::global(&settings),
         objects: reports.chain(invalid).collect(),
         left_out,
+        unrendered,
         unread: inventory.unread.iter().cloned().chain(missing).collect(),
-    })
+        decisions: plan.decisions.clone(),
+        written: Vec::new(),
+        summary: Summary::default(),
+    };
+    report.count();
+    Ok(report)
 }
 
-fn chart_values(inventory: &Inventory, nginx: &Nginx, overrides: Option<Value>) -> (Value, Vec<Remark>) {
-    let (mut values, mut remarks) = settings::convert(inventory, nginx);
-    let Some(mut overrides) = overrides else { return (values, remarks) };
+/// Replaces the converted `fleet.ingress` with that of `--values`.
+pub(super) fn override_settings(plan: &mut Plan, mut overrides: Value) {
+    let Plan { values, settings: remarks, .. } = plan;
     // With explicit values, the user has already decided about unconvertible settings.
     remarks.retain(|remark| remark.result != Compatibility::Same);
     remarks.iter_mut().for_each(|remark| remark.result = remark.result.max(Compatibility::Differs));
     let bad = remove_bad_settings(&mut overrides);
     remarks.extend(bad.iter().map(|bad| Remark::new(Compatibility::Refused, &bad.field, &bad.why)));
-    diff_settings("fleet.ingress", &values["fleet"]["ingress"], &overrides, &mut remarks);
+    diff_settings("fleet.ingress", &values["fleet"]["ingress"], &overrides, remarks);
     values["fleet"]["ingress"] = overrides;
-    (values, remarks)
 }
 
 /// Adds a remark for each converted setting that differs in `overrides`.
@@ -124,9 +133,10 @@ fn diff_settings(path: &str, converted: &Value, overrides: &Value, remarks: &mut
     }
 }
 
-/// Returns the Ingresses and their referenced objects, and the IDs of the placeholders among them.
-fn cluster_state(
+/// Returns the fleet, the Ingresses and their referenced objects, and the IDs of the placeholders among them.
+pub(super) fn cluster_state(
     inventory: &Inventory,
+    plan: &Plan,
     ingresses: &[NginxIngress],
     settings: &IngressSettings,
     acme: bool,
@@ -138,12 +148,23 @@ fn cluster_state(
         ..Settings::local(80, 443)
     });
     let mut put = |object: Object| cluster_state.apply(&Change::Put(object.into()));
+    put(Object::from_value(json!({
+        "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": { "namespace": FLEET.0, "name": FLEET.1 },
+        "spec": { "workload": { "kind": "Deployment", "name": "proxies" }, "ingress": plan.values["fleet"]["ingress"] },
+    }))?);
     let mut needs: BTreeMap<ObjectId, BTreeSet<Need>> = BTreeMap::new();
     for ingress in ingresses {
         let mut moved = ingress.object.clone();
         moved.spec.ingress_class_name = Some(BUILTIN_CLASS.to_owned());
-        put(Object::Ingress(moved));
+        if !plan.replaced.contains_key(ingress.key()) {
+            put(Object::Ingress(moved));
+        }
         references(ingress).into_iter().for_each(|(id, need)| needs.entry(id).or_default().extend([need]));
+    }
+    let existing = inventory.all("RoutePolicy").chain(inventory.all("ReferenceGrant"));
+    existing.filter_map(|(_, object)| Object::from_value(object.clone()).ok()).for_each(&mut put);
+    for object in &plan.objects {
+        put(Object::from_value(object.clone())?);
     }
     if let Some(backend) = &settings.default_backend {
         let id = ObjectId::new("Service", NamespacedName::new(FLEET.0, &backend.service));
@@ -179,6 +200,7 @@ fn not_checked(id: &ObjectId) -> Remark {
 fn remark(finding: &Finding, shares_a_host: bool, prefix: &str) -> Remark {
     let result = match finding.severity {
         Severity::Note => Compatibility::Same,
+        Severity::Warning if finding.reason == reasons::ANNOTATION_UNKNOWN => Compatibility::Same,
         Severity::Warning if BROKEN_BEFORE.contains(&finding.reason) => Compatibility::Same,
         Severity::Warning if NOT_SERVED.contains(&finding.reason) => Compatibility::Refused,
         // Within one namespace, the older Ingress also wins under ingress-nginx.
@@ -188,5 +210,7 @@ fn remark(finding: &Finding, shares_a_host: bool, prefix: &str) -> Remark {
     let Some(annotation) = finding.annotation() else {
         return Remark::new(result, finding.reason, &finding.message);
     };
-    Remark::new(result, annotation.strip_prefix(&format!("{prefix}/")).unwrap_or(annotation), &finding.message)
+    let same = if finding.reason == reasons::ANNOTATION_UNKNOWN { " (ingress-nginx ignores it too)" } else { "" };
+    let name = annotation.strip_prefix(&format!("{prefix}/")).unwrap_or(annotation);
+    Remark::new(result, name, format!("{}{same}", finding.message))
 }

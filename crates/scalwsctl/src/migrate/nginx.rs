@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use translate::{DecodeError, NamespacedName, Object};
 
+use super::helm::Unrendered;
 use super::ingress::NginxIngress;
 use super::inventory::{Inventory, named};
+use super::plan::Plan;
 use crate::cli::MigrateArguments;
 use crate::client::cluster::{list, text};
 
@@ -100,8 +102,33 @@ impl Nginx {
             || inventory.all("IngressClass").next().is_none()
     }
 
+    /// Returns the Helm releases that may have Ingresses of this installation, and counts the others in `left_out`.
+    pub(super) fn unrendered(&self, inventory: &Inventory, left_out: &mut BTreeMap<String, usize>) -> Vec<Unrendered> {
+        let mut found = Vec::new();
+        for release in &inventory.releases {
+            let classes = release.ingress_classes();
+            // Without a class in the values, the chart's default applies.
+            let others = Vec::from_iter(classes.iter().flatten().filter(|class| !self.classes.contains(**class)));
+            others.iter().for_each(|class| *left_out.entry((**class).to_owned()).or_default() += 1);
+            if classes.len() > others.len() || release.has_other_values {
+                found.push(release.unrendered(classes.len() - others.len()));
+            }
+        }
+        found
+    }
+
+    /// Returns the prefix of the annotations, without the slash.
+    pub(super) fn prefix(&self) -> &str {
+        self.flags.get("--annotations-prefix").map_or("nginx.ingress.kubernetes.io", String::as_str)
+    }
+
     pub(super) fn ingresses(&self, inventory: &Inventory) -> Ingresses {
-        let prefix = self.flags.get("--annotations-prefix").map_or("nginx.ingress.kubernetes.io", String::as_str);
+        self.converted_ingresses(inventory, &Plan::default())
+    }
+
+    /// Returns the Ingresses with the changes of `plan`.
+    pub(super) fn converted_ingresses(&self, inventory: &Inventory, plan: &Plan) -> Ingresses {
+        let prefix = self.prefix();
         let without_class = self.serves_classless(inventory);
         let mut sorted = Ingresses::default();
         for (name, object) in inventory.all("Ingress") {
@@ -111,7 +138,7 @@ impl Nginx {
                 *sorted.left_out.entry(class.unwrap_or("(none)").to_owned()).or_default() += 1;
                 continue;
             }
-            match Object::from_value(object.clone()) {
+            match Object::from_value(plan.ingresses.get(name).unwrap_or(object).clone()) {
                 Ok(Object::Ingress(ingress)) => sorted.selected.push(NginxIngress::new(ingress, prefix)),
                 Err(DecodeError::Invalid { field, why, .. }) => {
                     sorted.invalid.push((name.clone(), invalid(&field, &why)))

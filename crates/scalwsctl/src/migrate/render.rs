@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 
 use super::backend_tls::BACKEND_TLS;
-use super::report::{Compatibility, IngressReport, Remark, Report};
+use super::helm::Unrendered;
+use super::report::{Compatibility, Decision, IngressReport, Remark, Report};
 use crate::output::{Paint, sanitize};
 
 /// The maximum groups per section and names per group, except with `-o wide` or for refused Ingresses.
@@ -41,10 +42,14 @@ pub(super) fn text(report: &Report, values: &str, wide: bool, paint: Paint) -> S
         ("FOR ALL INGRESSES", remarks(&report.everywhere, "  ", paint)),
         ("WORK THE SAME", groups(report, Compatibility::Same, wide, paint)),
         ("DIFFER", groups(report, Compatibility::Differs, wide, paint)),
+        ("NEED A DECISION", groups(report, Compatibility::NeedsDecision, wide, paint)),
         ("REFUSED, IN WHOLE OR IN PART", groups(report, Compatibility::Refused, wide, paint)),
         ("AFFECTED BY VERIFICATION OF BACKEND TLS", names(&Vec::from_iter(verified), usize::MAX)),
+        ("HELM RELEASES TO RENDER (pipe the output to `scalwsctl migrate -`)", unrendered(report)),
         ("NOT READ", report.unread.iter().map(|why| wrapped("  ", "    ", why)).collect()),
         ("INGRESSES BY TOPIC", topics(report, paint)),
+        ("DECISIONS", report.decisions.iter().map(decision).collect()),
+        ("WRITTEN", wrapped("  ", "  ", &report.written.join(", "))),
     ];
     let sections = sections.iter().filter(|(_, body)| !body.is_empty());
     sections.map(|(title, body)| format!("{}\n{body}\n", paint.strong(&sanitize(title)))).collect::<String>()
@@ -54,6 +59,7 @@ pub(super) fn text(report: &Report, values: &str, wide: bool, paint: Paint) -> S
 fn word(result: Compatibility) -> &'static str {
     match result {
         Compatibility::Refused => "refused",
+        Compatibility::NeedsDecision => "to decide",
         Compatibility::Differs => "differs",
         Compatibility::NotChecked => "not checked",
         Compatibility::Same => "same",
@@ -63,7 +69,7 @@ fn word(result: Compatibility) -> &'static str {
 fn label(result: Compatibility, paint: Paint) -> String {
     let padded = format!("{:13}", word(result));
     match result {
-        Compatibility::Refused => paint.bad(&padded),
+        Compatibility::Refused | Compatibility::NeedsDecision => paint.bad(&padded),
         Compatibility::Differs => paint.warn(&padded),
         Compatibility::NotChecked | Compatibility::Same => paint.faint(&padded),
     }
@@ -92,6 +98,14 @@ fn remarks<'a>(remarks: impl IntoIterator<Item = &'a Remark>, indent: &str, pain
     remarks.into_iter().map(line).collect()
 }
 
+fn decision(Decision { about, question, options, .. }: &Decision) -> String {
+    let options = options.iter().map(|option| {
+        let lines = option.lines.lines().map(|line| format!("        {}\n", sanitize(line)));
+        wrapped("    - ", "      ", &option.when) + &String::from_iter(lines)
+    });
+    wrapped("  ", "    ", &format!("{about}: {question}")) + &String::from_iter(options)
+}
+
 fn names(objects: &[&IngressReport], limit: usize) -> String {
     let mut names: Vec<String> = objects.iter().take(limit).map(|object| object.reference.clone()).collect();
     names.extend((objects.len() > limit).then(|| format!("and {} more (-o wide)", objects.len() - limit)));
@@ -99,7 +113,7 @@ fn names(objects: &[&IngressReport], limit: usize) -> String {
 }
 
 fn groups(report: &Report, result: Compatibility, wide: bool, paint: Paint) -> String {
-    let limit = if wide || result == Compatibility::Refused { usize::MAX } else { SHOWN };
+    let limit = if wide || result <= Compatibility::NeedsDecision { usize::MAX } else { SHOWN };
     // `NotChecked` remarks name a different object for each Ingress and would prevent grouping.
     let is_shown =
         |remark: &&Remark| remark.result != Compatibility::NotChecked || wide || report.objects.len() <= SHOWN;
@@ -117,6 +131,15 @@ fn groups(report: &Report, result: Compatibility, wide: bool, paint: Paint) -> S
         .take(limit)
         .map(|(reported, objects)| names(&objects, limit) + &remarks(reported, "    ", paint));
     shown.chain((hidden > 0).then(|| format!("  and {hidden} more Ingresses (-o wide, or -n NAMESPACE)\n"))).collect()
+}
+
+fn unrendered(report: &Report) -> String {
+    let entry = |release: &Unrendered| {
+        let others = if release.has_other_values { "; add its values from other files or objects" } else { "" };
+        let (reference, command) = (sanitize(&release.reference), sanitize(&release.command));
+        format!("  {reference}: {} Ingresses in its values{others}\n    {command}\n", release.ingresses)
+    };
+    report.unrendered.iter().map(entry).collect()
 }
 
 fn topics(report: &Report, paint: Paint) -> String {
@@ -140,6 +163,13 @@ fn summary(report: &Report) -> String {
         .left_out
         .iter()
         .map(|(class, count)| format!("skipped: {count} of class {} (see --class)\n", sanitize(class)));
+    let open = [objects(Compatibility::NeedsDecision), settings(Compatibility::NeedsDecision)];
+    let others = others
+        .chain((open != [0, 0]).then(|| format!("need a decision: {} Ingresses, {} settings\n", open[0], open[1])));
+    let in_releases = report.unrendered.iter().map(|release| release.ingresses).filter(|count| *count > 0);
+    let (count, releases) = (in_releases.clone().sum::<usize>(), in_releases.count());
+    let others = others
+        .chain((count > 0).then(|| format!("not examined: about {count} Ingresses in {releases} Helm releases\n")));
     format!(
         "{}Ingresses of class {}: {} work the same, {} differ, {} refused; settings: {} differ, {} refused\n",
         String::from_iter(others),

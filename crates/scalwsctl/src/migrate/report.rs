@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use serde_json::Value;
 
+use super::helm::Unrendered;
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN};
 
 /// How an Ingress or setting migrates, most severe first.
@@ -13,6 +14,8 @@ use crate::exit_code::{FAILED, SUCCESS, UNKNOWN};
 pub(super) enum Compatibility {
     /// Traffic that was served or blocked no longer is, so action is required.
     Refused,
+    /// The owner must choose one of the options of a [`Decision`] first.
+    NeedsDecision,
     /// Traffic is served, but clients or backends may notice a change.
     Differs,
     /// An input was unavailable. Used only for remarks.
@@ -32,6 +35,37 @@ impl Remark {
     pub(super) fn new(result: Compatibility, about: &str, message: impl Into<String>) -> Remark {
         Remark { result, about: about.to_owned(), message: message.into() }
     }
+}
+
+/// A question that only the owner can answer, because it affects security.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Decision {
+    /// A short name, such as `trusted-proxies`.
+    pub(super) about: String,
+    pub(super) question: String,
+    /// Ingresses as `Ingress/namespace/name`. Empty if the decision affects the whole fleet.
+    pub(super) affects: Vec<String>,
+    pub(super) options: Vec<DecisionOption>,
+}
+
+/// One answer to a [`Decision`].
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct DecisionOption {
+    /// When to choose it, and where the lines go.
+    pub(super) when: String,
+    /// YAML to paste; may be empty.
+    pub(super) lines: String,
+}
+
+/// The number of Ingresses with each result, and of the settings that block the migration.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Summary {
+    pub(super) same: usize,
+    pub(super) differs: usize,
+    pub(super) needs_decision: usize,
+    pub(super) refused: usize,
+    pub(super) settings_needs_decision: usize,
+    pub(super) settings_refused: usize,
 }
 
 /// The result for one Ingress.
@@ -63,11 +97,32 @@ pub(super) struct Report {
     /// The number of Ingresses in each other class.
     pub(super) left_out: BTreeMap<String, usize>,
     pub(super) unread: Vec<String>,
+    /// Helm releases that have or may have Ingresses.
+    pub(super) unrendered: Vec<Unrendered>,
+    pub(super) decisions: Vec<Decision>,
+    /// The files that `--write` produced, relative to its directory.
+    pub(super) written: Vec<String>,
+    pub(super) summary: Summary,
 }
 
 impl Report {
+    /// Updates `summary`.
+    pub(super) fn count(&mut self) {
+        let objects = |result| self.objects.iter().filter(|object| object.result == result).count();
+        let settings = |result| self.settings.iter().filter(|remark| remark.result == result).count();
+        self.summary = Summary {
+            same: objects(Compatibility::Same),
+            differs: objects(Compatibility::Differs),
+            needs_decision: objects(Compatibility::NeedsDecision),
+            refused: objects(Compatibility::Refused),
+            settings_needs_decision: settings(Compatibility::NeedsDecision),
+            settings_refused: settings(Compatibility::Refused),
+        };
+    }
+
     pub(super) fn keep_namespace(&mut self, namespace: &str) {
         self.objects.retain(|object| object.reference.split('/').nth(1) == Some(namespace));
+        self.count();
     }
 
     pub(super) fn exit_code(&self, strict: bool) -> u8 {
@@ -75,6 +130,7 @@ impl Report {
             _ if self.objects.iter().any(|object| fails(object.result, strict)) => FAILED,
             // A mistyped class must not pass in CI.
             SUCCESS if self.objects.is_empty() => UNKNOWN,
+            SUCCESS if self.unrendered.iter().any(|release| strict || release.ingresses > 0) => UNKNOWN,
             code => code,
         }
     }
@@ -88,5 +144,5 @@ impl Report {
 }
 
 fn fails(result: Compatibility, strict: bool) -> bool {
-    result == Compatibility::Refused || (strict && result == Compatibility::Differs)
+    result <= Compatibility::NeedsDecision || (strict && result == Compatibility::Differs)
 }

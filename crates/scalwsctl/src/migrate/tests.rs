@@ -7,7 +7,7 @@ use translate::{NamespacedName, ObjectId};
 use super::differences::{GLOBAL, PER_INGRESS};
 use super::report::Compatibility::{self, Differs, NotChecked, Refused, Same};
 use super::report::Report;
-use super::{Inventory, MigrateArguments, Nginx, dry_run, render};
+use super::{Inventory, MigrateArguments, Nginx, render};
 use crate::output::Paint;
 
 const GUIDE: &str = include_str!("../../../../docs/guides/migrate-from-ingress-nginx.md");
@@ -55,7 +55,12 @@ fn inventory(objects: &[Value]) -> Inventory {
 }
 
 fn assess(inventory: &Inventory, overrides: Option<Value>) -> Report {
-    dry_run::run(inventory, &Nginx::find(inventory, &MigrateArguments::default()).unwrap(), overrides, false).unwrap()
+    assess_with(inventory, &MigrateArguments::default(), overrides, false)
+}
+
+fn assess_with(inventory: &Inventory, arguments: &MigrateArguments, overrides: Option<Value>, acme: bool) -> Report {
+    let nginx = Nginx::find(inventory, arguments).unwrap();
+    super::assess(inventory, &nginx, &super::convert(inventory, &nginx, arguments, overrides), acme).unwrap()
 }
 
 fn report(objects: &[Value]) -> Report {
@@ -83,8 +88,8 @@ fn with_acme_a_host_without_a_secret_differs_unless_cert_manager_has_it() {
     managed["metadata"]["annotations"]["cert-manager.io/issuer"] = json!("ca");
     for (ingress, acme, wanted) in [(&plain, true, Some(Differs)), (&plain, false, None), (&managed, true, None)] {
         let inventory = inventory(std::slice::from_ref(ingress));
-        let nginx = Nginx::find(&inventory, &MigrateArguments::default()).unwrap();
-        assert_eq!(reported(&dry_run::run(&inventory, &nginx, None, acme).unwrap(), "acme"), wanted, "{ingress}");
+        let report = assess_with(&inventory, &MigrateArguments::default(), None, acme);
+        assert_eq!(reported(&report, "acme"), wanted, "{ingress}");
     }
 }
 
@@ -107,6 +112,9 @@ fn every_warning_refusal_and_difference_of_the_table_appears() {
             Treatment::Supported(_) => (None, entry.difference),
             Treatment::Harmless => (Some(Same), entry.meaning),
             Treatment::Ignored => (Some(Differs), entry.meaning),
+            Treatment::Snippet if ["auth-snippet", "configuration-snippet", "server-snippet"].contains(&entry.name) => {
+                continue;
+            }
             Treatment::Snippet | Treatment::Refused => (Some(Refused), entry.meaning),
         };
         let shown = Vec::from_iter(text(&report, false).split_whitespace()).join(" ");
@@ -215,7 +223,7 @@ fn every_ingress_with_a_verified_server_is_named() {
         let shown = text(&report(&objects), false);
         assert!(shown.contains("BACKEND TLS\n  Ingress/a/one"), "{shown}");
     }
-    assert!(text(&report(&[one(&[https])]), false).contains("a certificate for web.a.svc"));
+    assert!(text(&report(&[one(&[https])]), false).contains("web.a.svc"));
 }
 
 #[test]
@@ -232,7 +240,9 @@ fn every_documented_key_is_converted_to_its_setting() {
         compute-full-forwarded-for=true enable-underscores-in-headers=true proxy-set-headers=old/more add-headers=old/more \
         hide-headers=Server log-format-upstream={} disable-access-log=false otlp-collector-host=otel.test otel-service-name=edge \
         otel-sampler=TraceIdRatioBased otel-sampler-ratio=0.25 use-proxy-protocol=false keep-alive=620 \
-        client-header-timeout=10 client-body-timeout=10 large-client-header-buffers=4,32k";
+        client-header-timeout=10 client-body-timeout=10 large-client-header-buffers=4,32k proxy-buffer-size=128k \
+        block-user-agents=~*bot use-gzip=true enable-brotli=true gzip-types=text/css brotli-types=text/css gzip-min-length=9 \
+        brotli-min-length=9";
     let flags = "--configmap=$(POD_NAMESPACE)/own --annotations-prefix x.test --default-ssl-certificate=old/all --default-backend-service=old/pages";
     let data = Value::from_iter(input.split(' ').map(|pair| pair.split_once('=').unwrap()));
     let report =
@@ -263,14 +273,15 @@ fn every_documented_key_is_converted_to_its_setting() {
 #[test]
 fn unconverted_keys_are_reported_and_security_keys_fail() {
     for (key, value, result) in [
-        ("use-forwarded-headers", "true", Refused),
+        ("use-forwarded-headers", "true", Compatibility::NeedsDecision),
         ("whitelist-source-range", "10.0.0.0/8,office", Refused),
-        ("block-user-agents", "bot", Refused),
+        ("block-user-agents", "bot", Same),
+        ("block-user-agents", "~bot(?!ok)", Refused),
         ("http-snippet", "x", Refused),
         ("enable-modsecurity", "true", Refused),
         ("enable-modsecurity", "false", Same),
         ("proxy-read-timeout", "60s", Differs),
-        ("use-gzip", "true", Differs),
+        ("use-gzip", "true", Same),
         ("otlp-collector-host", "me:secret@otel", Differs),
         ("otel-sampler", "AlwaysOff", Same),
         ("of-tomorrow", "1", Differs),
@@ -280,11 +291,68 @@ fn unconverted_keys_are_reported_and_security_keys_fail() {
         assert_eq!(reported(&report, key), Some(result), "{key}");
         assert_eq!(
             [false, true].map(|strict| report.exit_code(strict) == 1),
-            [result == Refused, result != Same],
+            [result < Differs, result != Same],
             "{key}"
         );
         assert!(!report.values.to_string().contains(".0.0.0/"), "{key}: {}", report.values);
     }
+}
+
+#[test]
+fn a_setting_that_is_not_converted_as_written_names_the_value_that_applies() {
+    for (key, value, instead) in [
+        ("keep-alive", "0", "the default 75 applies"),
+        ("client-header-timeout", "2m", "the default 60 applies"),
+        ("client-body-timeout", "2m", "the default 60 applies"),
+        ("custom-http-errors", "302", "the default [] applies"),
+        ("large-client-header-buffers", "4 256k", "524288 bytes applies"),
+        ("proxy-buffer-size", "2m", "1048576 bytes applies"),
+        ("keep-alive-requests", "100", "no limit"),
+        ("enable-ocsp", "true", "no OCSP response is stapled"),
+        ("log-format-upstream", "$status", "accessLog: IngressNginx applies"),
+        ("log-format-upstream", "{}", "accessLog: Json applies"),
+        ("enable-real-ip", "true", "the peer's address is the client address"),
+    ] {
+        let remarks = of_keys(json!({key: value})).settings;
+        assert!(remarks.iter().any(|remark| remark.about == key && remark.message.contains(instead)), "{remarks:#?}");
+    }
+}
+
+#[test]
+fn compression_keys_become_one_setting() {
+    for (keys, expected) in [
+        (json!({"use-gzip": "false", "gzip-types": "*"}), Value::Null),
+        (json!({"enable-brotli": "true"}), json!({"encodings": ["br"]})),
+        (
+            json!({"use-gzip": "true", "gzip-types": "Text/CSS", "gzip-min-length": "100", "enable-brotli": "true",
+                "brotli-types": "font/ttf text/css", "brotli-min-length": "20"}),
+            json!({"encodings": ["br", "gzip"], "types": ["font/ttf", "text/css", "text/html"], "minBytes": 20}),
+        ),
+    ] {
+        assert_eq!(of_keys(keys).values["fleet"]["ingress"]["compression"], expected);
+    }
+}
+
+#[test]
+fn secrets_in_other_namespaces_get_grants_unless_ingress_nginx_refused_them() {
+    let client_ca = [("auth-tls-secret", "pki/clients")];
+    let convert = |keys: Value, write: bool| {
+        let inventory = inventory(&[
+            workload("w", "--configmap=old/own --default-ssl-certificate=old/all"),
+            config_map("own", keys),
+            one(&client_ca),
+            ingress("a/two", "i.test/", &client_ca),
+        ]);
+        let arguments = MigrateArguments { write: write.then(|| "out".into()), ..MigrateArguments::default() };
+        let plan = super::convert(&inventory, &Nginx::find(&inventory, &arguments).unwrap(), &arguments, None);
+        let grants = plan.objects.iter().filter(|object| object["kind"] == "ReferenceGrant");
+        let names = Vec::from_iter(grants.map(|grant| grant["metadata"]["name"].clone()));
+        (json!(names), reported(&assess_with(&inventory, &arguments, None, false), "auth-tls-secret"))
+    };
+    assert_eq!(convert(json!({}), false), (json!([]), Some(Refused)));
+    assert_eq!(convert(json!({}), true), (json!(["proxyfleet.scalws.all", "ingress.a.clients"]), Some(Differs)));
+    let refusing = json!({"allow-cross-namespace-resources": "false"});
+    assert_eq!(convert(refusing, true), (json!(["proxyfleet.scalws.all"]), Some(Refused)));
 }
 
 #[test]
