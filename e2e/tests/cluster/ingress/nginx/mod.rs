@@ -3,6 +3,7 @@
 mod generate;
 mod normalization;
 mod render;
+mod snippets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -36,7 +37,12 @@ type Seen = BTreeMap<String, String>;
 fn start_nginx(fixture: &IngressFixture, ingresses: &[Ingress]) -> Result<ChildGuard> {
     let identity = fixture.certificates.named("self-made")?;
     fs::write(fixture.path("tls.pem"), identity.key.serialize_pem() + &identity.chain)?;
-    fs::write(fixture.path("nginx.conf"), render::configuration(ingresses, &fixture.pods))?;
+    run_nginx(fixture, &render::configuration(ingresses, &fixture.pods), render::port(443, AMENDMENTS.len()))
+}
+
+/// Starts nginx and waits until it listens on `port`.
+fn run_nginx(fixture: &IngressFixture, configuration: &str, port: u16) -> Result<ChildGuard> {
+    fs::write(fixture.path("nginx.conf"), configuration)?;
     let mut command = Command::new("nginx");
     command
         .arg("-p")
@@ -46,7 +52,7 @@ fn start_nginx(fixture: &IngressFixture, ingresses: &[Ingress]) -> Result<ChildG
     let mut nginx = ChildGuard(command.spawn()?);
     until(TIMEOUT, "nginx listens", || {
         ensure!(nginx.0.try_wait()?.is_none(), "nginx ended: {}", fs::read_to_string(fixture.path("nginx.log"))?);
-        Ok(TcpStream::connect(("127.0.0.1", render::port(443, AMENDMENTS.len()))).is_ok())
+        Ok(TcpStream::connect(("127.0.0.1", port)).is_ok())
     })?;
     Ok(nginx)
 }

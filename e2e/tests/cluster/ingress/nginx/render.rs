@@ -50,7 +50,7 @@ map $request_uri $path_trimmed { ~^([^?]+)/$ $1; default $request_uri; }
 add_header Strict-Transport-Security $hsts always;
 add_header X-Checks $checks always;
 "#;
-const HEADERS: [(&str, &str); 10] = [
+pub(super) const HEADERS: [(&str, &str); 10] = [
     ("X-Request-ID", "$id"),
     ("X-Real-IP", "$remote_addr"),
     ("X-Forwarded-For", "$remote_addr"),
