@@ -56,7 +56,8 @@ impl ServiceInfo {
     pub(crate) fn refused_external_name(&self, refuses_all: bool) -> Option<(&str, &'static str)> {
         let name = self.external.as_deref()?;
         let of_fleet =
-            refuses_all.then_some("the fleet sets tenancy.disableExternalName; use a Service with endpoints");
+            refuses_all.then_some(
+            "use a Service with endpoints, or ask the fleet owner to add this namespace to spec.ingress.tenancy.externalNames");
         Some((name, address::refused_name(name).or(of_fleet)?))
     }
 
@@ -130,7 +131,10 @@ pub(crate) fn default_port(
     };
     let port = port.ok_or((reasons::PORT_NOT_FOUND, "has no matching TCP port"))?;
     if info.refused_external_name(refuses_external_names).is_some() {
-        return Err((reasons::EXTERNAL_NAME_REFUSED, "has an external name that is not allowed"));
+        return Err((
+            reasons::EXTERNAL_NAME_REFUSED,
+            "has an external name that is forbidden, or not allowed by tenancy.externalNames",
+        ));
     }
     Ok((info, port))
 }

@@ -1,5 +1,5 @@
-story: A fleet that disables ExternalName Services gives them no pool as a backend, a canary or a default backend.
-fleet: {tenancy: {disableExternalName: true}}
+story: An ExternalName Service outside the allowed namespaces gets no pool as a backend, a canary or a default backend.
+fleet: {tenancy: {externalNames: [other]}}
 services: {demo/web: [10.0.0.1]}
 objects:
 - {apiVersion: v1, kind: Service, metadata: {namespace: demo, name: ext}, spec: {type: ExternalName, externalName: admin.shop.svc.cluster.local, ports: [{port: 80}]}}
@@ -12,7 +12,7 @@ expect:
   external: {}
   members: {"demo/web:80": ["10.0.0.1:8080"]}
   findings:
-  - Ingress/demo/canary Warning ExternalNameRefused ... tenancy.disableExternalName
-  - Ingress/demo/direct Warning ExternalNameRefused ... tenancy.disableExternalName
+  - Ingress/demo/canary Warning ExternalNameRefused ... tenancy.externalNames
+  - Ingress/demo/direct Warning ExternalNameRefused ... tenancy.externalNames
   - Ingress/demo/pages Warning ExternalNameRefused ... default-backend
-  - Ingress/demo/passthrough Warning ExternalNameRefused ... tenancy.disableExternalName
+  - Ingress/demo/passthrough Warning ExternalNameRefused ... tenancy.externalNames

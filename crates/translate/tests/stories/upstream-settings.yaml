@@ -16,6 +16,7 @@ stories:
         pool/demo/web/80/h2-tls-...: {protocol: h2, tls: {serverName: web.demo.svc, caBundle: null, insecureSkipVerify: null}}
       findings: [Ingress/demo/c Warning BackendCAMissing ... valid for web.demo.svc]
   the name that is verified:
+    fleet: {tenancy: {externalNames: [demo]}}
     objects: [{apiVersion: v1, kind: Service, metadata: {namespace: demo, name: far}, spec: {type: ExternalName, externalName: far.y.io}}]
     ingresses:
     - {name: demo/a, annotations: {backend-protocol: HTTPS, proxy-ssl-name: a.y.io, upstream-vhost: b.y.io}, rules: [h.x.io /a Prefix far:1]}

@@ -276,7 +276,8 @@ pub(crate) fn read(
     let decides_tls = annotations.routing.passthrough || annotations.access.client_certificates.is_some();
     let mut parsed = Parsed {
         is_solver: !decides_tls && domains.values().all(solves),
-        refuses_external_names: rules.is_some_and(|rules| rules.settings.tenancy.disable_external_name),
+        refuses_external_names: rules
+            .is_some_and(|rules| !rules.settings.tenancy.external_names.contains(&key.namespace)),
         key: key.clone(),
         created: ingress.metadata.creation_timestamp,
         fleet,

@@ -71,7 +71,7 @@ fn referenced_object() -> impl Strategy<Value = Value> {
 
 fn fleet() -> impl Strategy<Value = Value> {
     let settings = vec![
-        ("tenancy", json!({"allowedResponseHeaders": ["x-a"]})),
+        ("tenancy", json!({"allowedResponseHeaders": ["x-a"], "externalNames": ["*"]})),
         ("globalAuth", json!({"url": "http://auth.x.io/"})),
         ("defaults", json!({"allowlistSourceRange": ["10.1.0.0/16"]})),
         ("defaults", json!({"allowlistSourceRange": ["10.2.0.0/16"]})),
