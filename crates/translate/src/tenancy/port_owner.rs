@@ -24,6 +24,8 @@ pub(crate) struct PortOwner {
     pub(crate) first_route: Option<ObjectId>,
     /// Whether only the namespace of `first_route` is served. Otherwise the listener delegates the host.
     pub(crate) is_exclusive: bool,
+    /// Whether the winning claim is that of a route on a listener without a hostname.
+    pub(crate) is_hostless: bool,
     /// The one stream route that gets the connections: that with the most specific hostname, and then the oldest.
     pub(crate) stream_route: Option<ObjectId>,
     /// With ACME, if a listener owns the port: an older claim of another namespace for the host on any port.
@@ -78,6 +80,7 @@ impl PortOwner {
             listeners,
             first_route: None,
             is_exclusive: false,
+            is_hostless: false,
             stream_route: None,
             older_claim: None,
         }
@@ -183,7 +186,9 @@ impl Contest<'_> {
     /// Returns the wildcard below `top` that keeps `claim` from the host: an older one that is not its own.
     fn cover(&self, claim: &Claim, is_own: impl Fn(&PortOwner) -> bool, top: &Domain) -> Option<(&Domain, &PortOwner)> {
         let below = self.wildcards.iter().take_while(|(wildcard, _)| *wildcard != top);
-        let covering = below.filter(|(_, owner)| owner.covers() && !self.has_one_gateway);
+        // A shared wildcard stays on its listener. On another, its requests would fall to that listener's wider routes.
+        let covers = |owner: &PortOwner| owner.covers() || owner.is_hostless && !top.is_any();
+        let covering = below.filter(|(_, owner)| covers(owner) && !self.has_one_gateway);
         let mut foreign = covering.take_while(|(_, owner)| !is_own(owner));
         foreign.find(|(_, owner)| owner.claim < *claim).copied()
     }
@@ -271,6 +276,7 @@ impl Contest<'_> {
             held().flat_map(|(_, claims)| claims.iter().map_while(|(claim, rank)| Some((Reverse((*rank)?), claim))));
         let stream = streams.filter(|(_, claim)| !is_exclusive || claim.namespace() == first.namespace()).min();
         owner.stream_route = stream.map(|(_, claim)| claim.source.clone());
+        owner.is_hostless = owner.covered_by.is_none() && route.is_some_and(Domain::is_any);
         (owner.first_route, owner.is_exclusive) = (Some(first.source.clone()), is_exclusive);
     }
 }

@@ -143,6 +143,16 @@ stories:
       hosts: {"*:80": {owner: infra}, "**.io:80": {owner: a}}
       findings: ["HTTPRoute/b/r Warning Rejected ... Gateway a/g claims *.io"]
 
+  crossNamespacePaths does not let a route move a name of an older wildcard route to another listener:
+    fleet: {tenancy: {crossNamespacePaths: true}}
+    gatewayApi:
+      Gateway/infra/g: *open
+      HTTPRoute/a/r: {created: 1, parentRefs: *g, hostnames: ["*.x.io"], rules: *web}
+      Gateway/b/g: {created: 2, gatewayClassName: scalws, listeners: [{name: l, port: 80, protocol: HTTP, hostname: "*.io"}]}
+      HTTPRoute/b/r: {created: 3, parentRefs: [{name: g}], hostnames: [h.x.io], rules: *web}
+    expect:
+      findings: ["HTTPRoute/b/r Warning Rejected ... HTTPRoute a/r claims *.x.io"]
+
   an Ingress keeps the port that an older listener for its host does not have:
     ingresses: [{name: b/i, created: 2, rules: [h.x.io / Prefix web:80]}]
     gatewayApi:
