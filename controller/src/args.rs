@@ -121,8 +121,8 @@ pub struct ReplicaArgs {
     /// with a ProxyFleet.
     #[arg(long, value_name = "NAMESPACE/NAME", requires = "ca_secret")]
     pub ca_configmap: Option<Named>,
-    /// The ConfigMap in which the leader stores the dates of claims that edits added to contested hosts. Without it, a
-    /// restart can give such a host to the edited object.
+    /// The ConfigMap in which the leader stores who claims each host. Without it, a restart can give a host to an
+    /// older object that was edited to claim it.
     #[arg(long, value_name = "NAMESPACE/NAME")]
     pub claims_configmap: Option<Named>,
     /// The validity of a generated CA.
@@ -211,6 +211,8 @@ impl Args {
         let mut settings = Settings::local(self.http, self.https);
         settings.allow_loopback_endpoints = self.allow_loopback_endpoints;
         settings.cross_namespace_paths = self.cross_namespace_paths;
+        // Whoever writes a manifest directory can write EndpointSlices too, so a refusal would protect nothing.
+        settings.allow_external_names = self.source == SourceKind::Directory;
         settings.ingress_controller.clone_from(&self.ingress_controller);
         settings.gateway_controller.clone_from(&self.gateway_controller);
         settings.opens_ports = self.supervised && self.source == SourceKind::Directory;

@@ -66,7 +66,7 @@ impl Service {
             Some(named) => Some(Arc::new(ClaimStore::new(args.api_server.connections().await?, named))),
             None => None,
         };
-        let dates = OptionFuture::from(claims.as_deref().map(ClaimStore::load)).await;
+        let (dates, record) = OptionFuture::from(claims.as_deref().map(ClaimStore::load)).await.unwrap_or_default();
         let source = open_source(args, &metrics.watches).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);
         let saved_counts = SavedCounts::new(&args.state, run);
@@ -74,7 +74,8 @@ impl Service {
             Worker::new(source, settings, saved_counts.clone(), args.allow_empty, publisher.clone())
                 .context("failed to start the pipeline")?;
         worker.queue(acme.map(|acme| acme.attach(&handle)).transpose()?.unwrap_or_default());
-        worker.restore_claim_dates(dates.unwrap_or_default());
+        worker.restore_claim_record(record);
+        worker.restore_claim_dates(dates);
         let (worker_ended, worker_end) = oneshot::channel();
         std::thread::Builder::new().name("pipeline".to_owned()).spawn(move || {
             // The receiver is gone during shutdown.

@@ -153,10 +153,10 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
             acme.run(service.publisher.status(), service.metrics.acme.clone(), Arc::clone(&term), role.subscribe());
         AbortOnDropHandle::new(tokio::spawn(run))
     });
-    let (dates, claims_term) = (service.worker.claim_dates(), Arc::clone(&term));
+    let (worker, claims_term) = (service.worker.clone(), Arc::clone(&term));
     let claims = AbortOnDropHandle::new(match service.claims.clone() {
-        Some(store) => tokio::spawn(store.save_changes(dates, role.subscribe(), move || claims_term.holds())),
-        None => tokio::spawn(pipeline::warn_without_store(dates)),
+        Some(store) => tokio::spawn(store.save_changes(worker, role.subscribe(), move || claims_term.holds())),
+        None => tokio::spawn(pipeline::warn_without_store(worker.claim_dates())),
     });
     let (method, membership, pods) = match replica.agent_auth {
         AgentAuth::JoinToken => {

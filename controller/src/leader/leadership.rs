@@ -115,7 +115,7 @@ pub async fn apply_election(
 /// Verifies the cache, and then adds the previous leader's claim dates, whose edits this replica may not have seen.
 async fn catch_up(worker: &WorkerHandle, claims: Option<&ClaimStore>) -> Result<(), Stopped> {
     let Some(claims) = claims else { return worker.rescan().await.map(drop) };
-    let (scan, dates) = tokio::join!(worker.rescan(), claims.load());
+    let (scan, (dates, _)) = tokio::join!(worker.rescan(), claims.load());
     scan?;
     worker.restore_claim_dates(dates).await
 }

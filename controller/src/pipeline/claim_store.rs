@@ -1,32 +1,41 @@
-//! Stores the dates of edited claims in `--claims-configmap`, so that they survive a restart (ADR 0087).
+//! Stores the dates and the record of claims in `--claims-configmap`, for the next start (ADRs 0087 and 0088).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::api::{ObjectMeta, Patch, PatchParams};
 use parking_lot::Mutex;
 use push::server_session::Role;
 use tokio::sync::watch;
-use translate::ClaimDates;
+use translate::{ClaimDates, ClaimRecord};
 
+use super::worker::WorkerHandle;
 use crate::source::api_server::{Connections, Named};
 
-const KEY: &str = "dates";
+const DATES_KEY: &str = "dates";
+const RECORD_KEY: &str = "record";
 /// A ConfigMap holds at most 1 MiB.
-const SIZE_MAX: usize = 900 * 1024;
+const SIZE_MAX: usize = 1000 * 1024;
+const DATES_SIZE_MAX: usize = 256 * 1024;
+/// Limits the load on etcd: after a write, new claims wait for one second, and one more per this many bytes.
+const BYTES_PER_SECOND: usize = 32 * 1024;
 const TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The ConfigMap with the dates. It is read directly, so `--namespace` and `--config-map-selector` do not apply.
+/// The encoded dates and record.
+type Contents = (String, Vec<u8>);
+
+/// The ConfigMap with the dates and record. It is read directly, so `--namespace` and `--config-map-selector` do not apply.
 pub struct ClaimStore {
     connections: Mutex<Connections>,
     named: Named,
-    /// The text that was last read or written, if it is known.
-    stored: Mutex<Option<String>>,
+    /// What was last read or written, if it is known.
+    stored: Mutex<Option<Contents>>,
     was_forbidden: AtomicBool,
 }
 
@@ -85,37 +94,52 @@ impl ClaimStore {
         Err(Failure::Other)
     }
 
-    /// Reads the dates, and retries until the API server responds. Returns none if reading is forbidden.
-    pub(crate) async fn load(&self) -> ClaimDates {
+    /// Reads the dates and record, and retries until the API server responds. Returns none if reading is forbidden.
+    pub(crate) async fn load(&self) -> (ClaimDates, ClaimRecord) {
         loop {
             match self.call(self.api().get_opt(&self.named.name)).await {
                 Ok(map) => {
-                    let text = map.and_then(|map| map.data?.remove(KEY)).unwrap_or_default();
-                    let dates = ClaimDates::decode(&text);
-                    *self.stored.lock() = Some(text);
-                    return dates;
+                    let ConfigMap { data, binary_data, .. } = map.unwrap_or_default();
+                    let dates = data.and_then(|mut data| data.remove(DATES_KEY)).unwrap_or_default();
+                    let record = binary_data.and_then(|mut data| data.remove(RECORD_KEY)).unwrap_or_default().0;
+                    let decoded = (ClaimDates::decode(&dates), ClaimRecord::decode(&record));
+                    *self.stored.lock() = Some((dates, record));
+                    return decoded;
                 }
-                Err(Failure::Forbidden) => return ClaimDates::default(),
+                Err(Failure::Forbidden) => return (ClaimDates::default(), ClaimRecord::default()),
                 Err(Failure::Other) => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
     }
 
-    /// Writes the dates whenever they change while this replica leads. `holds_term` is checked before each write.
+    /// Writes the dates and record whenever they change while this replica leads. `holds_term` is checked before each write.
     pub(crate) async fn save_changes(
         self: Arc<Self>,
-        mut dates: watch::Receiver<Option<Arc<ClaimDates>>>,
+        worker: WorkerHandle,
         mut role: watch::Receiver<Role>,
         holds_term: impl Fn() -> bool,
     ) {
+        let (mut dates, mut was_whole) = (worker.claim_dates(), true);
         loop {
             let leads = *role.borrow_and_update() == Role::Leading;
-            let current = dates.borrow_and_update().clone().filter(|_| leads);
-            if let Some(text) = current.map(|dates| dates.encode(SIZE_MAX))
-                && !(holds_term() && self.save(text).await)
-            {
-                tokio::time::sleep(RETRY_DELAY).await;
-                continue;
+            let announced = dates.borrow_and_update().clone();
+            if leads && announced.is_some() {
+                let Ok((current, record)) = worker.claims().await else { return };
+                let text = current.encode(DATES_SIZE_MAX);
+                let (record, is_whole) = record.encode(SIZE_MAX.saturating_sub(text.len()));
+                if std::mem::replace(&mut was_whole, is_whole) && !is_whole {
+                    tracing::warn!(
+                        "--claims-configmap is full; a restart can give a host of the largest namespaces to an edited object"
+                    );
+                }
+                let pause = Duration::from_secs(1 + ((text.len() + record.len()) / BYTES_PER_SECOND) as u64);
+                if !(holds_term() && self.save((text, record)).await) {
+                    tokio::time::sleep(RETRY_DELAY).await;
+                    continue;
+                }
+                // A new date ends the pause, because it decides who owns a host now.
+                let mut watched = dates.clone();
+                drop(tokio::time::timeout(pause, watched.wait_for(|new| new.as_ref() != Some(&current))).await);
             }
             let changed = tokio::select! {
                 changed = dates.changed() => changed,
@@ -128,16 +152,17 @@ impl ClaimStore {
     }
 
     /// Returns `false` if the write must be retried. A forbidden write is retried at the next change.
-    async fn save(&self, text: String) -> bool {
-        if self.stored.lock().as_ref() == Some(&text) {
+    async fn save(&self, contents: Contents) -> bool {
+        if self.stored.lock().as_ref() == Some(&contents) {
             return true;
         }
         let Named { namespace, name } = &self.named;
         let metadata =
             ObjectMeta { namespace: Some(namespace.clone()), name: Some(name.clone()), ..ObjectMeta::default() };
-        let data = Some(BTreeMap::from([(KEY.to_owned(), text.clone())]));
-        let (map, by) =
-            (ConfigMap { metadata, data, ..ConfigMap::default() }, PatchParams::apply("scalws-controller").force());
+        let data = Some(BTreeMap::from([(DATES_KEY.to_owned(), contents.0.clone())]));
+        let binary_data = Some(BTreeMap::from([(RECORD_KEY.to_owned(), ByteString(contents.1.clone()))]));
+        let map = ConfigMap { metadata, data, binary_data, ..ConfigMap::default() };
+        let by = PatchParams::apply("scalws-controller").force();
         let (api, params) = (self.api(), PatchParams::default());
         let write = async {
             match api.patch(name, &params, &Patch::Merge(&map)).await {
@@ -148,7 +173,7 @@ impl ClaimStore {
         };
         let result = self.call(write).await;
         // A write that timed out may have succeeded.
-        *self.stored.lock() = result.is_ok().then_some(text);
+        *self.stored.lock() = result.is_ok().then_some(contents);
         !matches!(result, Err(Failure::Other))
     }
 }

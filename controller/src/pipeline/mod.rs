@@ -1,5 +1,5 @@
 //! Turns source changes into the fleets' desired state: `worker` reads, `translator` translates and `publisher`
-//! publishes. `claim_store` keeps the dates of edited claims across restarts.
+//! publishes. `claim_store` keeps the claims for hosts across restarts.
 
 mod claim_store;
 mod publisher;

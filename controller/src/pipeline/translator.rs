@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use translate::{Change, ClaimDates, ClusterState, Delta, Engine, Object, ObjectId, Settings};
+use k8s_openapi::jiff::Timestamp;
+use translate::{Change, ClaimDates, ClaimRecord, ClusterState, Delta, Engine, Object, ObjectId, Settings};
 
 /// The result of translating a batch of changes.
 #[derive(Debug, Default)]
@@ -54,6 +55,11 @@ impl Translator {
         self.engine.restore_claim_dates(dates)
     }
 
+    /// See [`Engine::restore_claim_record`].
+    pub(super) fn restore_claim_record(&mut self, record: ClaimRecord) {
+        self.engine.restore_claim_record(record);
+    }
+
     /// Returns the active objects.
     pub fn cluster(&self) -> &ClusterState {
         self.engine.cluster()
@@ -71,7 +77,8 @@ impl Translator {
         }
         tracing::error!(changes = changes.len(), "translation panicked; retrying the changes one at a time");
         self.rebuild(before.as_ref(), &dates);
-        let mut outcome = Outcome::default();
+        let (mut outcome, record) = (Outcome::default(), self.engine.claim_record().clone());
+        let has_started = before.is_some();
         for change in changes {
             let (before, dates) =
                 (self.before(std::slice::from_ref(&change)), Arc::clone(self.cluster().claim_dates()));
@@ -89,10 +96,11 @@ impl Translator {
         if outcome.deltas.is_empty() {
             outcome.deltas.extend(self.attempt(Vec::new()));
         }
-        if before.is_none() {
-            // The first step has dropped the stored dates of all objects that came after it.
-            let delta = self.restore_claim_dates(ClaimDates::clone(&dates));
-            outcome.deltas.extend(Some(delta).filter(|delta| !delta.is_empty()));
+        if !has_started {
+            // The stored dates and record apply only to a first step that has all objects.
+            self.rebuild(None, &dates);
+            self.restore_claim_record(record);
+            outcome.deltas = self.attempt(outcome.applied.clone()).map_or(outcome.deltas, |delta| vec![delta]);
         }
         outcome
     }
@@ -122,7 +130,8 @@ impl Translator {
         catch_unwind(AssertUnwindSafe(|| {
             #[cfg(test)]
             assert!(!changes.iter().filter_map(Change::object_id).any(|o| Some(&*o.key().name) == poison), "poison");
-            if dates_claims { engine.apply_and_date_claims(changes, repaired) } else { engine.apply(changes) }
+            let now = Timestamp::now().as_second();
+            if dates_claims { engine.apply_and_date_claims(changes, repaired, now) } else { engine.apply(changes) }
         }))
         .ok()
     }
@@ -134,6 +143,7 @@ impl Translator {
         let state = self.engine.cluster();
         let mut engine = Engine::new(state.settings().clone());
         engine.restore_claim_dates(dates.clone());
+        engine.restore_claim_record(self.engine.claim_record().clone());
         if let Some(before) = before {
             let untouched = state.iter().filter(|object| !before.contains_key(&object.id()));
             let objects = untouched.chain(before.values().flatten());

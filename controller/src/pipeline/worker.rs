@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 use translate::objects::NO_TIME;
 use translate::webhook::{Lookup, References};
-use translate::{Change, ClaimDates, ClusterState, FleetName, NamespacedName, Object, ObjectId, Settings};
+use translate::{Change, ClaimDates, ClaimRecord, ClusterState, FleetName, NamespacedName, Object, ObjectId, Settings};
 
 use super::publisher::Publisher;
 use super::translator::Translator;
@@ -54,6 +54,7 @@ enum Command {
     Debug(DebugView, oneshot::Sender<Value>),
     Apply(Change),
     RestoreClaimDates(ClaimDates, oneshot::Sender<()>),
+    Claims(oneshot::Sender<(Arc<ClaimDates>, ClaimRecord)>),
     LookUp(Box<References>, OwnedSemaphorePermit, oneshot::Sender<Option<Lookup>>),
 }
 
@@ -92,7 +93,12 @@ impl WorkerHandle {
         self.request(|reply| Command::RestoreClaimDates(dates, reply)).await
     }
 
-    /// Returns the dates of edited claims, which are `None` before the first publication.
+    /// Returns the dates and the record of claims, from the same step.
+    pub(crate) async fn claims(&self) -> Result<(Arc<ClaimDates>, ClaimRecord), Stopped> {
+        self.request(Command::Claims).await
+    }
+
+    /// Returns the dates of claims, which are `None` before the first publication. A change of the record also notifies.
     pub(crate) fn claim_dates(&self) -> watch::Receiver<Option<Arc<ClaimDates>>> {
         self.claim_dates.clone()
     }
@@ -159,6 +165,7 @@ pub struct Worker {
     /// Changes that are not from the source, for the next publication.
     queued: Vec<Change>,
     claim_dates: watch::Sender<Option<Arc<ClaimDates>>>,
+    announced_record: u64,
     created: Instant,
     published: bool,
     /// Whether the declared fleets have been published once.
@@ -208,6 +215,7 @@ impl Worker {
             started: Vec::new(),
             queued: Vec::new(),
             claim_dates: watch::Sender::new(None),
+            announced_record: 0,
             created: Instant::now(),
             published: false,
             declared: false,
@@ -231,10 +239,18 @@ impl Worker {
         self.announce_claim_dates();
     }
 
-    fn announce_claim_dates(&self) {
+    /// Sets the stored record, before the first publication.
+    pub(crate) fn restore_claim_record(&mut self, record: ClaimRecord) {
+        self.translator.restore_claim_record(record);
+    }
+
+    fn announce_claim_dates(&mut self) {
+        let record = self.translator.engine().claim_record_version();
+        let has_new_record = std::mem::replace(&mut self.announced_record, record) != record;
         let dates = Some(self.translator.cluster().claim_dates()).filter(|_| self.published);
         // Comparing equal `Arc`s of an `Eq` type compares only the pointers.
-        self.claim_dates.send_if_modified(|known| std::mem::replace(known, dates.cloned()).as_ref() != dates);
+        self.claim_dates
+            .send_if_modified(|known| std::mem::replace(known, dates.cloned()).as_ref() != dates || has_new_record);
     }
 
     /// Runs until all handles are dropped.
@@ -324,6 +340,10 @@ impl Worker {
             Command::RestoreClaimDates(dates, reply) => {
                 self.restore_claim_dates(dates);
                 let _ = reply.send(());
+            }
+            Command::Claims(reply) => {
+                let engine = self.translator.engine();
+                drop(reply.send((Arc::clone(engine.cluster().claim_dates()), engine.claim_record().clone())));
             }
             Command::LookUp(references, _permit, reply) => {
                 drop(reply.send(references.look_up(self.translator.engine())));

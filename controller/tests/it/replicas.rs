@@ -440,3 +440,42 @@ async fn an_edit_takes_no_host_across_a_failover_and_a_restart() {
     drop(second);
     assert_shop_keeps_its_host(&start("third")).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edit_takes_no_host_while_no_controller_runs() {
+    let fixture = Fixture::start().await;
+    let put = |namespace: &str, year: u16, hosts: &[&str]| {
+        let backend = json!({ "service": { "name": "s", "port": { "number": 80 } } });
+        let http = json!({ "paths": [{ "path": "/", "pathType": "Prefix", "backend": backend }] });
+        let rules: Vec<_> = hosts.iter().map(|host| json!({ "host": host, "http": http })).collect();
+        let ingress = json!({
+            "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+            "metadata": { "namespace": namespace, "name": "i", "creationTimestamp": format!("{year}-01-01T00:00:00Z") },
+            "spec": { "ingressClassName": "c", "rules": rules },
+        });
+        fixture.api.with(|server| server.apply(0, ingress)).unwrap();
+    };
+    let class = json!({ "metadata": { "name": "c" }, "spec": { "controller": translate::INGRESS_CONTROLLER } });
+    fixture.send("POST", "/apis/networking.k8s.io/v1/ingressclasses", &class).await;
+    fixture.send("POST", "/api/v1/namespaces/scalws/configmaps", &json!({ "metadata": { "name": "claims" } })).await;
+    let flags = ["--source=cluster", "--claims-configmap=scalws/claims"];
+    let record_size = async || {
+        let claims = fixture.send("GET", "/api/v1/namespaces/scalws/configmaps/claims", &Value::Null).await;
+        claims["binaryData"]["record"].as_str().unwrap_or_default().len()
+    };
+
+    put("blog", 2020, &["blog.test"]);
+    let first = fixture.replica_with("first", &flags);
+    until("the first claim is stored", &[&first], || async { record_size().await > 0 }).await;
+    let before = record_size().await;
+    put("shop", 2021, &["shop.test"]);
+    until("the second claim is stored", &[&first], || async { record_size().await > before }).await;
+    drop(first);
+
+    put("blog", 2020, &["shop.test", "new.test"]);
+    let second = fixture.replica_with("second", &flags);
+    let config = || second.get("/debug/config");
+    until("the edit is published", &[&second], || async { config().await.contains("Ingress/blog/i/new.test") }).await;
+    let config = config().await;
+    assert!(config.contains("Ingress/shop/i/shop.test") && !config.contains("Ingress/blog/i/shop.test"), "{config}");
+}

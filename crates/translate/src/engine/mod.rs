@@ -1,19 +1,22 @@
 //! The incremental engine turns changes into deltas, at a cost proportional to the change.
 
 mod edits;
+mod entries;
 mod ledger;
 mod readers;
+mod record;
 mod refcounts;
 mod subdomains;
 mod units;
 
 use std::collections::BTreeSet;
 
+use crate::claim_record::ClaimRecord;
 use crate::cluster::{Change, ClusterState, Settings};
 use crate::collections::{SmallSet, Table};
 use crate::model::{Delta, Translation};
 use crate::stages::{Key, Stages, Unit};
-use edits::Edits;
+use entries::Edits;
 use ledger::Ledger;
 use refcounts::RefCounts;
 use subdomains::Subdomains;
@@ -34,6 +37,10 @@ pub struct Engine {
     queue: BTreeSet<Unit>,
     /// Set during a step that dates claims, until they are dated.
     edits: Option<Edits>,
+    record: ClaimRecord,
+    record_version: u64,
+    /// The time of the last step that dated claims, in Unix seconds.
+    now: i64,
     started: bool,
     units_run: usize,
 }
@@ -51,6 +58,9 @@ impl Engine {
             subdomains: Subdomains::default(),
             queue: BTreeSet::new(),
             edits: None,
+            record: ClaimRecord::default(),
+            record_version: 0,
+            now: 0,
             started: false,
             units_run: 0,
         }
@@ -97,7 +107,8 @@ impl Engine {
     fn rebuild(&mut self) -> Delta {
         let old = self.started.then(|| self.translation());
         let cluster = std::mem::replace(&mut self.cluster, ClusterState::new(Settings::local(80, 443)));
-        *self = Engine { cluster, started: true, ..Engine::new(Settings::local(80, 443)) };
+        let (record, record_version, now) = (std::mem::take(&mut self.record), self.record_version, self.now);
+        *self = Engine { cluster, record, record_version, now, started: true, ..Engine::new(Settings::local(80, 443)) };
         self.enqueue_all();
         self.run();
         let whole = self.ledger.finish();
@@ -109,10 +120,10 @@ impl Engine {
         if self.edits.is_some() {
             self.run_while(Unit::precedes_hosts);
         }
-        if let Some(edits) = self.edits.take() {
-            self.date_claims(&edits);
-        }
+        let edits = self.edits.take();
+        edits.iter().for_each(|edits| self.date_claims(edits));
         self.run_while(|_| true);
+        edits.iter().for_each(|edits| self.record_claims(edits));
         self.refcounts.flush(&self.stages, &mut self.ledger);
     }
 

@@ -1,13 +1,16 @@
-//! An edit of an old object never takes a host from another namespace (ADR 0087).
+//! An edit of an old object never takes a host from another namespace (ADRs 0087 and 0088).
 
 use serde_json::{Value, json};
-use translate::{Change, ClaimDates, Engine, Settings, translate};
+use translate::{Change, ClaimDates, ClaimRecord, Engine, Settings, Translation, translate};
 
 use crate::support::gateway_api::manifest;
 use crate::support::proxy::{Proxy, Request};
-use crate::support::{object, prefixed};
+use crate::support::{object, prefixed, shared_hosts};
 
 const HOST: &str = "www.x.io";
+/// The earliest creation time of a [`manifest`].
+const CREATED: i64 = 1_704_067_200;
+pub(crate) const NOW: i64 = CREATED + 3600;
 
 fn settings() -> Settings {
     Settings { acme_namespace: Some("acme".to_owned()), ..Settings::local(80, 443) }
@@ -50,7 +53,7 @@ fn puts(objects: &[Value]) -> Vec<Change> {
 }
 
 fn step(engine: &mut Engine, changes: Vec<Change>) {
-    engine.apply_and_date_claims(changes, &[].into());
+    engine.apply_and_date_claims(changes, &[].into(), NOW);
     assert_eq!(engine.translation(), translate(engine.cluster()));
 }
 
@@ -66,6 +69,22 @@ fn restart(old: &Engine, limit: usize) -> Engine {
     engine.restore_claim_dates(ClaimDates::decode(&old.cluster().claim_dates().encode(limit)));
     step(&mut engine, old.cluster().iter().cloned().map(Change::Put).collect());
     engine
+}
+
+/// Returns a new engine with all that `old` has stored, which first sees its objects after `changes`.
+pub(crate) fn restart_after(old: &Engine, changes: Vec<Change>) -> Engine {
+    let mut engine = Engine::new(old.cluster().settings().clone());
+    engine.restore_claim_dates(ClaimDates::decode(&old.cluster().claim_dates().encode(usize::MAX)));
+    engine.restore_claim_record(ClaimRecord::decode(&old.claim_record().encode(1 << 20).0));
+    let objects = old.cluster().iter().cloned().map(Change::Put).chain(changes).collect();
+    let mut published = Translation::default();
+    published.apply(&engine.apply_and_date_claims(objects, &[].into(), NOW));
+    assert!(published == translate(engine.cluster()), "the first delta is not the whole translation");
+    engine
+}
+
+fn deletes(objects: &[Value]) -> Vec<Change> {
+    objects.iter().map(|value| Change::Delete(object(value.clone()).reference())).collect()
 }
 
 fn owner(engine: &Engine, host: &str) -> String {
@@ -129,6 +148,10 @@ fn no_kind_of_edit_takes_a_host_from_any_kind_of_claim_even_after_a_restart() {
         for holder in &holders {
             let mut engine = start(&[&[gateway("infra", 0, None), holder.clone()], &old[..]].concat());
             assert_eq!(owner(&engine, HOST), "shop", "before {name} against {holder}");
+            let unseen = restart_after(&engine, puts(std::slice::from_ref(&edit)));
+            assert_eq!(owner(&unseen, HOST), "shop", "unseen {name} against {holder}");
+            assert_eq!(owner(&restart_after(&unseen, Vec::new()), HOST), "shop", "unseen {name} against {holder}");
+
             step(&mut engine, puts(std::slice::from_ref(&edit)));
             assert_eq!(owner(&engine, HOST), "shop", "{name} against {holder}");
             assert_eq!(restart(&engine, usize::MAX).translation(), engine.translation(), "{name} against {holder}");
@@ -191,13 +214,107 @@ fn the_holder_can_move_a_host_to_another_object_while_others_wait() {
 }
 
 #[test]
-fn an_old_object_that_only_arrives_late_wins() {
+fn an_older_object_that_arrives_late_wins_only_while_it_is_new() {
     let other = with(ingress("old", 1, &["own.io"]), &["metadata", "uid"], json!("other"));
-    for earlier in [vec![], vec![other]] {
-        let mut engine = start(&[&[ingress("shop", 5, &[HOST])], &earlier[..]].concat());
-        step(&mut engine, puts(&[ingress("old", 1, &[HOST])]));
-        assert_eq!(owner(&engine, HOST), "old");
+    for (now, winner) in [(CREATED + 61, "old"), (CREATED + 62, "shop")] {
+        for earlier in [vec![], vec![other.clone()]] {
+            let mut engine = start(&[&[ingress("shop", 5, &[HOST])], &earlier[..]].concat());
+            engine.apply_and_date_claims(puts(&[ingress("old", 1, &[HOST])]), &[].into(), now);
+            assert_eq!(owner(&engine, HOST), winner);
+        }
     }
+}
+
+#[test]
+fn a_namespace_that_returns_regains_its_hosts_and_no_other_even_after_a_restart() {
+    let (own, shop) = (ingress("blog", 1, &["own.io"]), ingress("shop", 5, &[HOST, "own.io"]));
+    for restarts in [false, true] {
+        let mut engine = start(&[own.clone(), shop.clone()]);
+        step(&mut engine, deletes(std::slice::from_ref(&own)));
+        assert_eq!(owner(&engine, "own.io"), "shop");
+        if restarts {
+            engine = restart_after(&engine, Vec::new());
+        }
+        step(&mut engine, puts(&[ingress("blog", 1, &["own.io", HOST])]));
+        assert_eq!(["own.io", HOST].map(|host| owner(&engine, host)), ["blog", "shop"]);
+    }
+}
+
+#[test]
+fn a_namespace_without_objects_leaves_the_record_after_a_day() {
+    let gone = ingress("gone", 1, &["own.io"]);
+    let mut engine = start(std::slice::from_ref(&gone));
+    step(&mut engine, deletes(&[gone]));
+    engine.apply_and_date_claims(puts(&[ingress("shop", 5, &[HOST])]), &[].into(), NOW + 24 * 3600 + 1);
+    assert_eq!(engine.claim_record(), start(&[ingress("shop", 5, &[HOST])]).claim_record());
+}
+
+#[test]
+fn a_class_that_is_created_later_brings_back_its_hosts_and_takes_no_other() {
+    let of_class = |ingress| with(ingress, &["spec", "ingressClassName"], json!("later"));
+    let class = manifest("IngressClass", "", "later", 0, json!({"controller": translate::INGRESS_CONTROLLER}));
+    let class = [with(class, &["apiVersion"], json!("networking.k8s.io/v1"))];
+    let mut engine =
+        start(&[class[0].clone(), of_class(ingress("blog", 1, &["own.io"])), ingress("shop", 5, &[HOST, "own.io"])]);
+    step(&mut engine, deletes(&class));
+    step(&mut engine, puts(&[of_class(ingress("blog", 1, &["own.io", HOST]))]));
+    assert_eq!(owner(&engine, "own.io"), "shop");
+    step(&mut engine, puts(&class));
+    assert_eq!(["own.io", HOST].map(|host| owner(&engine, host)), ["blog", "shop"]);
+}
+
+#[test]
+fn an_edit_takes_no_host_while_the_fleet_is_rejected() {
+    let fleet = shared_hosts::fleet(&json!({}));
+    let rejected = with(fleet.clone(), &["spec", "listeners"], json!([{"name": "l", "protocol": "HTTP", "port": 80}]));
+    let mut old = Engine::new(Settings { fleets_are_fixed: false, ..settings() });
+    step(&mut old, puts(&[fleet.clone(), ingress("thief", 1, &["own.io"]), ingress("shop", 5, &[HOST])]));
+    let mut engine = restart_after(&old, puts(&[rejected]));
+    step(&mut engine, puts(&[ingress("thief", 1, &[HOST])]));
+    step(&mut engine, puts(&[fleet]));
+    assert_eq!(owner(&engine, HOST), "shop");
+}
+
+#[test]
+fn a_previous_or_waiting_claim_does_not_excuse_an_unseen_edit() {
+    let (own, taken, shop) =
+        (ingress("thief", 1, &["own.io"]), ingress("thief", 1, &[HOST]), ingress("shop", 5, &[HOST]));
+    let waiting = start(&[own.clone(), shop.clone(), ingress("thief", 7, &[HOST])]);
+    let mut previous = start(std::slice::from_ref(&taken));
+    step(&mut previous, puts(&[own.clone()]));
+    step(&mut previous, puts(std::slice::from_ref(&shop)));
+    for engine in [waiting, previous] {
+        assert_eq!(owner(&restart_after(&engine, puts(std::slice::from_ref(&taken))), HOST), "shop");
+    }
+    // The thief owns the wildcard, but only since after the name below it was claimed.
+    let wildcard = start(&[own, shop, ingress("thief", 7, &["*.x.io"])]);
+    let engine = restart_after(&wildcard, puts(&[ingress("thief", 1, &["*.x.io"])]));
+    assert_eq!([HOST, "other.x.io"].map(|host| owner(&engine, host)), ["shop", "thief"]);
+}
+
+#[test]
+fn an_owner_can_move_a_host_unseen_while_others_wait() {
+    let engine = start(&[ingress("shop", 1, &["own.io"]), ingress("shop", 5, &[HOST]), ingress("waiting", 7, &[HOST])]);
+    let engine = restart_after(&engine, puts(&[ingress("shop", 1, &[HOST]), ingress("shop", 5, &["own.io"])]));
+    assert_eq!(owner(&engine, HOST), "shop");
+}
+
+#[test]
+fn a_namespace_with_too_many_hosts_displaces_no_other_from_the_record() {
+    let hosts: Vec<_> = (0..50).flat_map(|number| [format!("h{number}.io"), format!("h{number}.y.io")]).collect();
+    let hosts: Vec<_> = hosts.iter().map(String::as_str).collect();
+    let old =
+        start(&[ingress("thief", 1, &["own.io"]), ingress("shop", 5, &[HOST, "*.y.io"]), ingress("thief", 7, &hosts)]);
+    let (bytes, is_whole) = old.claim_record().encode(100);
+    assert!(bytes.len() <= 100 && !is_whole);
+    for length in 0..bytes.len() {
+        ClaimRecord::decode(&bytes[..length]);
+    }
+    let mut engine = Engine::new(settings());
+    engine.restore_claim_record(ClaimRecord::decode(&bytes));
+    let edit = puts(&[ingress("thief", 1, &[HOST, "*.y.io"])]);
+    step(&mut engine, old.cluster().iter().cloned().map(Change::Put).chain(edit).collect());
+    assert_eq!([HOST, "other.y.io"].map(|host| owner(&engine, host)), ["shop", "shop"]);
 }
 
 #[test]

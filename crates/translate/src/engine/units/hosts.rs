@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::engine::Engine;
-use crate::engine::edits::Entry;
+use crate::engine::entries::Entry;
 use crate::fleet;
 use crate::gateway::host::ListenerHosts;
 use crate::ingress::claims::Registration;

@@ -1,0 +1,151 @@
+//! The record of which namespaces claim which hosts. It protects them from edits that no engine saw (ADR 0088).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use config::{Domain, ListenerName};
+
+use crate::fleet_name::FleetName;
+
+/// How long a namespace without objects stays in the record, in seconds. It may only be forbidden, and return.
+const ABSENCE_MAX: u32 = 24 * 3600;
+const ENTRY_BYTES: usize = 12;
+/// The length of the name, the time since which the namespace is absent, and the number of entries.
+const HEADER_BYTES: usize = 9;
+
+/// The digest of a fleet, host and port. No port stands for both the HTTP and the HTTPS port of the fleet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct HostDigest([u8; 8]);
+
+impl HostDigest {
+    pub(crate) fn new(fleet: &FleetName, host: &Domain, port: Option<ListenerName>, is_weak: bool) -> HostDigest {
+        let port = port.map(|port| port.to_string()).unwrap_or_default();
+        let mut digest = [0; 8];
+        blake3::Hasher::new()
+            .update(format!("{fleet} {host} {port} {is_weak}").as_bytes())
+            .finalize_xof()
+            .fill(&mut digest);
+        HostDigest(digest)
+    }
+}
+
+/// A namespace, a host that it claims, and the date of its best claim in Unix seconds.
+pub(crate) type Recorded = (Box<str>, HostDigest, i64);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Hosts {
+    dates: BTreeMap<HostDigest, u32>,
+    /// When the namespace lost its last object, in Unix seconds.
+    absent_since: Option<u32>,
+}
+
+/// The hosts that each namespace claims, each with the date of its best claim.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClaimRecord {
+    namespaces: BTreeMap<Box<str>, Arc<Hosts>>,
+}
+
+fn seconds(time: i64) -> u32 {
+    u32::try_from(time.max(0)).unwrap_or(u32::MAX)
+}
+
+impl ClaimRecord {
+    /// Returns whether no host is recorded.
+    pub fn is_empty(&self) -> bool {
+        self.namespaces.is_empty()
+    }
+
+    /// Returns the date of the best claim of `namespace` for a host.
+    pub(crate) fn get(&self, namespace: &str, host: HostDigest) -> Option<i64> {
+        self.namespaces.get(namespace)?.dates.get(&host).copied().map(i64::from)
+    }
+
+    /// Replaces `old` entries with `new` ones. A namespace that `is_absent` keeps its entries for a day.
+    pub(crate) fn update(
+        &mut self,
+        old: &[(Box<str>, HostDigest)],
+        new: &[Recorded],
+        is_absent: impl Fn(&str) -> bool,
+        now: i64,
+    ) {
+        let present: BTreeSet<_> = new.iter().map(|(namespace, ..)| &**namespace).collect();
+        let mut removed: BTreeMap<&str, BTreeSet<HostDigest>> = BTreeMap::new();
+        for (namespace, host) in old.iter().filter(|(namespace, host)| self.get(namespace, *host).is_some()) {
+            removed.entry(namespace).or_default().insert(*host);
+        }
+        for (namespace, removed) in removed {
+            let Some(hosts) = self.namespaces.get_mut(namespace).map(Arc::make_mut) else { continue };
+            if removed.len() == hosts.dates.len() && !present.contains(namespace) && is_absent(namespace) {
+                hosts.absent_since.get_or_insert(seconds(now));
+            } else {
+                for host in removed {
+                    hosts.dates.remove(&host);
+                }
+            }
+        }
+        for (namespace, host, date) in new {
+            let hosts = Arc::make_mut(self.namespaces.entry(namespace.clone()).or_default());
+            if hosts.absent_since.is_some() {
+                *hosts = Hosts::default();
+            }
+            hosts.dates.insert(*host, seconds(*date));
+        }
+        self.expire(now);
+    }
+
+    /// Removes all entries, except those of the namespaces that are absent.
+    pub(crate) fn keep_absent(&mut self, is_absent: impl Fn(&str) -> bool, now: i64) {
+        self.namespaces.retain(|namespace, _| is_absent(namespace));
+        for hosts in self.namespaces.values_mut() {
+            Arc::make_mut(hosts).absent_since.get_or_insert(seconds(now));
+        }
+    }
+
+    fn expire(&mut self, now: i64) {
+        let is_current = |since: u32| seconds(now).saturating_sub(since) <= ABSENCE_MAX;
+        self.namespaces.retain(|_, hosts| !hosts.dates.is_empty() && hosts.absent_since.is_none_or(is_current));
+    }
+
+    /// Returns at most `limit` bytes, and whether they hold the whole record.
+    ///
+    /// The space is shared evenly between namespaces, so one with many hosts displaces none of a smaller one. Absent
+    /// namespaces get what is left.
+    pub fn encode(&self, limit: usize) -> (Vec<u8>, bool) {
+        let mut namespaces: Vec<_> = self.namespaces.iter().collect();
+        namespaces.sort_by_key(|(_, hosts)| (hosts.absent_since.is_some(), hosts.dates.len()));
+        let present = namespaces.partition_point(|(_, hosts)| hosts.absent_since.is_none());
+        let (mut bytes, mut is_whole) = (Vec::new(), true);
+        for (at, (name, hosts)) in namespaces.into_iter().enumerate() {
+            let share = (limit - bytes.len()) / present.saturating_sub(at).max(1);
+            let count = hosts.dates.len().min(share.saturating_sub(HEADER_BYTES + name.len()) / ENTRY_BYTES);
+            is_whole &= count == hosts.dates.len();
+            let (Ok(length), Ok(entries @ 1..)) = (u8::try_from(name.len()), u32::try_from(count)) else { continue };
+            bytes.push(length);
+            bytes.extend(name.as_bytes());
+            bytes.extend(hosts.absent_since.unwrap_or(0).to_be_bytes());
+            bytes.extend(entries.to_be_bytes());
+            for (host, date) in hosts.dates.iter().take(count) {
+                bytes.extend(host.0);
+                bytes.extend(date.to_be_bytes());
+            }
+        }
+        (bytes, is_whole)
+    }
+
+    /// Reads the bytes of [`ClaimRecord::encode`], up to the first namespace that is invalid.
+    pub fn decode(mut bytes: &[u8]) -> ClaimRecord {
+        ClaimRecord { namespaces: std::iter::from_fn(|| decode_namespace(&mut bytes)).collect() }
+    }
+}
+
+fn decode_namespace(bytes: &mut &[u8]) -> Option<(Box<str>, Arc<Hosts>)> {
+    fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+        bytes.split_off(..N)?.try_into().ok()
+    }
+    let [length] = take(bytes)?;
+    let name = str::from_utf8(bytes.split_off(..usize::from(length))?).ok()?;
+    let absent_since = Some(u32::from_be_bytes(take(bytes)?)).filter(|since| *since > 0);
+    let entries = 0..u32::from_be_bytes(take(bytes)?);
+    let dates = entries.map(|_| Some((HostDigest(take(bytes)?), u32::from_be_bytes(take(bytes)?))));
+    Some((name.into(), Arc::new(Hosts { dates: dates.collect::<Option<_>>()?, absent_since })))
+}
