@@ -157,14 +157,18 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-# Fleet definitions.
+# Fleet definitions, and the policies of Ingresses and routes.
 - apiGroups: [scalws.io]
-  resources: [proxyfleets]
+  resources: [proxyfleets, routepolicies]
   verbs: [list, watch]
-# Fleet status.
+# Their status.
 - apiGroups: [scalws.io]
-  resources: [proxyfleets/status]
+  resources: [proxyfleets/status, routepolicies/status]
   verbs: [patch]
+# References across namespaces, also those of Ingresses and fleets.
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [referencegrants]
+  verbs: [list, watch]
 # Ingress configuration.
 - apiGroups: [networking.k8s.io]
   resources: [ingresses, ingressclasses]
@@ -175,7 +179,7 @@ rules:
   verbs: [patch]
 # Gateway API configuration.
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
+  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, backendtlspolicies]
   verbs: [list, watch]
 # The parameters of GatewayClasses and Gateways.
 - apiGroups: [scalws.io]
@@ -842,7 +846,7 @@ webhooks:
   sideEffects: None
   timeoutSeconds: 3
   rules:
-  - {apiGroups: [scalws.io], apiVersions: [v1alpha1], operations: [CREATE, UPDATE], resources: [proxyfleets, proxyfleettemplates], scope: Namespaced}
+  - {apiGroups: [scalws.io], apiVersions: [v1alpha1], operations: [CREATE, UPDATE], resources: [proxyfleets, proxyfleettemplates, routepolicies], scope: Namespaced}
   matchConditions:
   # An upgrade applies the new settings of a release while its old controllers, which may not know them, still run.
   - name: same-release

@@ -6,10 +6,10 @@ use super::annotations::{self, Annotations, AuthService, External, Rejection};
 use super::policies::FleetPolicies;
 use crate::cluster::{FleetName, FleetSettings};
 use crate::objects::{BadSetting, IngressSettings, NamespacedName, ObjectId, StringMap};
-use crate::references::ReferenceView;
+use crate::references::grant::GrantView;
 
 /// Read access to fleets.
-pub(crate) trait FleetView: ReferenceView {
+pub(crate) trait FleetView: GrantView {
     /// Returns the listener ports of a fleet, or `None` if it is missing or rejected.
     fn fleet(&self, name: &FleetName) -> Option<&FleetSettings>;
     /// Returns the Ingress rules of a fleet, or `None` if it is missing or rejected.

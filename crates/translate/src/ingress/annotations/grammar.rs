@@ -85,7 +85,7 @@ classes! {
     Tokens("LIST", "comma-separated names or *", "GET, X-Custom") -> String = tokens;
     Statuses("CODES", "comma-separated status codes from 400 to 599", "404,503") -> Vec<u16> =
         |text| list(text, |one| integer(one, 400, 599));
-    Reference("REF", "name or namespace/name, in the namespace of the Ingress", "example") -> (Option<String>, String) = reference;
+    Reference("REF", "name or namespace/name; only auth-tls-secret may name another namespace", "example") -> (Option<String>, String) = reference;
     Service("SVC", "the name of a Service in the namespace of the Ingress", "errors") -> String = |text| label(line(text)?);
     HostName("HOST", "a DNS name", "app.example.com") -> String = |text| host_name(line(text)?);
     CookieDomain("DOMAIN", "a DNS name with an optional leading dot", ".example.com") -> String = cookie_domain;
@@ -105,6 +105,7 @@ classes! {
 
 words! {
     Switch -> bool { "on" = true, "off" = false }
+    SwitchOrBool -> bool { "on" = true, "off" = false, "true" = true, "false" = false }
     RedirectCode -> u16 { "308" = 308, "307" = 307, "303" = 303, "302" = 302, "301" = 301 }
     AuthType -> () { "basic" = () }
     IsMap -> bool { "auth-map" = true, "auth-file" = false }

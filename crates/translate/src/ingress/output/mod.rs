@@ -18,6 +18,7 @@ use std::sync::Arc;
 use config::{Domain, HostTls, ObjectRef, Resource, ResourceId};
 
 pub(crate) use self::backend::service_port;
+pub use self::verification::is_private_name;
 use super::annotations::Rejection;
 use super::canary::{Candidate, Decisions};
 use super::hosts::{AliasState, HostView};
