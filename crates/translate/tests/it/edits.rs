@@ -281,7 +281,7 @@ fn a_previous_or_waiting_claim_does_not_excuse_an_unseen_edit() {
         (ingress("thief", 1, &["own.io"]), ingress("thief", 1, &[HOST]), ingress("shop", 5, &[HOST]));
     let waiting = start(&[own.clone(), shop.clone(), ingress("thief", 7, &[HOST])]);
     let mut previous = start(std::slice::from_ref(&taken));
-    step(&mut previous, puts(&[own.clone()]));
+    step(&mut previous, puts(std::slice::from_ref(&own)));
     step(&mut previous, puts(std::slice::from_ref(&shop)));
     for engine in [waiting, previous] {
         assert_eq!(owner(&restart_after(&engine, puts(std::slice::from_ref(&taken))), HOST), "shop");

@@ -65,7 +65,7 @@ impl Snapshot {
             let crd = |plural| format!("/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{plural}.scalws.io");
             snapshot.crd = Some(cluster.get(&crd("proxyfleets")).await);
             snapshot.lacks_policy_crd =
-                matches!(cluster.get(&crd("routepolicies")).await, Err(crate::client::ClientError::NotFound(_)));
+                matches!(cluster.get(&crd("routepolicies")).await, Err(ClientError::NotFound(_)));
             let Ok(installed) = snapshot.installed.insert(installed(cluster).await) else { return snapshot };
             let pods = installed.namespaces.iter().take(1).flat_map(|namespace| &namespace.pods).flatten();
             let running =

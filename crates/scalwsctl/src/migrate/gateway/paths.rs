@@ -13,7 +13,9 @@ const VALUE_MAX: usize = 1024;
 
 /// The endings of a regex that capture the rest of the path: the text, the number of the group, whether the group
 /// includes the leading slash, and whether the prefix matches without a slash.
-const REMAINDERS: [(&str, u8, bool, bool); 7] = [
+type Remainder = (&'static str, u8, bool, bool);
+
+const REMAINDERS: [Remainder; 7] = [
     ("(/|$)(.*)", 2, false, true),
     ("($|/)(.*)", 2, false, true),
     ("(?:/|$)(.*)", 1, false, true),
@@ -124,7 +126,7 @@ fn is_included(route: &Route<'_>, next: &Route<'_>) -> bool {
 }
 
 /// Splits a regex into a literal prefix without trailing slash, and an entry of [`REMAINDERS`].
-fn split_remainder(regex: &str) -> Option<(String, (&'static str, u8, bool, bool))> {
+fn split_remainder(regex: &str) -> Option<(String, Remainder)> {
     let text = regex.strip_prefix("(?i)")?.trim_start_matches('^').trim_end_matches('$');
     let (prefix, remainder) = REMAINDERS.into_iter().find_map(|one| Some((text.strip_suffix(one.0)?, one)))?;
     let prefix = prefix.replace("\\.", ".");

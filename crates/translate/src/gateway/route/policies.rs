@@ -38,9 +38,9 @@ fn attached<'a>(view: &'a dyn PolicyView, target: &ObjectId, section: Option<&st
 /// The policies that a route inherits, by fleet, port and hostname of the listener.
 ///
 /// Merged Gateways serve the route through one fragment, which gets the policies of all of them.
-pub(super) struct ListenerPolicies<'a>(
-    Option<BTreeMap<(&'a FleetName, ListenerName, &'a Domain), Vec<&'a Arc<RoutePolicy>>>>,
-);
+pub(super) struct ListenerPolicies<'a>(Option<BTreeMap<ListenerKey<'a>, Vec<&'a Arc<RoutePolicy>>>>);
+
+type ListenerKey<'a> = (&'a FleetName, ListenerName, &'a Domain);
 
 impl<'a> ListenerPolicies<'a> {
     pub(super) fn new(view: &'a dyn PolicyView, route: &'a Route) -> ListenerPolicies<'a> {
