@@ -98,6 +98,17 @@ pub(super) fn allow_external_names(inventory: &Inventory, nginx: &Nginx, plan: &
     plan.decisions.push(decision("external-names", question, affects, &options));
 }
 
+/// Asks about the ReferenceGrants that tenants' `auth-tls-secret` annotations have caused.
+pub(super) fn client_cas(affects: Vec<String>) -> Decision {
+    let question = "Ingresses use a client CA from another namespace, so the manifests have a ReferenceGrant in that \
+                    namespace. Does its owner agree?";
+    let options = [
+        ("Yes: keep the manifests", String::new()),
+        ("No: remove the ReferenceGrant; the hosts of those Ingresses return 503", String::new()),
+    ];
+    decision("client-cas", question, affects, &options)
+}
+
 /// Puts the decisions that follow from the report's results in front of those of the plan.
 pub(super) fn add_open(report: &mut Report, plan: &Plan, prefix: &str) {
     let open = [trusted_proxies(report), backend_tls(report, prefix), omitted_directives(plan), proxy_protocol(report)];

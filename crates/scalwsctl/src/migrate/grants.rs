@@ -39,6 +39,10 @@ pub(super) fn add(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan) {
             plan.objects.push(grant("networking.k8s.io", "Ingress", namespace, &secret));
         }
     }
+    if !granted.is_empty() {
+        let affects = granted.iter().map(|(namespace, secret)| format!("Secret/{secret} (from namespace {namespace})"));
+        plan.decisions.push(super::decisions::client_cas(affects.collect()));
+    }
 }
 
 /// Uses v1beta1, which every release of the Gateway API serves.

@@ -7,6 +7,7 @@ use config::{
     PolicyBody, PoolName, RouteAction, Share,
 };
 use serde_json::{Value, json};
+use translate::annotations::POLICY;
 use translate::{NamespacedName, ObjectId};
 
 use super::compare::ROUTING;
@@ -89,7 +90,10 @@ impl RuleBuilder<'_> {
         let configuration = self.input.configuration;
         let of_kind = |kind| route.policies.iter().filter(move |name| configuration.is_policy_of(name, kind));
         let id = |name: &str| ObjectId::new("RoutePolicy", NamespacedName::new(&ingress.namespace, name));
-        let attached = Vec::from_iter(of_kind("RoutePolicy").filter_map(|name| self.specs.get(&id(&name.name))));
+        // A policy that has only `authRequestHeaders` is not among those of the route, so this reads the annotation.
+        let named = self.input.ingresses.get(ingress).and_then(|one| one.object.metadata.annotations.get(POLICY));
+        let names = named.unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty());
+        let attached = Vec::from_iter(names.filter_map(|name| self.specs.get(&id(name))));
         let none = PolicyBody::default();
         let body = of_kind("Ingress").find_map(|name| configuration.policy(name)).unwrap_or(&none);
         let mut spec = policy::access(self.input, ingress, body, &attached)?;

@@ -485,6 +485,20 @@ fn attached_policies_stay_attached_and_give_their_headers_to_auth_url() {
 }
 
 #[test]
+fn a_policy_with_only_auth_request_headers_gives_them_to_auth_url() {
+    let mut ingress = at("a/web", "/", &[("auth-url", "http://auth.test/")]);
+    ingress["metadata"]["annotations"]["scalws.io/policy"] = json!("headers");
+    let headers = json!({"remove": ["x-role"]});
+    let policy = json!({
+        "apiVersion": "scalws.io/v1alpha1", "kind": "RoutePolicy", "metadata": {"namespace": "a", "name": "headers"},
+        "spec": {"authRequestHeaders": headers},
+    });
+    let converted = convert(&[ingress, policy]);
+    let added = converted.plan.objects.iter().find(|object| object["kind"] == "RoutePolicy").unwrap();
+    assert_eq!(added["spec"]["authRequestHeaders"], headers);
+}
+
+#[test]
 fn any_origin_never_gains_credentials() {
     for (origin, credentials) in [("*", false), ("https://app.test", true)] {
         let converted = convert(&[at("a/web", "/", &[("enable-cors", "true"), ("cors-allow-origin", origin)])]);

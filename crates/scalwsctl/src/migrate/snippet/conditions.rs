@@ -9,6 +9,9 @@ use super::conversion::{Conversion, not};
 use super::parse::{Converted, Directive};
 use super::variables::{self, Variables};
 
+/// The methods that an unanchored regex may list.
+const METHODS: &str = "CONNECT DEBUG DELETE GET HEAD OPTIONS PATCH POST PROPFIND PURGE PUT TRACE TRACK";
+
 /// The outcome of a condition.
 pub(super) enum Condition {
     /// It tests a variable that the snippet has set.
@@ -58,11 +61,32 @@ pub(super) fn condition(directive: &Directive, variables: &Variables, out: &mut 
 
 /// Checks a regex and returns it with its case sensitivity as a flag.
 pub(super) fn regex(directive: &Directive, text: &str, any_case: bool) -> Converted<String> {
-    let regex = format!("{}{text}", if any_case { "(?i)" } else { "" });
-    match Pattern::of_part(&regex) {
-        Ok(_) => Ok(regex),
-        Err(_) => Err(directive.unsupported("the regex is too large, or uses lookaround or other PCRE-only syntax")),
+    from_pcre(text)
+        .map(|text| format!("{}{text}", if any_case { "(?i)" } else { "" }))
+        .filter(|regex| Pattern::of_part(regex).is_ok())
+        .ok_or_else(|| directive.unsupported("the regex is too large, or uses lookaround or other PCRE-only syntax"))
+}
+
+/// Unescapes `\<` and `\>`, which are literals in PCRE and word boundaries here. Returns `None` if a character class
+/// has `&&`, `--` or `~~`, which are set operations only here.
+fn from_pcre(text: &str) -> Option<String> {
+    let (mut regex, mut depth, mut chars) = (String::new(), 0_usize, text.chars().peekable());
+    while let Some(c) = chars.next() {
+        match c {
+            '\\' => {
+                let escaped = chars.next()?;
+                regex.extend((!matches!(escaped, '<' | '>')).then_some(c));
+                regex.push(escaped);
+                continue;
+            }
+            '[' => depth += 1,
+            ']' => depth = depth.saturating_sub(1),
+            '&' | '-' | '~' if depth > 0 && chars.peek() == Some(&c) => return None,
+            _ => {}
+        }
+        regex.push(c);
     }
+    Some(regex)
 }
 
 /// Removes the parentheses, which are separate words or attached to the first and last word.
@@ -131,6 +155,11 @@ fn methods(regex: &str) -> Option<Vec<String>> {
     let list = regex.strip_prefix("(?i)").map_or_else(|| regex.to_owned(), str::to_ascii_uppercase);
     let names = list.replace("(?:", "(");
     let names = names.split('|').map(|name| name.trim_start_matches(['^', '(']).trim_end_matches([')', '$']));
-    let is_method = |name: &str| name.len() >= 3 && name.bytes().all(|b| b.is_ascii_uppercase());
+    // Without anchors, a name such as `PROP` also matches longer methods.
+    let is_anchored = list.starts_with("^(") && list.ends_with(")$");
+    let is_method = |name: &str| {
+        METHODS.split(' ').any(|known| known == name)
+            || (is_anchored && name.len() >= 3 && name.bytes().all(|b| b.is_ascii_uppercase()))
+    };
     names.map(|name| is_method(name).then(|| name.to_owned())).collect()
 }

@@ -55,7 +55,12 @@ impl Paths {
 /// Returns the rules that the `server-snippet` of `host` needs on each of its `ingresses`.
 pub(super) fn rules(host: &str, ingresses: &[&NginxIngress], server: &mut Conversion) -> Converted<Vec<Rule>> {
     let paths = Paths::of(host, ingresses);
-    if !paths.covers("/") && server.rules.iter().any(|rule| !rule.denies()) {
+    if is_redirect_only(ingresses, server) {
+        // A redirect annotation gives a rule without paths a route. The snippet responds first, also in nginx.
+        server.annotations.insert("temporal-redirect", "https://unused.invalid".to_owned());
+        let text = "temporal-redirect is added only to give the RoutePolicy a route; no request reaches it";
+        server.differences.insert(text.into());
+    } else if !paths.covers("/") && server.rules.iter().any(|rule| !rule.denies()) {
         if paths.exact.is_empty() && paths.prefixes.is_empty() && paths.regexes.is_empty() {
             return Err(Unsupported(format!("{host} has no path to which a policy could apply; add the path /")));
         }
@@ -87,6 +92,15 @@ pub(super) fn rules(host: &str, ingresses: &[&NginxIngress], server: &mut Conver
         }
     }
     Ok(rules)
+}
+
+/// Returns whether the only Ingress of a host has no backends, and its snippet responds to every request.
+fn is_redirect_only(ingresses: &[&NginxIngress], server: &Conversion) -> bool {
+    let [ingress] = ingresses else { return false };
+    ingress.locations().next().is_none()
+        && ingress.object.spec.default_backend.is_none()
+        && !ingress.hosts().contains("")
+        && server.rules.iter().any(|rule| rule.when.is_empty() && !rule.denies())
 }
 
 /// Returns a condition that excludes the paths for which nginx prefers another location that comes later in the rules.

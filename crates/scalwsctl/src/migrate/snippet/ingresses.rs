@@ -90,13 +90,20 @@ impl<'a> Converter<'a> {
             let Some(&(owner, conversion)) = effective.first() else { continue };
             let mut conversion = conversion.clone();
             let words = |ingress: &'a NginxIngress| ingress.value(SERVER).split_whitespace();
-            let rules = match owners.iter().find(|other| !words(other).eq(words(owner))) {
-                Some(other) => Err(Unsupported(format!(
+            // The author of a snippet must not decide what the policies of another namespace contain.
+            let foreign =
+                ingresses.iter().find(|other| owners.iter().all(|one| one.key().namespace != other.key().namespace));
+            let rules = match (owners.iter().find(|other| !words(other).eq(words(owner))), foreign) {
+                (Some(other), _) => Err(Unsupported(format!(
                     "{} and {} have different snippets for {name}, of which nginx uses only one; keep that one",
                     owner.key(),
                     other.key()
                 ))),
-                None => hosts::rules(name, ingresses, &mut conversion),
+                (None, Some(other)) => Err(Unsupported(format!(
+                    "it would change Ingress {} of another namespace; if that is intended, copy the snippet to it",
+                    other.key()
+                ))),
+                (None, None) => hosts::rules(name, ingresses, &mut conversion),
             };
             let has_aliases = ingresses.iter().any(|ingress| ingress.uses("server-alias"));
             match rules {
@@ -161,6 +168,8 @@ impl<'a> Converter<'a> {
         merged
             .annotations
             .extend(self.converted(ingress.key(), SERVER).into_iter().flat_map(|own| own.annotations.clone()));
+        let owned = own.iter().filter(|(_, host)| host.owner == ingress.key());
+        merged.annotations.extend(owned.flat_map(|(_, host)| host.conversion.annotations.clone()));
         merged.annotations.retain(|name, _| ingress.value(name).is_empty());
         Ok(merged)
     }
@@ -204,7 +213,10 @@ impl<'a> Converter<'a> {
             for other in
                 others.filter(|other| *other != key && self.results.get(&(*other, SERVER)).is_some_and(Result::is_err))
             {
-                let text = format!("the snippet of {other} also covers {name}, and is not converted");
+                let text = format!(
+                    "the snippet of {other} also covers {name} and is not converted, so this Ingress is served without \
+                     any access control in it"
+                );
                 remarks.push(Remark::new(Compatibility::Differs, SERVER, text));
             }
         }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::access;
 use super::conversion::{AccessEntry, Conversion, Operation, RequestHeaders, ResponseHeader, Rule};
 use super::parse::{Converted, Unsupported};
+use super::variables;
 use crate::migrate::ingress::NginxIngress;
 
 /// The snippets that affect one Ingress.
@@ -61,6 +62,7 @@ pub(super) fn merge(ingress: &NginxIngress, snippets: Snippets<'_>) -> Converted
         return Err(Unsupported("`if`, `location`: too many conditions for a policy; combine them".to_owned()));
     }
 
+    check_changed_input(server, location, auth)?;
     let request = [&server.request_headers, &location.request_headers];
     let auth_request = [&server.auth_request_headers, &location.auth_request_headers, &auth.auth_request_headers];
     let fields = [
@@ -73,6 +75,29 @@ pub(super) fn merge(ingress: &NginxIngress, snippets: Snippets<'_>) -> Converted
         merged.spec[name] = value;
     }
     Ok(merged)
+}
+
+/// Fails if `proxy_set_header` reads a header that headers-more changed. nginx reads the changed value, whereas
+/// a policy would read the client's.
+fn check_changed_input(server: &Conversion, location: &Conversion, auth: &Conversion) -> Converted<()> {
+    // Outside `auth-snippet`, only headers-more adds to `auth_request_headers`.
+    let is_changed = |variable: &str| {
+        let name = if variable.starts_with("cookie_") { Some("cookie") } else { variable.strip_prefix("http_") };
+        name.map(|name| name.to_ascii_lowercase().replace('_', "-"))
+            .is_some_and(|name| [server, location].iter().any(|one| one.auth_request_headers.contains_key(&name)))
+    };
+    let forwarded = location
+        .request_headers
+        .iter()
+        .filter(|(name, header)| location.auth_request_headers.get(*name) != Some(*header));
+    for (_, (name, value)) in forwarded.chain(&auth.auth_request_headers) {
+        if variables::split(value).into_iter().filter_map(|(_, variable)| variable).any(is_changed) {
+            return Err(Unsupported(format!(
+                "`proxy_set_header`: {name} reads a header that a snippet sets or clears"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn is_empty(value: &Value) -> bool {

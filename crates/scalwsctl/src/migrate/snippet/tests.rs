@@ -92,6 +92,8 @@ fn an_unsupported_directive_is_named_and_nothing_of_its_snippet_is_converted() {
         (location, "if ($uri ~ ^/(?!hunter2)) { return 403; }", "`if`: the regex"),
         (location, "if ($http_a) { add_header B c; }", "`add_header`: headers cannot depend"),
         (location, "set $a 1; if ($http_b) { set $a 2; } add_header C $a;", "depends on a condition"),
+        (location, "if ($http_a ~ [a-z&&b]) { return 403; }", "`if`: the regex"),
+        (location, "if ($request_method ~ ^(PROP|DELETE)) { return 405; }", "a list of methods"),
         (location, "satisfy any;", "`satisfy`"),
         (location, "deny hunter2", "syntax error"),
         (server, "location /a { proxy_set_header A b; proxy_pass http://hunter2; }", "`proxy_pass`"),
@@ -104,6 +106,27 @@ fn an_unsupported_directive_is_named_and_nothing_of_its_snippet_is_converted() {
         assert!(!remarks.contains("hunter2"), "{remarks}");
         assert_eq!((output.report.objects[0].result, output.objects()), (Refused, Vec::new()), "{text}");
     }
+}
+
+#[test]
+fn a_header_that_a_snippet_clears_is_never_read_from_the_client() {
+    let (clear, read) = ("more_clear_input_headers X-User;", "proxy_set_header X-Remote $http_x_user;");
+    let both = format!("{clear} {read}");
+    for annotations in [
+        vec![("configuration-snippet", both.as_str())],
+        vec![("server-snippet", clear), ("configuration-snippet", read)],
+        vec![("configuration-snippet", clear), ("auth-snippet", read), AUTH_URL],
+    ] {
+        let output = written(&[one(&annotations)]);
+        assert_eq!(output.report.objects[0].result, Refused, "{annotations:?}");
+        assert!(output.remarks().contains("X-Remote reads a header"), "{}", output.remarks());
+    }
+}
+
+#[test]
+fn escaped_angle_brackets_stay_literal() {
+    let objects = written(&[one(&[("configuration-snippet", r"if ($http_a ~ \<b\.\>) { return 403; }")])]).objects();
+    assert_eq!(objects[0]["spec"]["rules"][0]["when"][0]["header"]["regex"], json!([r"<b\.>"]));
 }
 
 #[test]
@@ -186,6 +209,20 @@ fn a_server_snippet_is_converted_for_all_ingresses_of_its_host_or_for_none() {
 }
 
 #[test]
+fn a_server_snippet_changes_no_namespace_that_does_not_have_it() {
+    let snippet = [("server-snippet", "return 302 https://other.test/;")];
+    let mut tenant = ingress("two", &["h.test/b"], &snippet);
+    tenant["metadata"]["namespace"] = json!("b");
+    let output = written(&[one(&[]), tenant.clone()]);
+    assert!(
+        output.remarks().contains("a/one of another namespace") && output.objects().is_empty(),
+        "{}",
+        output.remarks()
+    );
+    assert_eq!(written(&[one(&snippet), tenant]).objects().len(), 4);
+}
+
+#[test]
 fn approximations_are_reported_as_differences() {
     for text in [
         "return 444;",
@@ -215,6 +252,24 @@ fn a_second_conversion_never_drops_rules_silently() {
     let input = one(&[("configuration-snippet", "sub_filter a b; deny 10.0.0.1;"), ("server-snippet", "# nothing")]);
     let first = Output::of(&[input], &MigrateArguments { omit: vec!["sub_filter".to_owned()], ..writing() });
     assert_eq!(written(&first.objects()).report.objects[0].result, Refused);
+}
+
+#[test]
+fn an_ingress_without_paths_is_converted_if_its_snippet_responds_to_every_request() {
+    let convert = |text: &str| {
+        let mut input = one(&[("server-snippet", text)]);
+        input["spec"]["rules"] = json!([{"host": "h.test"}]);
+        written(&[input])
+    };
+    for text in ["return 301 https://i.test$request_uri;", "rewrite ^/(.*)$ https://i.test/$1 permanent;"] {
+        let output = convert(text);
+        assert_eq!(output.report.objects[0].result, Differs, "{text}: {}", output.remarks());
+        let objects = output.objects();
+        assert_eq!(objects[0]["spec"]["rules"][0]["redirect"]["status"], 301);
+        assert_eq!(written(&objects).objects(), objects);
+    }
+    let conditional = convert("rewrite ^/old$ https://i.test/ permanent;");
+    assert_eq!((conditional.report.objects[0].result, conditional.objects()), (Refused, Vec::new()));
 }
 
 #[test]
