@@ -10,6 +10,8 @@ use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use webpki::{
     CertRevocationList, EndEntityCert, Error, ExpirationPolicy, KeyUsage, RevocationOptionsBuilder, VerifiedPath,
 };
+use x509_parser::certificate::X509Certificate;
+use x509_parser::x509::X509Version;
 
 /// The maximum number of peer-supplied intermediates that are considered.
 const SENT_MAX: usize = 8;
@@ -63,8 +65,8 @@ impl CaBundle {
     /// # Errors
     /// Fails if there is no valid path.
     pub fn verify(&self, chain: &[CertificateDer<'_>], usage: KeyUsage, depth: u8, now: UnixTime) -> Result<(), Error> {
-        let (leaf, sent) = chain.split_first().ok_or(Error::BadDer)?;
-        let leaf = EndEntityCert::try_from(leaf)?;
+        let (leaf_der, sent) = chain.split_first().ok_or(Error::BadDer)?;
+        let leaf = EndEntityCert::try_from(leaf_der)?;
         let between = sent.iter().take(SENT_MAX).chain(&self.intermediates);
         let between: Vec<CertificateDer<'_>> = between.map(|der| der.as_ref().into()).collect();
         let lists: Vec<_> = self.revocations.iter().collect();
@@ -74,7 +76,13 @@ impl CaBundle {
             if path.intermediate_certificates().count() > usize::from(depth) {
                 return Err(Error::PathLenConstraintViolated);
             }
-            self.is_valid(path.anchor(), now).then_some(()).ok_or(Error::InvalidCertValidity)
+            if !self.is_valid(path.anchor(), now) {
+                return Err(Error::InvalidCertValidity);
+            }
+            // webpki treats every anchor as a CA, so the holder of a trusted leaf certificate could issue any identity.
+            let mut roots = self.roots().filter(|(anchor, _)| *anchor == path.anchor());
+            let is_trusted = roots.any(|(_, root)| root == leaf_der || parse(root).is_some_and(|it| may_issue(&it)));
+            is_trusted.then_some(()).ok_or(Error::EndEntityUsedAsCa)
         };
         leaf.verify_for_usage(self.algorithms.all, &self.anchors, &between, now, usage, revocation, Some(&acceptable))?;
         Ok(())
@@ -83,5 +91,21 @@ impl CaBundle {
     fn is_valid(&self, anchor: &TrustAnchor<'_>, now: UnixTime) -> bool {
         let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
         self.anchors.iter().zip(&self.validities).any(|(known, validity)| known == anchor && validity.contains(&now))
+    }
+}
+
+pub(super) fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
+    let (rest, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+    rest.is_empty().then_some(certificate)
+}
+
+/// Returns whether a root may sign certificates. As in OpenSSL, one without basic constraints must be version 1 or have
+/// the key usage `keyCertSign`.
+pub(super) fn may_issue(root: &X509Certificate<'_>) -> bool {
+    let (Ok(constraints), Ok(usage)) = (root.basic_constraints(), root.key_usage()) else { return false };
+    let signs_certificates = usage.map(|usage| usage.value.key_cert_sign());
+    match constraints {
+        Some(constraints) => constraints.value.ca && signs_certificates != Some(false),
+        None => signs_certificates.unwrap_or(root.version() == X509Version::V1),
     }
 }

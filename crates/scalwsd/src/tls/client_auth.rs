@@ -136,6 +136,7 @@ fn reason(error: &webpki::Error) -> &'static str {
         Error::CertExpired { .. } => "certificate has expired",
         Error::CertNotValidYet { .. } => "certificate is not yet valid",
         Error::InvalidCertValidity => "certificate or its CA is not valid now",
+        Error::EndEntityUsedAsCa => "certificate issuer is not a CA",
         Error::CertRevoked => "certificate revoked",
         Error::UnknownRevocationStatus => "certificate issuer has no revocation list",
         Error::CrlExpired { .. } => "certificate revocation list has expired",

@@ -7,7 +7,7 @@ use webpki::RawPublicKeyEntity;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::x509::X509Version;
 
-use super::ca_bundle::CaBundle;
+use super::ca_bundle::{CaBundle, may_issue, parse};
 
 /// Verifies a client's leaf certificate. The error is the reason for the access log.
 pub(super) fn verify(bundle: &CaBundle, der: &CertificateDer<'_>, now: UnixTime) -> Result<(), &'static str> {
@@ -40,11 +40,6 @@ pub(super) fn verify(bundle: &CaBundle, der: &CertificateDer<'_>, now: UnixTime)
     Err("certificate is X.509 version 1 and not issued directly by a valid root without name constraints")
 }
 
-fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
-    let (rest, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
-    rest.is_empty().then_some(certificate)
-}
-
 fn is_valid(certificate: &X509Certificate<'_>, now: UnixTime) -> bool {
     let validity = certificate.validity();
     let period = validity.not_before.timestamp()..=validity.not_after.timestamp();
@@ -55,11 +50,6 @@ fn is_valid(certificate: &X509Certificate<'_>, now: UnixTime) -> bool {
 fn allows_client_auth(certificate: &X509Certificate<'_>) -> bool {
     certificate.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.digital_signature()))
         && certificate.extended_key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.client_auth))
-}
-
-/// A version 1 root has no basic constraints.
-fn may_issue(root: &X509Certificate<'_>) -> bool {
-    root.is_ca() || root.version() == X509Version::V1
 }
 
 /// Tries every supported algorithm. Those for another key type fail at once, and none of them is weak.

@@ -183,6 +183,23 @@ async fn a_chain_must_be_short_current_and_not_revoked() {
 }
 
 #[tokio::test]
+async fn a_root_that_is_not_a_ca_cannot_issue_certificates() {
+    let mut fixture = Fixture::new().await;
+    let pinned = generate("pinned", None, |params| params.is_ca = IsCa::ExplicitNoCa);
+    let plain = generate("plain", None, |_| {});
+    let for_signatures = generate("for signatures", None, |params| {
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.key_usages = vec![rcgen::KeyUsagePurpose::DigitalSignature];
+    });
+    for root in [&pinned, &plain, &for_signatures] {
+        protect(&mut fixture, "a.example", &root.pem(), json!({"verify": "reportOnly"})).await;
+        assert_eq!(outcome(&fixture, &Tls::default(), &[root]).await, "SUCCESS");
+        let forged = outcome(&fixture, &Tls::default(), &[&root.issue("admin")]).await;
+        assert!(forged.starts_with("FAILED"), "{forged}");
+    }
+}
+
+#[tokio::test]
 async fn a_certificate_without_its_key_fails_the_handshake() {
     let (mut fixture, root) = (Fixture::new().await, ca("root", None));
     protect(&mut fixture, "a.example", &(root.pem() + &from_openssl("ca.crt")), json!({"verify": "reportOnly"})).await;
