@@ -48,7 +48,7 @@ impl Rules {
     /// Returns the index of the first rule that matches. As in nginx, `%2F` is a slash and adjacent slashes are one.
     ///
     /// # Errors
-    /// Fails if no rule matches, but a backend could interpret the path as one that a rule matches.
+    /// Fails if no rule matches, but a backend could interpret the path or method as one that a rule matches.
     pub fn find(&self, info: &RequestInfo<'_>) -> Result<Option<usize>, Ambiguous> {
         let merged = (!is_plain(info.path)).then(|| merged(info.path));
         let path = Path::new(merged.as_deref().unwrap_or(info.path));
@@ -72,6 +72,13 @@ impl Rules {
                     return Err(Ambiguous);
                 }
             }
+        }
+        // Django and Flask convert the method to upper case, so `delete` would evade a rule for `DELETE`.
+        let tests_method = |condition: &Condition| matches!(condition.test, Test::Method(_));
+        if info.method.bytes().any(|byte| byte.is_ascii_lowercase())
+            && self.0.iter().any(|rule| rule.iter().any(tests_method))
+        {
+            return Err(Ambiguous);
         }
         Ok(None)
     }

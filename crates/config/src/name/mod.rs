@@ -246,6 +246,11 @@ pub struct PolicyName {
     pub variant: String,
 }
 
+impl PolicyName {
+    /// The variant of a whole RoutePolicy.
+    pub const ROUTE_POLICY: &str = "RoutePolicy";
+}
+
 /// Names the response to an ACME challenge: `domain/token/owner`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ChallengeName {

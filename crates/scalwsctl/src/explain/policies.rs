@@ -133,7 +133,8 @@ impl<'a> Explainer<'a> {
             Err(_) => "a rule may match another interpretation of the path".to_owned(),
         };
         self.record(Stage::Policy, "rules", origin, detail);
-        let found = found.map_err(|_| Outcome::response(400, "the path is ambiguous and could bypass a rule"))?;
+        let found =
+            found.map_err(|_| Outcome::response(400, "the path or method is ambiguous and could bypass a rule"))?;
         let Some(rule) = found.and_then(|index| body.rules.get(index)) else { return Ok(()) };
         Err(match &rule.location {
             Some(url) => Outcome::Redirect { status: rule.status, location: info.url(url) },

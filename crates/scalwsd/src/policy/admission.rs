@@ -58,7 +58,12 @@ impl<'a> Admission<'a> {
 
     /// Expands the response headers for [`Admission::decorate`], which runs after the request has been sent.
     pub fn expand_response_headers(&mut self, info: &RequestInfo<'_>) {
-        let mut expander = Expander::new(info);
+        if self.header_changes().all(|changes| changes.response.is_empty()) {
+            return;
+        }
+        let hidden = without_password(self.policies, None, info.headers);
+        let info = RequestInfo { headers: hidden.as_ref().unwrap_or(info.headers), ..*info };
+        let mut expander = Expander::new(&info);
         for header in self.header_changes().flat_map(|changes| &changes.response) {
             self.response_headers.push((header, expander.value(&header.value)));
         }
@@ -92,20 +97,26 @@ impl<'a> Admission<'a> {
             }
             return Ok(Admitted::Preflight);
         }
-        for policy in self.policies {
+        let policies = self.policies;
+        for (at, policy) in policies.iter().enumerate() {
+            // Boxed to keep the future small.
+            let hidden = without_password(&policies[..at], Some(&policy.namespace), headers).map(Box::new);
+            let info = RequestInfo { headers: hidden.as_deref().unwrap_or(headers), ..incoming.info };
             if let Some(rules) = &policy.rules {
-                rules.check(&incoming.info)?;
+                rules.check(&info)?;
             }
-            self.satisfy(policy, incoming, body).await?;
+            self.satisfy(policy, incoming, info.headers, body).await?;
         }
         Ok(Admitted::Request)
     }
 
-    /// Evaluates a policy's access controls, stopping once `satisfy` determines the result.
+    /// Evaluates a policy's access controls, stopping once `satisfy` determines the result. An authentication
+    /// service gets `visible_headers`.
     async fn satisfy(
         &mut self,
         policy: &Policy,
         incoming: &AdmissionRequest<'_>,
+        visible_headers: &HeaderMap,
         body: &mut UnreadBody,
     ) -> Result<(), Denial> {
         let mut denied = None;
@@ -138,7 +149,11 @@ impl<'a> Admission<'a> {
         }
         if let Some(external) = &policy.external {
             self.auth_output.claim_names = claim_names(self.policies).cloned().collect();
-            if let Some(outcome) = conclude(Box::pin(external.check(incoming, body, &mut self.auth_output)).await) {
+            let vote = Box::pin(async {
+                let info = RequestInfo { headers: visible_headers, ..incoming.info };
+                external.check(&AdmissionRequest { info, ..*incoming }, body, &mut self.auth_output).await
+            });
+            if let Some(outcome) = conclude(vote.await) {
                 return outcome;
             }
         }
@@ -212,6 +227,17 @@ impl<'a> Admission<'a> {
             cors.decorate(grant, response.headers_mut());
         }
     }
+}
+
+/// Returns the headers without Basic credentials, if one of `owners` hides them and is not in the namespace `reader`.
+fn without_password(owners: &[Arc<Policy>], reader: Option<&str>, headers: &HeaderMap) -> Option<HeaderMap> {
+    let is_basic = |value: &HeaderValue| value.as_bytes().get(..5).is_some_and(|it| it.eq_ignore_ascii_case(b"basic"));
+    let is_hidden = owners.iter().any(|owner| owner.hides_password && reader != Some(&owner.namespace));
+    (is_hidden && headers.get_all(AUTHORIZATION).iter().any(is_basic)).then(|| {
+        let mut headers = headers.clone();
+        headers.remove(AUTHORIZATION);
+        headers
+    })
 }
 
 fn claim_names(policies: &[Arc<Policy>]) -> impl Iterator<Item = &HeaderName> {

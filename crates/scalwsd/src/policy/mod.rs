@@ -37,6 +37,10 @@ use crate::upstream::{Pool, Pools};
 /// A live policy.
 #[derive(Debug)]
 pub struct Policy {
+    namespace: Box<str>,
+    /// Whether Basic credentials are hidden from later policies of other namespaces. Those of annotations are not,
+    /// because ingress-nginx sends them to the global authentication service.
+    hides_password: bool,
     deny: Networks,
     allow: Option<Networks>,
     basic: Option<Box<Basic>>,
@@ -110,6 +114,8 @@ impl Policies {
         let external = body.external.as_ref().map(|external| External::build(external, pools, keys));
         let limits = body.limits.as_ref().map(|limits| Limits::build(name, limits, &self.counters));
         let policy = Policy {
+            namespace: name.namespace.as_str().into(),
+            hides_password: basic.is_some() && name.variant == PolicyName::ROUTE_POLICY,
             deny: Networks::new(&body.deny),
             allow: body.allow.as_deref().map(Networks::new),
             basic: basic.transpose()?.map(Box::new),

@@ -11,7 +11,7 @@ use super::pool::Server;
 use crate::objects::NamespacedName;
 
 /// The variants of the resources of a policy: the whole policy, and the one without authentication.
-pub(crate) const VARIANTS: [&str; 2] = ["RoutePolicy", "RoutePolicy:no-auth"];
+pub(crate) const VARIANTS: [&str; 2] = [PolicyName::ROUTE_POLICY, "RoutePolicy:no-auth"];
 
 /// Returns the IDs of the resources that a RoutePolicy can have.
 pub fn route_policy_resources(key: &NamespacedName) -> [ResourceId; 2] {

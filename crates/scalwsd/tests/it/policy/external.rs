@@ -173,3 +173,31 @@ async fn a_same_host_subrequest_needs_an_unauthenticated_forward_route() {
     }
     assert_eq!(guarded.backend.requests(), 1);
 }
+
+#[tokio::test]
+async fn the_password_for_a_route_policy_reaches_no_policy_of_another_namespace() {
+    let mut guarded = Guarded::new().await;
+    let echo = json!([{"header": "authorization"}]);
+    let mut tenant = external_auth(json!({}));
+    tenant["responseHeaders"] = json!([{"name": "x-echo", "value": echo}]);
+    tenant["rules"] = json!([{"when": [{"test": {"header": ["authorization", [{"prefix": "Basic"}]]}}, {"test": {"method": ["PUT"]}}], "status": 418}]);
+    guarded.set_policy(tenant).await;
+    let basic = json!({"basic": {"users": guarded.fixture.write_key(super::ALI)}}).to_string();
+    for (namespace, is_visible) in [("infra", false), ("t", true)] {
+        let variant = config::PolicyName::ROUTE_POLICY.to_owned();
+        let name = config::PolicyName { namespace: namespace.to_owned(), name: "gateway".to_owned(), variant };
+        let id = config::ResourceId { kind: config::Kind::Policy, name: name.to_name() };
+        guarded.fixture.commit([crate::fixture::raw(id, None, &basic)]).await;
+        let mut route = guarded_route();
+        route.policies.insert(0, name);
+        guarded.routes(vec![("/", route)]).await;
+
+        let login = super::login("ali:open sesame");
+        let reply = guarded.get(&[&login]).await;
+        assert_eq!((reply.status, lines(&reply, "x-echo").len()), (200, 0));
+        let subrequest = guarded.requested.recv().await.unwrap();
+        assert_eq!(subrequest.contains("Basic"), is_visible, "{subrequest}");
+        assert_eq!(guarded.fetch(1, "PUT /", &[&login]).await.status, if is_visible { 418 } else { 200 });
+        while guarded.requested.try_recv().is_ok() {}
+    }
+}

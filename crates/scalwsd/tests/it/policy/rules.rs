@@ -72,6 +72,15 @@ async fn no_encoding_of_a_path_evades_a_rule() {
 }
 
 #[tokio::test]
+async fn a_lowercase_method_does_not_evade_a_rule() {
+    let mut guarded = Guarded::new().await;
+    guarded.set_policy(json!({"rules": [deny(json!({"method": ["DELETE"]}), false)]})).await;
+    for (line, status) in [("DELETE /", 403), ("delete /", 400), ("GET /", 200)] {
+        assert_eq!(guarded.fetch(1, line, &[]).await.status, status, "{line}");
+    }
+}
+
+#[tokio::test]
 async fn no_repetition_or_alias_of_a_header_evades_a_rule() {
     let mut guarded = Guarded::new().await;
     guarded.listen(json!({"underscoresInHeaders": true})).await;
