@@ -22,9 +22,10 @@ const RECORD_KEY: &str = "record";
 /// A ConfigMap holds at most 1 MiB.
 const SIZE_MAX: usize = 1000 * 1024;
 const DATES_SIZE_MAX: usize = 256 * 1024;
-/// Limits the load on etcd: after a write, new claims wait for one second, and one more per this many bytes.
+/// Limits the load on etcd: after a write, the next waits for one second, and one more per this many bytes.
 const BYTES_PER_SECOND: usize = 32 * 1024;
 const TIMEOUT: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The encoded dates and record.
@@ -137,13 +138,17 @@ impl ClaimStore {
                     tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
-                // A new date ends the pause, because it decides who owns a host now.
-                let mut watched = dates.clone();
-                drop(tokio::time::timeout(pause, watched.wait_for(|new| new.as_ref() != Some(&current))).await);
+                // New dates wait too, or a tenant could rewrite the whole ConfigMap with each edit.
+                tokio::time::sleep(pause).await;
             }
             let changed = tokio::select! {
                 changed = dates.changed() => changed,
                 changed = role.changed() => changed,
+                // The next write restores the ConfigMap if it was deleted or changed.
+                () = tokio::time::sleep(CHECK_INTERVAL), if leads => {
+                    self.load().await;
+                    Ok(())
+                }
             };
             if changed.is_err() {
                 return;

@@ -43,6 +43,8 @@ struct Hosts {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClaimRecord {
     namespaces: BTreeMap<Box<str>, Arc<Hosts>>,
+    /// The newest date of a claim that stays recorded although a class, fleet or parent has withdrawn it. Not stored.
+    withdrawn_until: Option<i64>,
 }
 
 fn seconds(time: i64) -> u32 {
@@ -58,6 +60,27 @@ impl ClaimRecord {
     /// Returns the date of the best claim of `namespace` for a host.
     pub(crate) fn get(&self, namespace: &str, host: HostDigest) -> Option<i64> {
         self.namespaces.get(namespace)?.dates.get(&host).copied().map(i64::from)
+    }
+
+    /// Returns the namespaces that are recorded for a host, each with the date of its best claim.
+    pub(crate) fn claimants(&self, host: HostDigest) -> impl Iterator<Item = (&str, i64)> {
+        self.namespaces.iter().filter_map(move |(name, hosts)| Some((&**name, i64::from(*hosts.dates.get(&host)?))))
+    }
+
+    /// Notes that a claim with this date was withdrawn, and stays recorded.
+    pub(crate) fn withdraw(&mut self, date: i64) {
+        self.withdrawn_until = self.withdrawn_until.max(Some(date));
+    }
+
+    /// Returns the newest date of a withdrawn claim.
+    pub(crate) fn newest_withdrawn(&self) -> Option<i64> {
+        let absent = self.namespaces.values().filter(|hosts| hosts.absent_since.is_some());
+        absent.flat_map(|hosts| hosts.dates.values()).max().copied().map(i64::from).max(self.withdrawn_until)
+    }
+
+    /// Returns whether a namespace has entries.
+    pub(crate) fn has(&self, namespace: &str) -> bool {
+        self.namespaces.contains_key(namespace)
     }
 
     /// Replaces `old` entries with `new` ones. A namespace that `is_absent` keeps its entries for a day.
@@ -93,12 +116,14 @@ impl ClaimRecord {
         self.expire(now);
     }
 
-    /// Removes all entries, except those of the namespaces that are absent.
-    pub(crate) fn keep_absent(&mut self, is_absent: impl Fn(&str) -> bool, now: i64) {
-        self.namespaces.retain(|namespace, _| is_absent(namespace));
-        for hosts in self.namespaces.values_mut() {
+    /// Marks the namespaces that are absent, and removes the entries of all others unless it `keeps_all`.
+    pub(crate) fn reset(&mut self, is_absent: impl Fn(&str) -> bool, keeps_all: bool, now: i64) {
+        self.namespaces.retain(|namespace, _| keeps_all || is_absent(namespace));
+        for (_, hosts) in self.namespaces.iter_mut().filter(|(namespace, _)| is_absent(namespace)) {
             Arc::make_mut(hosts).absent_since.get_or_insert(seconds(now));
         }
+        let dates = self.namespaces.values().flat_map(|hosts| hosts.dates.values());
+        self.withdrawn_until = dates.max().filter(|_| keeps_all).copied().map(i64::from);
     }
 
     fn expire(&mut self, now: i64) {
@@ -134,7 +159,7 @@ impl ClaimRecord {
 
     /// Reads the bytes of [`ClaimRecord::encode`], up to the first namespace that is invalid.
     pub fn decode(mut bytes: &[u8]) -> ClaimRecord {
-        ClaimRecord { namespaces: std::iter::from_fn(|| decode_namespace(&mut bytes)).collect() }
+        ClaimRecord { namespaces: std::iter::from_fn(|| decode_namespace(&mut bytes)).collect(), withdrawn_until: None }
     }
 }
 

@@ -92,7 +92,9 @@ impl Engine {
         let mut has_changed = false;
         for host in self.claimed_hosts() {
             let entries: Vec<_> = self.entries(&host).collect();
-            for (entry, date) in self.dates_for_unrecorded(&host, entries.iter()) {
+            let mut withdrawn = self.dates_for_withdrawn(&host, entries.iter());
+            withdrawn.extend(self.dates_for_wildcard(&host, entries.iter()));
+            for (entry, date) in self.dates_for_unrecorded(&host, entries.iter()).into_iter().chain(withdrawn) {
                 has_changed = true;
                 self.set_date(&host, entry, date);
             }
@@ -111,8 +113,10 @@ impl Engine {
         let mut changed = BTreeSet::new();
         for (host, removed) in edits.removed.iter().filter(|_| !edits.keeps_dates) {
             let dates = self.cluster.claim_dates();
-            let dated: Vec<_> =
-                removed.iter().filter(|entry| dates.has(&entry.claim.source, &entry.key(host))).collect();
+            let dated: Vec<_> = removed
+                .iter()
+                .filter(|entry| dates.has(&entry.claim.source, &entry.key(host)) && !self.has_lost_parent(entry))
+                .collect();
             if dated.is_empty() {
                 continue;
             }
@@ -124,13 +128,24 @@ impl Engine {
         }
         for (host, added) in &edits.added {
             let unexplained = self.dates_for_unrecorded(host, added.iter().filter(|entry| !edits.explain(entry)));
-            for (entry, date) in self.dates_for(edits, host, added).into_iter().chain(unexplained) {
+            let mut withdrawn = self.dates_for_withdrawn(host, added.iter());
+            let edited = added.iter().filter(|entry| edits.objects.contains(&entry.claim.source));
+            withdrawn.extend(self.dates_for_wildcard(host, edited));
+            for (entry, date) in self.dates_for(edits, host, added).into_iter().chain(unexplained).chain(withdrawn) {
                 self.set_date(host, entry, date);
                 changed.insert(&entry.claim.source);
             }
         }
         let first_unit = |id: &ObjectId| Unit::first_of(id).unwrap_or_else(|| Unit::Parse(id.key().clone()));
         self.queue.extend(changed.into_iter().map(first_unit));
+    }
+
+    /// Returns whether what a claim attaches to was deleted. The claim then keeps its date, because it can return unedited.
+    fn has_lost_parent(&self, entry: &Entry) -> bool {
+        entry.listener.as_ref().is_some_and(|(parent, gateway, _)| {
+            let gateway = ObjectId::new("Gateway", gateway.clone());
+            self.cluster.object(parent).is_none() || self.cluster.object(&gateway).is_none()
+        })
     }
 
     /// Returns the dates for those claims of a host that an edit added ahead of a claim of another namespace.
@@ -159,7 +174,8 @@ impl Engine {
                 };
                 rivals.iter().filter(is_displaced).map(|(_, rival)| rival).max()
             });
-            newest.filter(|rival| claim < *rival).map(|rival| (entry, rival.since().saturating_add(1)))
+            let was_claimed = || before.iter().any(|(_, old)| old.namespace() == namespace);
+            newest.filter(|rival| claim < *rival).map(|rival| (entry, self.date_after(rival.since(), was_claimed())))
         });
         dates.collect()
     }

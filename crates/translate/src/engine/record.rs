@@ -1,6 +1,6 @@
 //! Records who claims each host, and dates the claims that would displace them although no edit was seen (ADR 0088).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use config::ListenerName;
 
@@ -8,7 +8,8 @@ use super::Engine;
 use super::entries::{Edits, Entry, PortedClaims};
 use crate::claim_record::{ClaimRecord, HostDigest, Recorded};
 use crate::model::HostKey;
-use crate::tenancy::port_claims::Claim;
+use crate::objects::{GatewayObjectSpec, Object};
+use crate::tenancy::port_claims::{Claim, ClaimKind};
 
 /// The creation time alone ranks a claim for this many seconds, so that replicas agree on objects that were created
 /// together, in whichever order their watches deliver them.
@@ -71,10 +72,77 @@ impl Engine {
                         && rank.is_none_or(|rank| claim.since() < rank && rival.date <= rank)
                 };
                 let displaced = same.iter().chain(related).filter(is_displaced);
-                dates.extend(displaced.map(|rival| rival.date).max().map(|date| (entry, date.saturating_add(1))));
+                let newest = displaced.map(|rival| rival.date).max();
+                dates.extend(newest.map(|date| (entry, self.date_after(date, elsewhere.is_some()))));
             }
         }
         dates
+    }
+
+    /// Returns the dates for those of `entries` that are not recorded and would rank ahead of a withdrawn claim when it
+    /// returns.
+    pub(super) fn dates_for_withdrawn<'a>(
+        &self,
+        host: &HostKey,
+        entries: impl Iterator<Item = &'a Entry>,
+    ) -> Vec<(&'a Entry, i64)> {
+        let mut withdrawn = BTreeMap::new();
+        let mut dates = Vec::new();
+        for entry in entries.filter(|entry| entry.claim.since() < self.now.saturating_sub(NEW_FOR)) {
+            let claim = &entry.claim;
+            for port in self.ports(host, entry) {
+                let rank = self.recorded(claim, host, port);
+                if rank.is_some_and(|rank| rank <= claim.since()) {
+                    continue;
+                }
+                let rivals =
+                    withdrawn.entry((port, claim.is_weak())).or_insert_with(|| self.withdrawn(host, port, claim));
+                let displaced = rivals.iter().filter(|(namespace, date)| {
+                    *namespace != claim.namespace() && claim.since() <= *date && rank.is_none_or(|rank| *date <= rank)
+                });
+                dates.extend(displaced.map(|(_, date)| *date).max().map(|date| (entry, date.saturating_add(1))));
+            }
+        }
+        dates
+    }
+
+    /// Returns the dates for those of `entries` that add a wildcard. The record has only digests, so any withdrawn claim
+    /// may be for a name below it.
+    pub(super) fn dates_for_wildcard<'a>(
+        &self,
+        host: &HostKey,
+        entries: impl Iterator<Item = &'a Entry>,
+    ) -> Vec<(&'a Entry, i64)> {
+        let is_wildcard = host.domain.is_wildcard() && !host.domain.is_any();
+        let Some(newest) = is_wildcard.then(|| self.record.newest_withdrawn()).flatten() else { return Vec::new() };
+        let is_added = |entry: &&Entry| {
+            let Entry { claim, listener, .. } = entry;
+            // A route that has the hostname of its listener covers nothing by itself.
+            let inherits = claim.kind == ClaimKind::Route && listener.as_ref().is_some_and(|it| it.2 == host.domain);
+            let is_recorded = |port| self.recorded(claim, host, port).is_some();
+            claim.since() <= newest && !inherits && !self.ports(host, entry).into_iter().all(is_recorded)
+        };
+        entries.filter(is_added).map(|entry| (entry, newest.saturating_add(1))).collect()
+    }
+
+    /// Returns the date for a claim that must rank after `rival`. Unless its namespace already claimed the host, the claim
+    /// is as new as that of a new object, so that it does not outrank the later objects of the owner.
+    pub(super) fn date_after(&self, rival: i64, was_claimed: bool) -> i64 {
+        rival.saturating_add(1).max(if was_claimed { i64::MIN } else { self.now })
+    }
+
+    /// Returns the namespaces and dates that are recorded for `host` or a wildcard above it, but have no claim now.
+    fn withdrawn(&self, host: &HostKey, port: ListenerName, claim: &Claim) -> Vec<(&str, i64)> {
+        let ports = if self.web_ports(host).contains(&port) { vec![None, Some(port)] } else { vec![Some(port)] };
+        let mut withdrawn = Vec::new();
+        for key in Engine::hosts_above(host).iter().chain([host]) {
+            let present: BTreeSet<_> = self.entries(key).map(|entry| entry.claim.namespace().to_owned()).collect();
+            for port in &ports {
+                let claimants = self.record.claimants(digest(key, *port, claim));
+                withdrawn.extend(claimants.filter(|(namespace, _)| !present.contains(*namespace)));
+            }
+        }
+        withdrawn
     }
 
     /// Returns the recorded claims for `host`, and those for the wildcards above it and the names below it.
@@ -119,10 +187,15 @@ impl Engine {
 
     /// Records the claims that a step added and removed.
     pub(super) fn record_claims(&mut self, edits: &Edits) {
-        let removed = edits.removed.iter().filter(|_| !edits.keeps_dates).map(|changed| (changed, false));
+        let removed = edits.removed.iter().map(|changed| (changed, false));
+        let mut absent = BTreeMap::new();
         let (mut old, mut hosts) = (Vec::new(), BTreeSet::new());
         for ((host, entries), is_added) in edits.added.iter().map(|changed| (changed, true)).chain(removed) {
-            for (port, claim) in self.with_ports(host, entries.iter().cloned()) {
+            let (withdrawn, changed): (Vec<_>, Vec<_>) = entries
+                .iter()
+                .partition(|entry| !is_added && (edits.keeps_dates || self.has_absent_parent(entry, &mut absent)));
+            withdrawn.into_iter().for_each(|entry| self.record.withdraw(entry.claim.since()));
+            for (port, claim) in self.with_ports(host, changed.into_iter().cloned()) {
                 // Only the best claim of a namespace is recorded, so a host with many routes is rarely read again.
                 let recorded = self.recorded(&claim, host, port);
                 if recorded.is_some_and(|date| date < claim.since()) || !is_added && recorded.is_none() {
@@ -140,14 +213,35 @@ impl Engine {
         }
     }
 
+    /// Returns whether a claim attaches to an object of another namespace that has lost all its objects.
+    fn has_absent_parent<'a>(&self, entry: &'a Entry, absent: &mut BTreeMap<&'a str, bool>) -> bool {
+        let parents = entry.listener.iter().flat_map(|(parent, gateway, _)| [parent.key(), gateway]);
+        let mut namespaces = parents.map(|key| &*key.namespace).filter(|name| *name != entry.claim.namespace());
+        namespaces.any(|name| *absent.entry(name).or_insert_with(|| !self.cluster.has_objects_in(name)))
+    }
+
+    /// Returns whether a route or ListenerSet names a parent in a namespace that is recorded, but not `present`.
+    fn awaits_parent(&self, present: &BTreeSet<&str>) -> bool {
+        self.cluster.gateway_objects().any(|object| {
+            let Object::Gateway(object) = &**object else { return false };
+            let of_set = match &object.spec {
+                GatewayObjectSpec::ListenerSet(spec) => spec.parent_ref.namespace.as_deref(),
+                _ => None,
+            };
+            let of_route = object.parents().into_iter().flatten().filter_map(|parent| parent.namespace.as_deref());
+            of_route.chain(of_set).any(|name| !present.contains(name) && self.record.has(name))
+        })
+    }
+
     /// Replaces the record after a full translation.
     pub(super) fn record_all_claims(&mut self) {
         let current: Vec<_> = self.claimed_hosts().iter().flat_map(|host| self.current(host)).collect();
         let present: BTreeSet<_> = self.cluster.namespaces_with_objects().collect();
-        // The proxies of a rejected fleet keep their configuration, so its claims still count.
-        if self.stages.fleets.sorted().iter().all(|(name, fleet)| name.is_of_gateway() || fleet.settings().is_some()) {
-            self.record.keep_absent(|namespace| !present.contains(namespace), self.now);
-        }
+        // The claims that a rejected fleet or an absent Gateway has withdrawn cannot be told from deleted ones.
+        let fleets = self.stages.fleets.sorted();
+        let is_rejected = fleets.iter().any(|(name, fleet)| !name.is_of_gateway() && fleet.settings().is_none());
+        let keeps_all = is_rejected || self.awaits_parent(&present);
+        self.record.reset(|namespace| !present.contains(namespace), keeps_all, self.now);
         self.record.update(&[], &current, |_| false, self.now);
         self.record_version += 1;
     }

@@ -58,7 +58,9 @@ impl Claim {
         port: ListenerName,
     ) -> Claim {
         let date = dates.and_then(|dates| dates.get(fleet, host, Some(port)));
-        Claim { since: date.map_or(self.since, |date| date.max(self.since)), ..self.clone() }
+        // `created` decides between routes that are older than their Gateway.
+        let [since, created] = [self.since, self.created].map(|time| date.map_or(time, |date| date.max(time)));
+        Claim { since, created, ..self.clone() }
     }
 
     pub(crate) fn since(&self) -> i64 {

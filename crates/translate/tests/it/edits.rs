@@ -241,6 +241,49 @@ fn a_namespace_that_returns_regains_its_hosts_and_no_other_even_after_a_restart(
 }
 
 #[test]
+fn an_edit_takes_no_host_from_a_namespace_that_returns() {
+    let shop = [ingress("shop", 5, &[HOST])];
+    for (is_seen, host) in [(true, HOST), (false, HOST), (true, "*.x.io"), (false, "*.x.io")] {
+        let mut engine = start(&[ingress("thief", 1, &["own.io"]), shop[0].clone()]);
+        step(&mut engine, deletes(&shop));
+        let edit = puts(&[ingress("thief", 1, &[host])]);
+        if is_seen {
+            step(&mut engine, edit);
+        } else {
+            engine = restart_after(&engine, edit);
+        }
+        step(&mut engine, puts(&shop));
+        assert_eq!(owner(&engine, HOST), "shop", "{host}, seen: {is_seen}");
+    }
+}
+
+#[test]
+fn routes_regain_their_hosts_when_the_namespace_of_their_gateway_returns() {
+    let infra = [gateway("infra", 0, None)];
+    for restarts in [false, true] {
+        let others = [route("shop", 5, HOST), ingress("waiting", 7, &[HOST]), route("thief", 1, "own.io")];
+        let mut engine = start(&[&infra[..], &others].concat());
+        step(&mut engine, deletes(&infra));
+        step(&mut engine, puts(&[route("thief", 1, HOST)]));
+        if restarts {
+            engine = restart_after(&engine, Vec::new());
+        }
+        step(&mut engine, puts(&infra));
+        assert_eq!(owner(&engine, HOST), "shop", "restarts: {restarts}");
+    }
+}
+
+#[test]
+fn an_edit_does_not_outrank_the_later_objects_of_the_owner() {
+    let mut engine =
+        start(&[ingress("thief", 1, &["own.io"]), ingress("shop", 5, &[HOST]), ingress("shop", 8, &["b.io"])]);
+    step(&mut engine, puts(&[ingress("thief", 1, &[HOST])]));
+    step(&mut engine, puts(&[ingress("shop", 8, &[HOST])]));
+    step(&mut engine, puts(&[ingress("shop", 5, &["b.io"])]));
+    assert_eq!(owner(&engine, HOST), "shop");
+}
+
+#[test]
 fn a_namespace_without_objects_leaves_the_record_after_a_day() {
     let gone = ingress("gone", 1, &["own.io"]);
     let mut engine = start(std::slice::from_ref(&gone));
@@ -315,6 +358,15 @@ fn a_namespace_with_too_many_hosts_displaces_no_other_from_the_record() {
     let edit = puts(&[ingress("thief", 1, &[HOST, "*.y.io"])]);
     step(&mut engine, old.cluster().iter().cloned().map(Change::Put).chain(edit).collect());
     assert_eq!([HOST, "other.y.io"].map(|host| owner(&engine, host)), ["shop", "shop"]);
+}
+
+#[test]
+fn an_edited_route_takes_no_host_when_its_gateway_is_recreated() {
+    let mut engine = start(&[gateway("infra", 0, None), route("thief", 1, "own.io"), route("shop", 5, HOST)]);
+    step(&mut engine, puts(&[route("thief", 1, HOST)]));
+    step(&mut engine, deletes(&[gateway("infra", 0, None)]));
+    step(&mut engine, puts(&[gateway("infra", 9, None)]));
+    assert_eq!(owner(&engine, HOST), "shop");
 }
 
 #[test]
