@@ -9,7 +9,7 @@ use e2e::replicas::environment::Environment;
 use proto::v1::agent_message::Message as Up;
 use proto::v1::controller_message::Message as Down;
 use proto::v1::{AgentMessage, Applied, HeartbeatReply, Hello, MembersAck};
-use push::grpc::client::{self, Link};
+use push::grpc::client::{self, Credentials, Link};
 use tokio::sync::Mutex;
 
 pub(crate) async fn send_message(link: &Link, message: Up) -> Result<()> {
@@ -20,12 +20,16 @@ fn no_members() -> Bytes {
     Bytes::copy_from_slice(&proxy_api::MemberTree::default().root().0)
 }
 
-/// Enrolls as `agent-NUMBER` and sends a Hello with the state in `runs`.
-pub(crate) async fn connect_agent(environment: &Environment, number: usize, runs: Hello) -> Result<Link> {
+/// Enrolls as `agent-NUMBER`.
+pub(crate) async fn enroll(environment: &Environment, number: usize) -> Result<Credentials> {
     let ca_bundle = pki::bundle_from_pem(&std::fs::read_to_string(&environment.ca_file)?)?;
     let token = std::fs::read_to_string(&environment.tokens[number])?;
-    let credentials = client::enroll(&format!("{}:{ENROLL}", advertised_ip(1)), &ca_bundle, token.into()).await?;
-    let link = client::connect(&format!("{}:{PUSH}", advertised_ip(1)), &credentials).await?;
+    Ok(client::enroll(&format!("{}:{ENROLL}", advertised_ip(1)), &ca_bundle, token.into()).await?)
+}
+
+/// Connects and sends a Hello with the state in `runs`.
+pub(crate) async fn connect(credentials: &Credentials, runs: Hello) -> Result<Link> {
+    let link = client::connect(&format!("{}:{PUSH}", advertised_ip(1)), credentials).await?;
     let hello = Hello { protocol_min: 1, protocol_max: 1, schema_version: 1, member_root: no_members(), ..runs };
     send_message(&link, Up::Hello(hello)).await?;
     Ok(link)

@@ -230,8 +230,10 @@ fn reconnect_storm(fixture: &TelemetryFixture) -> Result<()> {
         applied_root: vec![7; 32].into(),
         ..Hello::default()
     };
-    let agent_group = (1..=FAKE_AGENTS)
-        .map(|number| fixture.run(fake_agent::connect_agent(&fixture.environment, number, runs.clone())));
+    // All enroll first, so that the last connects before the first has missed its heartbeats.
+    let credentials = (1..=FAKE_AGENTS).map(|number| fixture.run(fake_agent::enroll(&fixture.environment, number)));
+    let credentials = credentials.collect::<Result<Vec<_>>>()?;
+    let agent_group = credentials.iter().map(|one| fixture.run(fake_agent::connect(one, runs.clone())));
     let agent_group = agent_group.collect::<Result<Vec<_>>>()?;
     fixture.rises("scalws_controller_admission_rejections_total")?;
     fixture.rises("scalws_controller_queue_depth queue=admission")?;

@@ -74,7 +74,8 @@ fn hex(bytes: &[u8]) -> String {
 fn one_edit_is_one_trace_and_a_hung_collector_blocks_nothing() -> Result<()> {
     let Some(fixture) = TelemetryFixture::start("the trace of an edit")? else { return Ok(()) };
     let contexts = Arc::new(Mutex::new(Vec::new()));
-    let link = fixture.run(fake_agent::connect_agent(&fixture.environment, 1, Hello::default()))?;
+    let credentials = fixture.run(fake_agent::enroll(&fixture.environment, 1))?;
+    let link = fixture.run(fake_agent::connect(&credentials, Hello::default()))?;
     fixture.environment.runtime.spawn(fake_agent::acknowledge(link, Arc::clone(&contexts)));
     fixture.settled(2)?;
 
