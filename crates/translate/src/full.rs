@@ -245,6 +245,7 @@ fn attach_all(cluster: &ClusterState, stages: &mut Stages) {
         let Some(route) = View::new(cluster, stages, &Unit::Route(id.clone())).attach_route(&id) else { continue };
         route.entries().iter().for_each(|entry| stages.gateway.claims.add(entry));
         stages.gateway.index_admission(&route, true);
+        route.policy_references().iter().for_each(|key| stages.filter_policies.count(&key.namespace, key, true));
         stages.gateway.routes.insert(id, route);
     }
 }
@@ -258,7 +259,11 @@ fn prepared<'a>(cluster: &'a ClusterState, stages: &'a mut Stages, unit: Unit) -
 fn compile_policies(cluster: &ClusterState, stages: &mut Stages, translation: &mut Translation) {
     let ids = gateway_ids(cluster, |kind| kind == "RoutePolicy");
     for namespace in ids.iter().map(|id| id.key().namespace.clone()).collect::<BTreeSet<_>>() {
-        let policies = prepared(cluster, stages, Unit::Policies(namespace.clone())).compile_policies(&namespace);
+        let mut policies = prepared(cluster, stages, Unit::Policies(namespace.clone())).compile_policies(&namespace);
+        policies.find_auth_users(stages.filter_policies.get(&namespace));
+        for (name, user) in &policies.auth_users {
+            stages.policy_auth_users.or_default(name).insert(user.clone(), ());
+        }
         translation.drafts.extend(policies.drafts.clone());
         stages.route_policies.insert(namespace, policies);
     }

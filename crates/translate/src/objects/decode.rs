@@ -213,6 +213,13 @@ fn route_policy(mut value: Value) -> Result<Object, Fault> {
     let metadata: ObjectMeta = typed(value["metadata"].clone()).map_err(|(f, v, w)| (format!("metadata.{f}"), v, w))?;
     remove_nulls(&mut value);
     let bytes = value["spec"].to_string().len();
+    // Older policies of the Gateway API have the singular. It stays an unknown field, which then closes its target.
+    if let Some(spec) =
+        value.get_mut("spec").and_then(Value::as_object_mut).filter(|spec| !spec.contains_key("targetRefs"))
+        && let Some(singular) = spec.get("targetRef").cloned()
+    {
+        spec.insert("targetRefs".to_owned(), if singular.is_array() { singular } else { vec![singular].into() });
+    }
     let targets = value["spec"]["targetRefs"].as_array().into_iter().flatten().map(|target| {
         let text = |field: &str| target[field].as_str().map(str::to_owned);
         let [group, kind, name] = ["group", "kind", "name"].map(|field| text(field).unwrap_or_default());

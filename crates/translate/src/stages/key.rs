@@ -1,5 +1,7 @@
 //! A key names something that a unit of work can read.
 
+use config::Domain;
+
 use crate::cluster::FleetName;
 use crate::ingress::path_claims::PathSlot;
 use crate::model::HostKey;
@@ -44,6 +46,8 @@ pub(crate) enum Key {
     Claims(HostKey),
     /// The Ingresses whose `auth-url` names a host.
     AuthUsers(HostKey),
+    /// The RoutePolicies of routes whose authentication or key URL names a host.
+    PolicyAuthUsers(Domain),
     /// The decisions of main Ingresses for a canary.
     Decisions(NamespacedName),
     /// The contenders and canary candidates for a path.

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use config::{ResourceId, Transport};
+use config::{Domain, ResourceId, Transport};
 
 use super::Key;
 use super::gateway_results::GatewayStages;
 use crate::cluster::FleetName;
-use crate::collections::{SmallSet, Table};
+use crate::collections::{SmallMap, SmallSet, Table};
 use crate::fleet::{FleetOutput, FleetState, Unmatched};
 use crate::ingress::admission::AdmissionQueue;
 use crate::ingress::canary::Canaries;
@@ -44,6 +44,10 @@ pub(crate) struct Stages {
     pub(crate) claims: Claims,
     pub(crate) requests: RequestIndex,
     pub(crate) auth_users: Table<HostKey, AuthUsers>,
+    /// Not by fleet, because a Gateway with its own fleet can use a service on a shared one.
+    pub(crate) policy_auth_users: Table<Domain, AuthUsers>,
+    /// By namespace, the number of routes that name each RoutePolicy in a filter.
+    pub(crate) filter_policies: Table<Box<str>, SmallMap<NamespacedName, u32>>,
     pub(crate) paths: PathClaims,
     pub(crate) hosts: Table<HostKey, Arc<HostState>>,
     pub(crate) alias_claims: Table<HostKey, SmallSet<AliasClaim>>,

@@ -89,7 +89,7 @@ impl Key {
             Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) | Key::AuthUsers(_) => true,
             Key::GatewayClass(_) | Key::Namespace(_) | Key::Grants(_) | Key::Addresses(_) | Key::Parent(_) => true,
             Key::ClientCertificate(_) | Key::TlsPolicies(_) | Key::FleetTemplate(_) | Key::Ports(_) => true,
-            Key::RoutePolicy(_) => true,
+            Key::RoutePolicy(_) | Key::PolicyAuthUsers(_) => true,
             Key::PoliciesOf(_) => self.reader().is_none(),
             // The later units of a route are found through its first.
             Key::Fleet(_) => {
@@ -230,7 +230,9 @@ impl Unit {
                     let namespaces = stages.requests.get(key).into_iter().flat_map(SmallMap::values);
                     let requests = namespaces.flat_map(|namespace| namespace.requests(Mode::Aliases));
                     let aliases = requests.flat_map(|(_, request)| &request.names).map(|(name, _)| key.with(name));
-                    keys.extend(aliases.chain([key.clone()]).map(Key::AuthUsers));
+                    for name in aliases.chain([key.clone()]) {
+                        keys.extend([Key::PolicyAuthUsers(name.domain.clone()), Key::AuthUsers(name)]);
+                    }
                 }
             }
             Unit::Output(key) | Unit::Canary(key) => {

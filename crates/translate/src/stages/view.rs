@@ -192,6 +192,11 @@ impl HostView for View<'_> {
         self.stages.auth_users.get(key)
     }
 
+    fn policy_auth_users(&self, name: &Domain) -> Option<&AuthUsers> {
+        self.reads(|| Key::PolicyAuthUsers(name.clone()));
+        self.stages.policy_auth_users.get(name)
+    }
+
     fn covers(&self, secret: &NamespacedName, name: &Domain) -> bool {
         self.reads(|| Key::Coverage(secret.clone()));
         matches!(self.stages.certificates.get(secret), Some(CertificateState::Usable(usable)) if usable.covers(name))

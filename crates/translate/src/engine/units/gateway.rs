@@ -84,6 +84,8 @@ impl Engine {
             self.stages.gateway.index_admission(route, add);
             route.capped.iter().for_each(|tenant| self.invalidate(&Key::AdmissionQueue(tenant.clone())));
         }
+        let named = [&old, &new].map(|route| route.as_ref().map(|route| route.policy_references()).unwrap_or_default());
+        self.replace_filter_policies(&named[0], &named[1]);
         let [old, entries] = [&old, &new].map(|route| route.as_ref().map(|route| route.entries()).unwrap_or_default());
         self.replace_claims(&old, &entries);
         self.schedule([Unit::RouteOutput(id.clone())], new.is_some());

@@ -409,7 +409,7 @@ table! {
     }
     "Snippets and ModSecurity" {
         "configuration-snippet": Snippet,
-            "nginx snippets are not supported; use a RoutePolicy, which `scalwsctl migrate --write` can generate";
+            "nginx snippets are not supported; use rewrite-target, or a RoutePolicy, which `scalwsctl migrate --write` can generate";
         "server-snippet": Snippet,
             "nginx snippets are not supported; use a RoutePolicy, which `scalwsctl migrate --write` can generate";
         "auth-snippet": Snippet,

@@ -21,6 +21,8 @@ pub(crate) struct Reservations {
     patterns: BTreeMap<String, Vec<ReservedPattern>>,
     /// The paths of authentication services on this host, each with the oldest users of two namespaces, oldest first.
     auth_paths: BTreeMap<AuthPath, Vec<Claimant>>,
+    /// The users in `auth_paths` that are RoutePolicies.
+    policy_users: BTreeSet<Claimant>,
     /// The path of the fleet's authentication service, if that is on this host.
     pub(crate) global_auth_path: Option<AuthPath>,
     /// The oldest claim of each namespace that is older than a user of an authentication service.
@@ -74,21 +76,26 @@ impl Reservations {
         reservations
     }
 
-    /// Reserves the paths of authentication services: those on `$host`, and those of `named`, whose URL names this host.
+    /// Reserves the paths of authentication services: those on `$host`, and those of the Ingresses in `named` and of
+    /// `policies`, whose URLs name this host.
     pub(super) fn reserve_auth_paths<'a>(
         &mut self,
         claims: &HostClaims,
         requests: &'a HostRequests,
         named: impl Iterator<Item = &'a (AuthPath, Claimant)>,
+        policies: &[&'a (AuthPath, Claimant)],
     ) {
         let protected = requests.values().flat_map(|namespace| namespace.requests(Mode::Protected));
         let on_host = protected.filter_map(|(user, request)| Some((request.auth_path.as_ref()?, user)));
+        let of_policies: BTreeSet<_> = policies.iter().copied().map(|(_, user)| user).collect();
+        let named = named.chain(policies.iter().copied());
         let users: BTreeSet<_> = on_host.chain(named.map(|(path, user)| (path, user))).collect();
         for (path, user) in users {
             // One of the two is in another namespace than any route. More would only rebuild the host more often.
             let kept = self.auth_paths.entry(path.clone()).or_default();
             if kept.len() < 2 && kept.iter().all(|other| other.source.namespace != user.source.namespace) {
                 kept.push(user.clone());
+                self.policy_users.extend(of_policies.contains(user).then(|| user.clone()));
             }
         }
         let Some(newest) = self.auth_paths.values().flatten().max() else { return };
@@ -97,10 +104,15 @@ impl Reservations {
         }
     }
 
-    /// Returns the oldest Ingress whose authentication requests a route of `own` with this literal prefix may not take.
+    /// Returns the oldest object whose authentication requests a route of `own` with this literal prefix may not take.
     pub(crate) fn auth_user(&self, own: &Claimant, prefix: &str) -> Option<&Claimant> {
         let users = self.auth_paths.iter().filter(|(path, _)| path.is_served_by(prefix)).flat_map(|(_, users)| users);
         users.filter(|user| *user < own && user.source.namespace != own.source.namespace).min()
+    }
+
+    /// Returns the kind of a result of [`Reservations::auth_user`].
+    pub(crate) fn kind_of(&self, user: &Claimant) -> &'static str {
+        if self.policy_users.contains(user) { "RoutePolicy" } else { "Ingress" }
     }
 
     /// Returns whether `namespace` claimed the host before `user`, a result of [`Reservations::auth_user`], was created.

@@ -176,7 +176,8 @@ impl Builder<'_> {
         let global = reservations.global_auth_path.as_ref().filter(|_| site.key.fleet.namespace != *namespace);
         let is_global = global.is_some_and(|path| path.is_served_by(&claimed));
         if let Some(source) = user.map(|user| &user.source).or(is_global.then_some(owner)) {
-            let why = format!("would receive the authentication requests of Ingress {source}; use another path");
+            let kind = user.map_or("Ingress", |user| reservations.kind_of(user));
+            let why = format!("would receive the authentication requests of {kind} {source}; use another path");
             // The service must stay reachable, unless the path could then fall to a wider route of its own namespace.
             let yields = is_global || user.is_some_and(|user| !reservations.claimed_before(namespace, user));
             conflicts.push(Conflict { why, yields_to: yields.then_some(order::BELOW_ALL) });
