@@ -115,7 +115,11 @@ impl Policies {
         let limits = body.limits.as_ref().map(|limits| Limits::build(name, limits, &self.counters));
         let policy = Policy {
             namespace: name.namespace.as_str().into(),
-            hides_password: basic.is_some() && name.variant == PolicyName::ROUTE_POLICY,
+            // The variant for `noAuthPaths` has a suffix and no `basic`, but browsers send the password there too.
+            hides_password: name
+                .variant
+                .strip_prefix(PolicyName::ROUTE_POLICY)
+                .is_some_and(|suffix| basic.is_some() || !suffix.is_empty()),
             deny: Networks::new(&body.deny),
             allow: body.allow.as_deref().map(Networks::new),
             basic: basic.transpose()?.map(Box::new),

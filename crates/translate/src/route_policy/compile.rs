@@ -72,7 +72,9 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
         spec.external_auth.as_ref().map(|auth| compiler.external(auth, &auth_request_headers)).transpose()?;
     let has_auth = basic.is_some() || jwt.is_some() || external.is_some();
     let claims = jwt.iter().flat_map(|jwt| &jwt.claim_headers).map(|(_, header)| header);
-    let identity: Vec<_> = claims.chain(external.iter().flat_map(|auth| &auth.response_headers)).cloned().collect();
+    let mut identity: Vec<_> = claims.chain(external.iter().flat_map(|auth| &auth.response_headers)).cloned().collect();
+    // Browsers send the password to paths without authentication too.
+    identity.extend(basic.is_some().then(|| "authorization".to_owned()));
 
     let satisfy = if spec.satisfy == PolicySatisfy::Any { Satisfy::Any } else { Satisfy::All };
     let body = PolicyBody { basic, jwt: jwt.map(Box::new), external, satisfy, ..common.clone() };

@@ -183,11 +183,13 @@ async fn the_password_for_a_route_policy_reaches_no_policy_of_another_namespace(
     tenant["rules"] = json!([{"when": [{"test": {"header": ["authorization", [{"prefix": "Basic"}]]}}, {"test": {"method": ["PUT"]}}], "status": 418}]);
     guarded.set_policy(tenant).await;
     let basic = json!({"basic": {"users": guarded.fixture.write_key(super::ALI)}}).to_string();
-    for (namespace, is_visible) in [("infra", false), ("t", true)] {
-        let variant = config::PolicyName::ROUTE_POLICY.to_owned();
+    for (namespace, suffix, body, is_visible) in
+        [("infra", "", basic.as_str(), false), ("infra", ":no-auth", "{}", false), ("t", "", basic.as_str(), true)]
+    {
+        let variant = format!("{}{suffix}", config::PolicyName::ROUTE_POLICY);
         let name = config::PolicyName { namespace: namespace.to_owned(), name: "gateway".to_owned(), variant };
         let id = config::ResourceId { kind: config::Kind::Policy, name: name.to_name() };
-        guarded.fixture.commit([crate::fixture::raw(id, None, &basic)]).await;
+        guarded.fixture.commit([crate::fixture::raw(id, None, body)]).await;
         let mut route = guarded_route();
         route.policies.insert(0, name);
         guarded.routes(vec![("/", route)]).await;
