@@ -1,7 +1,7 @@
 //! A claim that an edit adds is dated after the claims of other namespaces that it would displace (ADR 0087).
 //!
 //! This happens in the middle of a step: the claim indexes are up to date, but no host has been decided again. So the
-//! previous record are still known, and no result ever depends on the undated claim.
+//! previous owners are still known, and no result ever depends on the undated claim.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -141,7 +141,7 @@ impl Engine {
     }
 
     /// Returns whether what a claim attaches to was deleted. The claim then keeps its date, because it can return unedited.
-    fn has_lost_parent(&self, entry: &Entry) -> bool {
+    pub(super) fn has_lost_parent(&self, entry: &Entry) -> bool {
         entry.listener.as_ref().is_some_and(|(parent, gateway, _)| {
             let gateway = ObjectId::new("Gateway", gateway.clone());
             self.cluster.object(parent).is_none() || self.cluster.object(&gateway).is_none()

@@ -215,6 +215,10 @@ impl Engine {
 
     /// Returns whether a claim attaches to an object of another namespace that has lost all its objects.
     fn has_absent_parent<'a>(&self, entry: &'a Entry, absent: &mut BTreeMap<&'a str, bool>) -> bool {
+        // Searching a namespace reads all objects, which the deletion of one route must not.
+        if !self.has_lost_parent(entry) {
+            return false;
+        }
         let parents = entry.listener.iter().flat_map(|(parent, gateway, _)| [parent.key(), gateway]);
         let mut namespaces = parents.map(|key| &*key.namespace).filter(|name| *name != entry.claim.namespace());
         namespaces.any(|name| *absent.entry(name).or_insert_with(|| !self.cluster.has_objects_in(name)))
