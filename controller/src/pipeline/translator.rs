@@ -98,9 +98,14 @@ impl Translator {
         }
         if !has_started {
             // The stored dates and record apply only to a first step that has all objects.
-            self.rebuild(None, &dates);
-            self.restore_claim_record(record);
-            outcome.deltas = self.attempt(outcome.applied.clone()).map_or(outcome.deltas, |delta| vec![delta]);
+            let mut engine = Engine::new(self.cluster().settings().clone());
+            engine.restore_claim_dates(ClaimDates::clone(&dates));
+            engine.restore_claim_record(record);
+            let one_at_a_time = std::mem::replace(&mut self.engine, engine);
+            match self.attempt(outcome.applied.clone()) {
+                Some(delta) => outcome.deltas = vec![delta],
+                None => self.engine = one_at_a_time,
+            }
         }
         outcome
     }
