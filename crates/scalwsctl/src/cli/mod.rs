@@ -145,7 +145,7 @@ Exit codes: 0 written (missing.txt lists what could not be collected), 1 failed 
     /// Report what would work the same, differ or be refused after migrating from ingress-nginx.
     #[command(
         after_help = "Reads Ingresses, the objects they reference, and the ingress-nginx ConfigMap and flags. Never changes the cluster.
-Secrets and snippets are never printed. See docs/guides/migrate-from-ingress-nginx.md.
+Secrets are never printed, and of snippets at most an invalid value. See docs/guides/migrate-from-ingress-nginx.md.
 
 Examples:
   scalwsctl migrate examples/ingress-nginx
@@ -154,7 +154,7 @@ Examples:
   scalwsctl migrate --cluster --values values.yaml -n shop
   scalwsctl migrate manifests/ -o json | jq '.objects[] | select(.result == \"refused\")'
 
-Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused (with --strict: or differs),
+Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused or needs a decision (with --strict: or differs),
 2 several installations match, 4 some input was unreadable or an unrendered Helm release, or no Ingress was found."
     )]
     Migrate(MigrateArguments),
