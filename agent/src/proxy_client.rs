@@ -29,6 +29,8 @@ pub(crate) struct Call {
     pub(crate) effect: Effect,
     /// Time spent writing to the volume before the call.
     pub(crate) journal_us: u64,
+    /// The agent's member root, with which a comparison needs no list of sets.
+    pub(crate) member_root: Digest,
 }
 
 /// A notification from a client task.
@@ -140,7 +142,7 @@ pub(crate) async fn members_lane(socket: PathBuf, mut calls: mpsc::Receiver<Call
             _ => AdminClient::connect(&socket).await.ok(),
         };
         let input = match &mut client {
-            Some(client) => members_call(client, call.effect).await,
+            Some(client) => members_call(client, call).await,
             None => None,
         };
         let event = match input {
@@ -196,9 +198,13 @@ async fn configuration_call(client: &mut AdminClient, call: Call) -> Input {
 }
 
 /// Returns `None` if the connection failed.
-async fn members_call(client: &mut AdminClient, effect: Effect) -> Option<Input> {
+async fn members_call(client: &mut AdminClient, call: Call) -> Option<Input> {
     let texts = |list: &[Arc<str>]| list.iter().map(|text| text.to_string()).collect::<Vec<_>>();
-    let result: Result<Option<Digest>, CallError> = match effect {
+    let result: Result<Option<Digest>, CallError> = match call.effect {
+        Effect::PutMemberSets(sets) => {
+            let result = within(CALL, client.put_member_sets(&sets)).await;
+            return (result != Err(CallError::Gone)).then_some(Input::MemberSetsPut(result));
+        }
         Effect::PutMembers { set, members } => within(CALL, client.put_members(&set, texts(&members))).await.map(Some),
         Effect::PatchMembers { set, base, add, remove } => {
             let patch = PatchMembers { base, add: texts(&add), remove: texts(&remove) };
@@ -212,14 +218,10 @@ async fn members_call(client: &mut AdminClient, effect: Effect) -> Option<Input>
             return (!gone).then_some(Input::MembersRead(members));
         }
         _ => {
-            let listed = within(CALL, client.upstreams()).await;
-            let listed = listed.map(|response| {
-                response
-                    .sets
-                    .into_iter()
-                    .map(|(name, digest)| (Arc::from(name), digest))
-                    .collect::<Vec<(Arc<str>, _)>>()
-            });
+            let Some(listed) = within(CALL, client.upstreams_unless(call.member_root)).await.transpose() else {
+                return Some(Input::UpstreamsMatch);
+            };
+            let listed = listed.map(|sets| sets.into_iter().map(|(name, digest)| (Arc::from(name), digest)).collect());
             return (listed != Err(CallError::Gone)).then_some(Input::Upstreams(listed));
         }
     };

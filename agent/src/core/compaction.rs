@@ -1,10 +1,7 @@
 //! Decides when to compact a journal and estimates record sizes.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use proxy_api::members::MemberSet;
-use proxy_api::{Key, Record, Stored};
+use proxy_api::packed::PackedResource;
 
 /// Minimum journal size for compaction, in bytes.
 pub(super) const FLOOR: u64 = 64 * 1024;
@@ -14,20 +11,11 @@ pub(super) fn is_due(len: u64, live: u64, floor: u64) -> bool {
     len > floor && len > live.saturating_mul(2)
 }
 
-/// Returns a member journal with one record per set.
-pub(super) fn members_journal(id: &str, sets: &BTreeMap<Arc<str>, MemberSet>) -> Vec<u8> {
-    let mut out = Vec::new();
-    Record::Journal { id: id.to_owned() }.encode_into(&mut out);
-    for (name, set) in sets {
-        set.record(name).encode_into(&mut out);
-    }
-    out
-}
-
 /// Returns the approximate size of a put record.
-pub(super) fn put_len(key: &Key, stored: &Stored) -> u64 {
+pub(super) fn put_len(resource: PackedResource<'_>) -> u64 {
     let digest = 67;
-    (key.kind.len() + key.name.len() + stored.body.len() + stored.secrets.len() * digest + 40) as u64
+    let key = resource.key();
+    (key.kind().len() + key.name().len() + resource.body_len() + resource.secrets().len() * digest + 40) as u64
 }
 
 /// Returns the approximate size of a set record.

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use bytes::Bytes;
-use proxy_api::members::{MemberSet, MembersReplay};
-use proxy_api::{Digest, MemberTree, Record};
+use proxy_api::admin::PutMemberSets;
+use proxy_api::members::MemberSet;
+use proxy_api::packed::{Digests, MemberSets};
+use proxy_api::{Digest, Lines, Record, RestoredMembers};
 use push::agent_session::MembersChange;
 use push::rejection;
 
@@ -14,6 +15,8 @@ use super::types::{CallError, Effect, File, MemberChange, Report};
 
 /// A set is rejected after crashing `scalwsd` this many times.
 const MAX_CRASHES: u32 = 2;
+/// The maximum number of members in one [`Effect::PutMemberSets`].
+const BATCH_MEMBERS: usize = 8_192;
 
 /// The operation in progress.
 #[derive(Debug)]
@@ -22,6 +25,12 @@ enum Operation {
     Listing,
     /// A change from the stream; `None` drops the set.
     Change(MemberChange, Option<MemberSet>),
+    /// Full sets from the stream.
+    Batch {
+        changes: Vec<(MemberChange, MemberSet)>,
+        /// Whether the stream is still open.
+        is_current: bool,
+    },
     /// A correction of a set that differs in `scalwsd`.
     Repair(Arc<str>, Option<MemberSet>),
     /// A read of a set that is newer in `scalwsd` than in the journal.
@@ -34,8 +43,8 @@ enum Operation {
 pub struct MemberLane {
     boot_id: String,
     journals: u64,
-    sets: BTreeMap<Arc<str>, MemberSet>,
-    tree: MemberTree,
+    /// Shared with a journal that is being written.
+    sets: Arc<MemberSets>,
     len: u64,
     live: u64,
     compact_from: u64,
@@ -47,6 +56,8 @@ pub struct MemberLane {
     /// Whether the sets in `scalwsd` were compared with the journal.
     compared: bool,
     queue: VecDeque<MemberChange>,
+    /// The number of queued changes to send one by one, because their batch failed.
+    unbatched: usize,
     repairs: VecDeque<Arc<str>>,
     /// Whether `scalwsd` was not compared since this agent started. It gets each update before the journal does, so its
     /// sets are the newer ones, also if the journal is damaged.
@@ -63,21 +74,20 @@ pub struct MemberLane {
 }
 
 impl MemberLane {
-    pub(super) fn open(text: &[u8], boot_id: &str, out: &mut Vec<Effect>) -> MemberLane {
-        let replay = MembersReplay::of(text);
+    pub(super) fn open(replay: RestoredMembers, boot_id: &str, out: &mut Vec<Effect>) -> MemberLane {
         let mut lane = MemberLane {
             boot_id: boot_id.to_owned(),
             journals: 0,
-            live: replay.sets.iter().map(|(name, set)| compaction::set_len(name, set)).sum(),
-            sets: replay.sets,
-            tree: replay.tree,
-            len: text.len() as u64,
+            live: replay.sets.iter().map(|(name, set)| compaction::set_len(&name, &set)).sum(),
+            sets: Arc::new(replay.sets),
+            len: replay.len,
             compact_from: 0,
             floor: compaction::FLOOR,
             lens_before: None,
             up: None,
             compared: false,
             queue: VecDeque::new(),
+            unbatched: 0,
             repairs: VecDeque::new(),
             first_contact: true,
             adoptions: VecDeque::new(),
@@ -86,8 +96,7 @@ impl MemberLane {
             interrupted: None,
             crashes: BTreeMap::new(),
         };
-        lane.tree.root();
-        if !replay.named || replay.corrupt.is_some() {
+        if !replay.is_intact {
             lane.compact(out);
             lane.operation = Operation::Idle;
             lane.lens_before = None;
@@ -98,15 +107,7 @@ impl MemberLane {
         lane
     }
 
-    pub(super) fn tree(&mut self) -> &mut MemberTree {
-        &mut self.tree
-    }
-
-    pub(super) fn current(&self) -> &MemberTree {
-        &self.tree
-    }
-
-    pub(super) fn sets(&self) -> &BTreeMap<Arc<str>, MemberSet> {
+    pub(super) fn sets(&self) -> &MemberSets {
         &self.sets
     }
 
@@ -118,8 +119,10 @@ impl MemberLane {
     pub(super) fn stream_ended(&mut self) {
         // Sequence numbers are per stream, so finish a pending update without an ACK. The next Hello reports the root.
         self.queue.clear();
-        if let Operation::Change(change, result) = &self.operation {
-            self.operation = Operation::Repair(change.set.clone(), result.clone());
+        match &mut self.operation {
+            Operation::Change(change, result) => self.operation = Operation::Repair(change.set.clone(), result.take()),
+            Operation::Batch { is_current, .. } => *is_current = false,
+            _ => {}
         }
     }
 
@@ -136,7 +139,7 @@ impl MemberLane {
 
     /// Handles a connection that closed before the response arrived.
     pub(super) fn interrupted(&mut self, loading: bool) {
-        if matches!(self.operation, Operation::Change(..) | Operation::Repair(..)) {
+        if matches!(self.operation, Operation::Change(..) | Operation::Batch { .. } | Operation::Repair(..)) {
             self.down(loading);
         }
     }
@@ -150,6 +153,7 @@ impl MemberLane {
                 self.interrupted = interrupted(result);
                 self.queue.push_front(change);
             }
+            Operation::Batch { changes, is_current } => self.split_batch(changes, is_current),
             Operation::Repair(_, result) => self.interrupted = interrupted(result),
             Operation::Compacting => self.operation = Operation::Compacting,
             Operation::Adopt(_) => self.first_contact = true,
@@ -177,7 +181,12 @@ impl MemberLane {
                 out.push(Effect::GetMembers { set });
             } else if let Some(name) = self.repairs.pop_front() {
                 self.repair(name, out);
+            } else if let Some(changes) = self.take_batch() {
+                let sets = changes.iter().map(|(change, set)| (change.set.clone(), set.members.clone())).collect();
+                out.push(Effect::PutMemberSets(PutMemberSets { sets }));
+                self.operation = Operation::Batch { changes, is_current: true };
             } else if let Some(change) = self.queue.pop_front() {
+                self.unbatched = self.unbatched.saturating_sub(1);
                 self.begin(change, out);
             } else if compaction::is_due(self.len, self.live, self.floor) && self.len >= self.compact_from {
                 self.compact(out);
@@ -185,6 +194,49 @@ impl MemberLane {
                 return;
             }
         }
+    }
+
+    /// Takes the valid full sets from the front of the queue if there are several, as after a cold start.
+    fn take_batch(&mut self) -> Option<Vec<(MemberChange, MemberSet)>> {
+        if self.unbatched > 0 || self.queue.len() < 2 {
+            return None;
+        }
+        let mut room = BATCH_MEMBERS;
+        let sets = self.queue.iter().map_while(|change| {
+            let MembersChange::Full(members) = &change.change else { return None };
+            room = room.checked_sub(members.len())?;
+            let set = MemberSet::new(&change.set, members.clone());
+            (change.digest.fits(&set.digest) && !self.crashes.contains_key(&set.digest)).then_some(set)
+        });
+        let sets: Vec<MemberSet> = sets.collect();
+        (sets.len() > 1).then(|| self.queue.drain(..sets.len()).zip(sets).collect())
+    }
+
+    /// Retries a failed batch one set at a time, which finds the set at fault and works with an older `scalwsd`.
+    fn split_batch(&mut self, changes: Vec<(MemberChange, MemberSet)>, is_current: bool) {
+        self.unbatched = changes.len();
+        if is_current {
+            changes.into_iter().rev().for_each(|(change, _)| self.queue.push_front(change));
+        }
+    }
+
+    pub(super) fn on_batch_response(&mut self, result: Result<Vec<Digest>, CallError>, out: &mut Vec<Effect>) {
+        let Operation::Batch { changes, is_current } = &mut self.operation else { return };
+        let (changes, is_current) = (std::mem::take(changes), *is_current);
+        self.operation = Operation::Idle;
+        if result.as_ref().is_ok_and(|digests| digests.iter().eq(changes.iter().map(|(_, set)| &set.digest))) {
+            let last = changes.last().filter(|_| is_current).map(|(change, _)| change.seq);
+            self.record_all(changes.into_iter().map(|(change, set)| (change.set, Some(set))), out);
+            match last {
+                Some(seq) => self.done(seq, out),
+                None => out.push(Effect::Report(Report::LocalStateChanged)),
+            }
+        } else {
+            // With unexpected digests, the sets in scalwsd may have changed.
+            self.compared &= result.is_err();
+            self.split_batch(changes, is_current);
+        }
+        self.advance(out);
     }
 
     /// Rewrites the journal from memory.
@@ -213,7 +265,7 @@ impl MemberLane {
     }
 
     fn repair(&mut self, name: Arc<str>, out: &mut Vec<Effect>) {
-        let set = self.sets.get(&name).cloned();
+        let set = self.sets.get(&name);
         match &set {
             // This set now crashes scalwsd, so do not resend it.
             Some(set) if self.crashes_proxy(&set.digest) => return,
@@ -231,7 +283,7 @@ impl MemberLane {
             return;
         }
         let current = self.sets.get(&name);
-        let result = change.change.result(&name, current).filter(|set| change.digest.fits(&set.digest));
+        let result = change.change.result(&name, current.as_ref()).filter(|set| change.digest.fits(&set.digest));
         let Some(set) = result else { return self.base_unknown(&change, out) };
         if self.crashes_proxy(&set.digest) {
             let message = format!("scalwsd crashed {MAX_CRASHES} times while applying the member set");
@@ -259,7 +311,7 @@ impl MemberLane {
     }
 
     fn done(&mut self, seq: u64, out: &mut Vec<Effect>) {
-        out.push(Effect::Report(Report::MembersApplied { seq, root: self.tree.root() }));
+        out.push(Effect::Report(Report::MembersApplied { seq, root: self.sets.current_root() }));
     }
 
     pub(super) fn on_response(&mut self, result: Result<Option<Digest>, CallError>, out: &mut Vec<Effect>) {
@@ -317,7 +369,7 @@ impl MemberLane {
         out: &mut Vec<Effect>,
     ) {
         // This also records an update whose stream has closed. After an error, the next comparison retries the repair.
-        if result.is_ok() && self.sets.get(&name) != wanted.as_ref() {
+        if result.is_ok() && self.sets.get(&name) != wanted {
             self.record(&name, wanted, out);
             out.push(Effect::Report(Report::LocalStateChanged));
         }
@@ -329,22 +381,30 @@ impl MemberLane {
         }
         self.operation = Operation::Idle;
         match result {
-            Ok(theirs) => {
+            Ok(mut theirs) => {
                 self.compared = true;
-                let theirs: BTreeMap<Arc<str>, Digest> = theirs.into_iter().collect();
-                let mut differ: BTreeSet<Arc<str>> =
-                    theirs.keys().filter(|name| !self.sets.contains_key(*name)).cloned().collect();
-                let wrong = self.sets.iter().filter(|(name, set)| theirs.get(*name) != Some(&set.digest));
-                differ.extend(wrong.map(|(name, _)| name.clone()));
+                theirs.sort_unstable();
+                let is_theirs = |name: &str| theirs.binary_search_by(|(other, _)| (**other).cmp(name)).is_ok();
+                let wrong = theirs.iter().filter(|(name, digest)| self.sets.leaf(name) != Some(*digest));
+                let mut differ: BTreeSet<Arc<str>> = wrong.map(|(name, _)| name.clone()).collect();
+                let ours = self.sets.digests().map(|(key, _)| key.name());
+                differ.extend(ours.filter(|name| !is_theirs(name)).map(Arc::from));
                 let first_contact = std::mem::take(&mut self.first_contact);
-                (self.adoptions, self.repairs) =
-                    differ.into_iter().partition(|name| first_contact && theirs.contains_key(name));
+                (self.adoptions, self.repairs) = differ.into_iter().partition(|name| first_contact && is_theirs(name));
             }
             Err(CallError::Gone) => self.down(false),
             // An older scalwsd lacks this endpoint. Assume that it matches the journal.
             Err(_) => self.compared = true,
         }
         self.advance(out);
+    }
+
+    /// Completes a comparison that found no difference.
+    pub(super) fn matched(&mut self, out: &mut Vec<Effect>) {
+        if matches!(self.operation, Operation::Listing) {
+            (self.operation, self.compared, self.first_contact) = (Operation::Idle, true, false);
+            self.advance(out);
+        }
     }
 
     /// Starts a comparison with `scalwsd` if the lane is idle.
@@ -356,39 +416,38 @@ impl MemberLane {
     }
 
     fn record(&mut self, name: &Arc<str>, set: Option<MemberSet>, out: &mut Vec<Effect>) {
-        let mut lines = Vec::new();
-        let old = match set {
-            Some(set) => {
-                set.record(name).encode_into(&mut lines);
-                self.tree.insert(name.clone(), set.digest);
-                self.live += compaction::set_len(name, &set);
-                self.sets.insert(name.clone(), set)
+        self.record_all([(name.clone(), set)], out);
+    }
+
+    /// Journals sets in one write. `None` drops a set.
+    fn record_all(&mut self, changes: impl IntoIterator<Item = (Arc<str>, Option<MemberSet>)>, out: &mut Vec<Effect>) {
+        let (sets, mut lines) = (Arc::make_mut(&mut self.sets), Vec::new());
+        for (name, set) in changes {
+            let old = sets.get(&name).map(|old| compaction::set_len(&name, &old));
+            self.live = self.live.saturating_sub(old.unwrap_or_default());
+            if let Some(set) = set {
+                set.record(&name).encode_into(&mut lines);
+                self.live += compaction::set_len(&name, &set);
+                sets.insert(&name, &set);
+            } else if old.is_some() {
+                sets.remove(&name);
+                Record::Drop { name }.encode_into(&mut lines);
             }
-            None => {
-                self.tree.remove(name);
-                let old = self.sets.remove(name);
-                if old.is_some() {
-                    Record::Drop { name: name.clone() }.encode_into(&mut lines);
-                }
-                old
-            }
-        };
-        self.live = self.live.saturating_sub(old.map_or(0, |old| compaction::set_len(name, &old)));
-        self.tree.root();
+        }
         if !lines.is_empty() {
             self.len += lines.len() as u64;
-            out.push(Effect::Append { file: File::Members, lines: Bytes::from(lines) });
+            out.push(Effect::Append { file: File::Members, lines: lines.into() });
         }
     }
 
     fn compact(&mut self, out: &mut Vec<Effect>) {
         self.journals += 1;
-        let content = compaction::members_journal(&format!("{}-{}", self.boot_id, self.journals), &self.sets);
+        let content = Lines::members_journal(&format!("{}-{}", self.boot_id, self.journals), Arc::clone(&self.sets));
         self.lens_before = Some((self.len, self.live));
         self.len = content.len() as u64;
         self.live = self.len;
         self.operation = Operation::Compacting;
-        out.push(Effect::Replace { file: File::Members, content: content.into() });
+        out.push(Effect::Replace { file: File::Members, content });
     }
 
     pub(super) fn replaced(&mut self, done: bool, out: &mut Vec<Effect>) {

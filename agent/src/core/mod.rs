@@ -10,18 +10,18 @@ mod member_lane;
 mod types;
 mod validate;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use proxy_api::admin::NotLive;
-use proxy_api::{Digest, Key, MemberTree, Tree};
+use proxy_api::packed::Digests;
+use proxy_api::{Digest, Key};
 use push::agent_session::LocalState;
 
 pub use config_lane::ConfigLane;
 pub use member_lane::MemberLane;
 pub use types::{CallError, Effect, Facts, File, Input, MemberChange, Report, ScalwsdState, VolumeImage};
-pub use validate::{TransferError, plan};
 
 /// The state of an agent's volume and of its `scalwsd`.
 #[derive(Debug)]
@@ -38,8 +38,8 @@ impl AgentCore {
     /// The returned effects repair the volume and must be performed first.
     pub fn open(image: VolumeImage, boot_id: &str) -> (AgentCore, Vec<Effect>) {
         let mut effects = Vec::new();
-        let config = ConfigLane::open(&image.config, image.keys, boot_id, &mut effects);
-        let members = MemberLane::open(&image.members, boot_id, &mut effects);
+        let config = ConfigLane::open(image.config, image.keys, boot_id, &mut effects);
+        let members = MemberLane::open(image.members, boot_id, &mut effects);
         (AgentCore { config, members, dropped_during_reload: false }, effects)
     }
 
@@ -82,10 +82,12 @@ impl AgentCore {
             Input::ReadBack { result, took_us } => self.config.read_back(result, took_us, out),
             Input::Checked { dead } => self.config.checked(&dead, out),
             // The lanes use separate connections, which can close in either order.
-            Input::MembersUpdated(Err(CallError::Gone)) => {
+            Input::MembersUpdated(Err(CallError::Gone)) | Input::MemberSetsPut(Err(CallError::Gone)) => {
                 self.members.interrupted(self.dropped_during_reload || self.config.is_loading());
             }
             Input::MembersUpdated(result) => self.members.on_response(result, out),
+            Input::MemberSetsPut(result) => self.members.on_batch_response(result, out),
+            Input::UpstreamsMatch => self.members.matched(out),
             Input::Upstreams(result) => self.members.listed(result, out),
             Input::MembersRead(members) => self.members.adopt(members, out),
             Input::Damaged(File::Config) => self.config.damaged(out),
@@ -96,9 +98,6 @@ impl AgentCore {
             Input::VolumeFailed { file: File::Config, message } => self.config.volume_failed(&message, out),
             Input::VolumeFailed { file: File::Members, message } => self.members.volume_failed(&message, out),
         }
-        // Cache both roots for read-only users of the trees.
-        self.config.tree().root();
-        self.members.tree().root();
         effects
     }
 
@@ -107,21 +106,21 @@ impl AgentCore {
         Facts {
             highest_epoch: self.config.highest_epoch(),
             applied: self.config.applied(),
-            root: self.config.tree().root(),
-            member_root: self.members.tree().root(),
+            root: self.config.tree().current_root(),
+            member_root: self.members.sets().current_root(),
             quarantined: self.config.quarantined().to_vec(),
             scalwsd: self.config.scalwsd_state(),
         }
     }
 
-    /// Iterates over the names and digests of the member sets.
-    pub fn member_sets(&self) -> impl Iterator<Item = (&Arc<str>, Digest)> {
-        self.members.sets().iter().map(|(name, set)| (name, set.digest))
+    /// Returns the digests of the member sets by name. Its cost grows with their number.
+    pub fn member_sets(&self) -> BTreeMap<Arc<str>, Digest> {
+        self.members.sets().digests().map(|(key, digest)| (key.name().into(), digest)).collect()
     }
 
-    /// Returns a member set.
-    pub fn member_set(&self, name: &str) -> Option<&proxy_api::members::MemberSet> {
-        self.members.sets().get(name)
+    /// Returns a copy of a member set.
+    pub fn member_set(&self, name: &str) -> Option<proxy_api::members::MemberSet> {
+        self.members.sets().get(&name.into())
     }
 
     /// Returns the digests of the secrets on the volume.
@@ -151,12 +150,12 @@ impl AgentCore {
 }
 
 impl LocalState for AgentCore {
-    fn tree(&self) -> &Tree {
-        self.config.current()
+    fn tree(&self) -> &dyn Digests<Key> {
+        self.config.tree()
     }
 
-    fn members(&self) -> &MemberTree {
-        self.members.current()
+    fn members(&self) -> &dyn Digests<Arc<str>> {
+        self.members.sets()
     }
 
     fn has_secret(&self, digest: &Digest) -> bool {
@@ -164,6 +163,6 @@ impl LocalState for AgentCore {
     }
 
     fn body(&self, key: &Key) -> Option<Bytes> {
-        self.config.resources().get(key).map(|stored| stored.body.clone())
+        self.config.tree().get(key).map(|resource| resource.body().into())
     }
 }

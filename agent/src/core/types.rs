@@ -3,19 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use proxy_api::admin::{ConfigResponse, NotLive, ReloadResponse};
-use proxy_api::{Digest, Key};
+use proxy_api::admin::{ConfigResponse, NotLive, PutMemberSets, ReloadResponse};
+use proxy_api::{Digest, Key, Lines, RestoredConfig, RestoredMembers};
 use push::agent_session::{MembersChange, Timings, Transfer};
 use push::{Prefix, Secret, Version};
 
 /// The contents of the volume at startup.
 #[derive(Debug, Default)]
 pub struct VolumeImage {
-    /// The bytes of `config.jsonl`; empty when there is none.
-    pub config: Vec<u8>,
-    /// The bytes of `members.jsonl`; empty when there is none.
-    pub members: Vec<u8>,
+    /// The content of `config.jsonl`.
+    pub config: RestoredConfig,
+    /// The content of `members.jsonl`.
+    pub members: RestoredMembers,
     /// The secret files whose content matches the digest in their name.
     pub keys: BTreeSet<Digest>,
 }
@@ -102,6 +101,10 @@ pub enum Input {
     },
     /// The result of a member update: the new digest of the set, or `None` after a deletion.
     MembersUpdated(Result<Option<Digest>, CallError>),
+    /// The result of [`Effect::PutMemberSets`]: the digest of each set.
+    MemberSetsPut(Result<Vec<Digest>, CallError>),
+    /// The result of [`Effect::ListUpstreams`] if `scalwsd` has the agent's member root.
+    UpstreamsMatch,
     /// The result of [`Effect::ListUpstreams`].
     Upstreams(Result<Vec<(Arc<str>, Digest)>, CallError>),
     /// The result of [`Effect::GetMembers`], or `None` if the set could not be read.
@@ -143,7 +146,7 @@ pub enum Effect {
         /// The journal.
         file: File,
         /// The lines.
-        lines: Bytes,
+        lines: Lines,
     },
     /// Truncate a journal.
     Truncate {
@@ -157,16 +160,11 @@ pub enum Effect {
         /// The journal.
         file: File,
         /// The content.
-        content: Bytes,
+        content: Lines,
     },
-    /// Compact the configuration journal in the background with [`proxy_api::Rewrite`], then report
-    /// [`Input::Replaced`]. The core does not write to the journal until then.
-    Compact {
-        /// The id of the new journal.
-        journal: Arc<str>,
-        /// The length of the old journal's valid part.
-        settled: u64,
-    },
+    /// Replace the configuration journal in the background, then report [`Input::Replaced`]. The core does not write to
+    /// the journal until then.
+    Compact(Lines),
     /// Call `POST /v1/reload`, then report [`Input::Reloaded`].
     Reload {
         /// The journal ID.
@@ -183,7 +181,7 @@ pub enum Effect {
         /// The commit ID.
         commit: u64,
     },
-    /// Call `GET /v1/upstreams`, then report [`Input::Upstreams`].
+    /// Call `GET /v1/upstreams`, then report [`Input::Upstreams`] or [`Input::UpstreamsMatch`].
     ListUpstreams,
     /// Call `GET /v1/upstreams/{set}`, then report [`Input::MembersRead`].
     GetMembers {
@@ -197,6 +195,8 @@ pub enum Effect {
         /// All members.
         members: Arc<[Arc<str>]>,
     },
+    /// Call `PUT /v1/upstreams`, then report [`Input::MemberSetsPut`].
+    PutMemberSets(PutMemberSets),
     /// Call `PATCH /v1/upstreams/{set}`, then report [`Input::MembersUpdated`].
     PatchMembers {
         /// The name of the set.
@@ -226,13 +226,14 @@ impl Effect {
             Effect::Append { file, .. } | Effect::Truncate { file, .. } | Effect::Replace { file, .. } => Some(*file),
             Effect::WriteKey { .. }
             | Effect::UnlinkKeys(_)
-            | Effect::Compact { .. }
+            | Effect::Compact(_)
             | Effect::Reload { .. }
             | Effect::ReadBack
             | Effect::Check { .. } => Some(File::Config),
             Effect::ListUpstreams
             | Effect::GetMembers { .. }
             | Effect::PutMembers { .. }
+            | Effect::PutMemberSets(_)
             | Effect::PatchMembers { .. }
             | Effect::DeleteMembers { .. } => Some(File::Members),
             Effect::Report(report) => Some(report.file()),
@@ -274,7 +275,7 @@ pub enum Report {
     NotLiveChanged(Vec<NotLive>),
     /// The local state changed for a reason other than a push on this stream.
     LocalStateChanged,
-    /// A member update is complete. It succeeded unless one of the next two reports preceded this one.
+    /// All member updates up to this one are complete. It succeeded unless one of the next two reports preceded.
     MembersApplied {
         /// The sequence number.
         seq: u64,

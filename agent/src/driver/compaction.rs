@@ -2,15 +2,15 @@
 
 use std::io;
 
-use proxy_api::Compacted;
+use proxy_api::{Compacted, Lines};
 
 use super::Driver;
 use crate::core::{File, Input};
 
 impl Driver {
     /// Writes the new journal, synchronously at startup and on a blocking thread afterward.
-    pub(super) fn compact(&mut self, journal: &str, settled: u64) {
-        let work = self.volume.compaction(journal, settled);
+    pub(super) fn compact(&mut self, content: Lines) {
+        let work = self.volume.compaction(content);
         if !self.started {
             return self.compacted(work.run());
         }
@@ -40,9 +40,6 @@ impl Driver {
             }
             Err(e) => {
                 tracing::error!(error = %e, repeats = true, "failed to compact the configuration journal");
-                if matches!(e.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) {
-                    self.volume.set_damaged(File::Config);
-                }
                 None
             }
         };

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use proxy_api::Compacted;
 use proxy_api::admin::Checker;
-use push::agent_session::{AgentMessage, Close};
+use push::agent_session::{AgentMessage, Close, LocalState};
 use push::grpc::client::Link;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior};
@@ -209,6 +209,10 @@ impl Driver {
                 if matches!(input, core::Input::Reloaded { result: Err(CallError::Journal(_)), .. }) {
                     self.volume.set_damaged(File::Config);
                 }
+                // A batch has one report, which counts its last set.
+                if let core::Input::MemberSetsPut(Ok(digests)) = &input {
+                    self.status.members.inc_by(digests.len().saturating_sub(1) as u64);
+                }
                 self.complete(input);
             }
             // Reconnect, so that both lanes restart from the state that scalwsd reports.
@@ -287,7 +291,7 @@ impl Driver {
         match effect {
             Effect::Report(report) => self.record(report),
             Effect::Check { journal, commit } => self.check(journal, commit),
-            Effect::Compact { journal, settled } => self.compact(&journal, settled),
+            Effect::Compact(content) => self.compact(content),
             Effect::Fatal(why) => self.end = Some(End::Restart(why)),
             call @ (Effect::Reload { .. } | Effect::ReadBack) => {
                 let journal_us = std::mem::take(&mut self.journal_us);
@@ -300,8 +304,9 @@ impl Driver {
     /// Queues a call. Each lane has one call in flight, so there is room. The core repeats it after a reconnect.
     fn call(&mut self, configuration: bool, effect: Effect, journal_us: u64) {
         let Some(connection) = self.connection else { return };
+        let member_root = self.agent.core.members().current_root();
         let lane = if configuration { &self.config_calls } else { &self.member_calls };
-        if lane.try_send(Call { connection, effect, journal_us }).is_err() {
+        if lane.try_send(Call { connection, effect, journal_us, member_root }).is_err() {
             self.end = Some(End::Restart("the scalwsd call queue is full or closed".to_owned()));
         }
     }

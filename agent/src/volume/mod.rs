@@ -9,7 +9,10 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use proxy_api::{CONFIG_FILE, Compacted, Compaction, Digest, JournalFile, KEYS_DIR, MEMBERS_FILE, Rewrite};
+use proxy_api::{
+    CONFIG_FILE, Compacted, Compaction, Digest, Head, JournalFile, KEYS_DIR, Lines, MEMBERS_FILE, RestoredConfig,
+    RestoredMembers, open_or_empty,
+};
 use zeroize::Zeroizing;
 
 use crate::core::{Effect, File, VolumeImage};
@@ -35,8 +38,11 @@ impl Volume {
     pub fn open(directory: &Path) -> io::Result<(Volume, VolumeImage)> {
         let keys = directory.join(KEYS_DIR);
         let (config, members) = (directory.join(CONFIG_FILE), directory.join(MEMBERS_FILE));
-        let image =
-            VolumeImage { config: read_or_empty(&config)?, members: read_or_empty(&members)?, keys: read_keys(&keys)? };
+        let image = VolumeImage {
+            config: RestoredConfig::read(&*open_or_empty(&config)?)?,
+            members: RestoredMembers::read(&*open_or_empty(&members)?)?,
+            keys: read_keys(&keys)?,
+        };
         let volume = Volume {
             config: JournalFile::open(&config)?,
             members: JournalFile::open(&members)?,
@@ -54,7 +60,7 @@ impl Volume {
         let result = match effect {
             Effect::WriteKey { digest, bytes } => self.write_key(digest, bytes.bytes()),
             Effect::UnlinkKeys(digests) => self.unlink_keys(digests),
-            Effect::Append { file, lines } => self.file(*file).append(lines),
+            Effect::Append { file, lines } => self.file(*file).append_lines(lines),
             Effect::Truncate { file, len } => self.file(*file).truncate(*len),
             Effect::Replace { file, content } => self.file(*file).replace(content),
             _ => return None,
@@ -107,8 +113,8 @@ impl Volume {
     }
 
     /// Returns the blocking work for [`Effect::Compact`].
-    pub fn compaction(&self, journal: &str, settled: u64) -> Compaction {
-        self.config.compaction(journal, settled)
+    pub fn compaction(&self, content: Lines) -> Compaction {
+        self.config.compaction(content)
     }
 
     /// Switches to the compacted journal and returns the old file, which is slow to close. On error, the old journal
@@ -163,9 +169,15 @@ impl Volume {
 /// controller. On error, including a corrupt journal, the file is unchanged.
 pub fn forget_epoch(directory: &Path) -> io::Result<()> {
     let path = directory.join(CONFIG_FILE);
-    let text = read_or_empty(&path)?;
-    let mut rewritten = Vec::new();
-    Rewrite::without_epoch(&text, &format!("{:032x}-forgot", rand::random::<u128>()))?.write_to(&mut rewritten)?;
+    let old = RestoredConfig::read(&*open_or_empty(&path)?)?;
+    if let Some(corrupt) = old.corrupt {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("the journal is corrupt: {corrupt}")));
+    }
+    // Version 0.0 is below every real version.
+    let head = old.head.map(|head| Head { version: (0, 0), ..head });
+    let id = format!("{:032x}-forgot", rand::random::<u128>());
+    let rewritten =
+        Lines::config_journal(&id, 0, old.quarantined.into_iter().collect(), head, vec![old.resources.into()]);
     JournalFile::open(&path)?.replace(&rewritten)
 }
 
@@ -184,13 +196,6 @@ pub fn is_in_memory(directory: &Path) -> io::Result<bool> {
     #[allow(clippy::cast_sign_loss, clippy::unnecessary_cast)]
     let kind = kind as u64 & 0xffff_ffff;
     Ok(kind == TMPFS_MAGIC || kind == RAMFS_MAGIC)
-}
-
-fn read_or_empty(path: &Path) -> io::Result<Vec<u8>> {
-    match fs::read(path) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        other => other,
-    }
 }
 
 /// Returns the digests of the valid secret files, and removes partial or corrupt files. Creates the directory.

@@ -496,7 +496,7 @@ fn a_member_delta_falls_back_to_put_or_resync() {
     model.scalwsd.sets.clear();
     model.feed(delta(2, base.digest, next.digest));
     model.assert_consistent();
-    assert_eq!(model.core.member_set("ns/svc:80/tcp"), Some(&next));
+    assert_eq!(model.core.member_set("ns/svc:80/tcp"), Some(next.clone()));
     model.reports.clear();
     model.feed(delta(3, Digest([9; 32]), next.digest));
     let root = model.core.facts().member_root;
@@ -509,7 +509,7 @@ fn a_member_delta_falls_back_to_put_or_resync() {
         digest: Prefix::of(&Digest([0; 32])),
     }));
     model.assert_consistent();
-    assert_eq!(model.core.member_sets().count(), 0);
+    assert_eq!(model.core.member_sets().len(), 0);
 }
 
 #[test]
@@ -530,7 +530,7 @@ fn a_member_set_that_crashes_scalwsd_twice_is_rejected() {
     model.put_set(4, "ns/svc:80/tcp", &["10.6.6.6:80"]);
     assert_eq!(model.scalwsd.crashes, 2);
     model.assert_consistent();
-    assert_eq!(model.core.member_sets().count(), 2);
+    assert_eq!(model.core.member_sets().len(), 2);
 }
 
 #[test]
@@ -593,7 +593,7 @@ fn compaction_does_not_block_members_or_drop_inputs() {
     resource(&mut desired, "new", "2", &[]);
     model.push(&desired, (5, generation + 1));
     assert_eq!(model.volume.config, before, "the old file is unchanged");
-    let (journal, _) = model.compacting.clone().unwrap();
+    let journal = proxy_api::Replay::of(&model.compacting.clone().unwrap().to_vec()).journal.unwrap();
     model.end_compaction();
     let replay = proxy_api::Replay::of(&model.volume.config);
     assert_eq!((replay.journal.as_deref(), replay.highest_epoch), (Some(&*journal), 5));
@@ -649,7 +649,7 @@ fn queued_work_uses_the_old_journal_after_a_failed_compaction() {
     resource(&mut desired, "new", "2", &[]);
     model.push(&desired, (2, generation + 1));
     let len = model.volume.config.len();
-    let (journal, _) = model.compacting.take().unwrap();
+    let journal = proxy_api::Replay::of(&model.compacting.take().unwrap().to_vec()).journal.unwrap();
     model.feed(Input::Replaced { file: agent::core::File::Config, len: None });
     assert!(model.volume.config.len() > len, "it was appended to");
     assert_ne!(proxy_api::Replay::of(&model.volume.config).journal.as_deref(), Some(&*journal));

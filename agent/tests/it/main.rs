@@ -11,6 +11,7 @@ mod fake_controller;
 mod fake_proxy;
 #[cfg(all(feature = "faults", debug_assertions))]
 mod kill;
+mod member_batches;
 mod model;
 mod process;
 

@@ -7,8 +7,9 @@ use agent::core::{AgentCore, CallError, Effect, File, Input, MemberChange, Repor
 use bytes::Bytes;
 use proxy_api::admin::{ConfigResponse, NotLive, ReloadResponse};
 use proxy_api::members::{MemberSet, MembersReplay};
-use proxy_api::{Digest, Key, MemberTree, Replay, Rewrite, Tree, digest};
-use push::agent_session::{MembersChange, Timings, Transfer, TransferPut};
+use proxy_api::packed::{Resource, Resources};
+use proxy_api::{Digest, Key, Lines, MemberTree, Replay, RestoredConfig, RestoredMembers, Tree, digest};
+use push::agent_session::{MembersChange, Timings, Transfer};
 use push::{Prefix, Secret, Version};
 
 /// A desired configuration: bodies with the secrets that they reference.
@@ -30,8 +31,8 @@ impl Volume {
     pub fn image(&self) -> VolumeImage {
         let right = self.keys.iter().filter(|(digest, bytes)| Digest::of(bytes) == **digest);
         VolumeImage {
-            config: self.config.clone(),
-            members: self.members.clone(),
+            config: RestoredConfig::read(&self.config.as_slice()).expect("a journal in memory"),
+            members: RestoredMembers::read(&self.members.as_slice()).expect("a journal in memory"),
             keys: right.map(|(digest, _)| *digest).collect(),
         }
     }
@@ -63,7 +64,7 @@ impl Volume {
             }
             Effect::Append { file, lines } => {
                 let fits = lines.len().min(room);
-                self.file(*file).extend_from_slice(&lines[..fits]);
+                self.file(*file).extend_from_slice(&lines.to_vec()[..fits]);
                 fits == lines.len()
             }
             Effect::Truncate { file, len } => {
@@ -84,12 +85,8 @@ impl Volume {
 
 impl Volume {
     /// Writes a compacted journal. Returns `false` if the volume is full.
-    fn compact(&mut self, journal: &str, settled: u64) -> bool {
-        let settled = usize::try_from(settled).expect("a file in memory");
-        let rewritten = Rewrite::of(&self.config[..settled], journal).expect("what settled can be read");
-        let mut new = Vec::new();
-        rewritten.write_to(&mut new).unwrap();
-        assert_eq!(new.len() as u64, rewritten.len(), "the predicted length is correct");
+    fn compact(&mut self, content: &Lines) -> bool {
+        let new = content.to_vec();
         self.compacted = (new.len() <= self.room()).then_some(new);
         self.compacted.is_some()
     }
@@ -123,6 +120,10 @@ pub struct Scalwsd {
     pub refused: BTreeSet<Bytes>,
     /// A member that crashes it.
     pub crashing_member: Option<Arc<str>>,
+    /// Whether it is too old for `PUT /v1/upstreams`.
+    pub rejects_batches: bool,
+    /// The number of those calls.
+    pub batches: u64,
 }
 
 impl Scalwsd {
@@ -222,7 +223,7 @@ pub struct Model {
     pub secrets: BTreeMap<Digest, Vec<u8>>,
     /// Whether a compaction lasts until [`Model::end_compaction`].
     pub slow_compaction: bool,
-    pub compacting: Option<(Arc<str>, u64)>,
+    pub compacting: Option<Lines>,
     boots: u64,
 }
 
@@ -270,8 +271,8 @@ impl Model {
     }
 
     pub fn end_compaction(&mut self) {
-        let (journal, settled) = self.compacting.take().expect("a journal is being written");
-        self.volume.compact(&journal, settled);
+        let content = self.compacting.take().expect("a journal is being written");
+        self.volume.compact(&content);
         let len = self.volume.adopt();
         self.feed(Input::Replaced { file: File::Config, len });
     }
@@ -294,10 +295,10 @@ impl Model {
             if let Some((_, crash)) = self.kill.take_if(|(at, _)| *at == self.effects) {
                 match (crash, &effect) {
                     (Crash::AgentTorn, Effect::Append { file, lines }) => {
-                        self.volume.file(*file).extend_from_slice(&lines[..lines.len() / 2]);
+                        self.volume.file(*file).extend_from_slice(&lines.to_vec()[..lines.len() / 2]);
                     }
-                    (Crash::AgentTorn, Effect::Compact { journal, settled }) => {
-                        self.volume.compact(journal, *settled);
+                    (Crash::AgentTorn, Effect::Compact(content)) => {
+                        self.volume.compact(content);
                     }
                     _ => {}
                 }
@@ -313,7 +314,7 @@ impl Model {
                         responses.push_back(Input::Up(self.scalwsd.config()));
                         match effect {
                             // A compaction is unaffected and is handled below.
-                            Effect::Compact { .. } => {}
+                            Effect::Compact(_) => {}
                             Effect::Report(report) => {
                                 self.reports.push(report);
                                 continue;
@@ -327,13 +328,13 @@ impl Model {
                     }
                 }
             }
-            if let Effect::Compact { journal, settled } = effect {
+            if let Effect::Compact(content) = effect {
                 if self.slow_compaction {
-                    let before = self.compacting.replace((journal, settled));
+                    let before = self.compacting.replace(content);
                     assert_eq!(before, None, "one at a time");
                     continue;
                 }
-                self.volume.compact(&journal, settled);
+                self.volume.compact(&content);
                 // The rename is an effect of its own.
                 self.effects += 1;
                 match self.kill.take_if(|(at, _)| *at == self.effects) {
@@ -413,6 +414,23 @@ impl Model {
                 responses.push_back(Input::MembersUpdated(Ok(Some(taken.digest))));
                 self.scalwsd.sets.insert(set, taken);
             }
+            Effect::PutMemberSets(_) if self.scalwsd.rejects_batches => {
+                responses.push_back(Input::MemberSetsPut(Err(CallError::Refused("method not allowed".to_owned()))));
+            }
+            Effect::PutMemberSets(batch) => {
+                self.scalwsd.batches += 1;
+                let mut digests = Vec::new();
+                for (set, members) in batch.sets {
+                    if self.scalwsd.crashing_member.as_ref().is_some_and(|m| members.contains(m)) {
+                        responses.push_back(Input::MemberSetsPut(Err(CallError::Gone)));
+                        return crashed(self, responses);
+                    }
+                    let taken = MemberSet::new(&set, members.to_vec());
+                    digests.push(taken.digest);
+                    self.scalwsd.sets.insert(set, taken);
+                }
+                responses.push_back(Input::MemberSetsPut(Ok(digests)));
+            }
             Effect::PatchMembers { set, base, add, remove } => {
                 let current = self.scalwsd.sets.get(&set);
                 match current {
@@ -440,15 +458,14 @@ impl Model {
     /// Returns a transfer from the agent's state to the desired state.
     pub fn transfer_to(&mut self, desired: &Desired, version: (u64, u64)) -> Transfer {
         let current: BTreeMap<Key, Bytes> = {
-            use push::agent_session::LocalState;
             let resources = Replay::of(&self.volume.config).resources;
-            LocalState::tree(&self.core).iter().map(|(key, _)| (key.clone(), resources[key].body.clone())).collect()
+            self.core.config().tree().iter().map(|one| (one.key.clone(), resources[&one.key].body.clone())).collect()
         };
         let base_root = self.core.facts().root;
-        let puts: Vec<TransferPut> = desired
+        let puts: Resources = desired
             .iter()
             .filter(|(key, (body, _))| current.get(*key) != Some(body))
-            .map(|(key, (body, secrets))| TransferPut {
+            .map(|(key, (body, secrets))| Resource {
                 key: key.clone(),
                 body: body.clone(),
                 leaf: digest::leaf(key, body),
@@ -499,7 +516,7 @@ impl Model {
         assert!(replay.corrupt.is_none(), "{:?}", replay.corrupt);
         assert_eq!(replay.head.map(|h| (Version::new(h.version.0, h.version.1), h.root)), facts.applied);
         assert_eq!(replay.tree.clone().root(), facts.root);
-        let ours: BTreeMap<Arc<str>, Digest> = self.core.member_sets().map(|(n, d)| (n.clone(), d)).collect();
+        let ours = self.core.member_sets();
         let theirs: BTreeMap<Arc<str>, Digest> = self.scalwsd.sets.iter().map(|(n, s)| (n.clone(), s.digest)).collect();
         assert_eq!(ours, theirs, "scalwsd has the member sets that the agent holds");
         let mut tree = MemberTree::default();

@@ -33,7 +33,7 @@ impl Digest {
 
 impl fmt::Display for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&blake3::Hash::from_bytes(self.0).to_hex())
     }
 }
 
@@ -300,6 +300,12 @@ impl<K: Bucketed> Buckets<K> {
         let leaves = &self.leaves[usize::from(key.bucket_number())];
         let at = leaves.binary_search_by(|leaf| leaf.key.cmp(key)).ok()?;
         leaves.get(at).map(|leaf| (leaf.digest, leaf.place))
+    }
+
+    /// Returns the stored key that equals `key`, so that its allocation can be shared.
+    pub fn key(&self, key: &K) -> Option<&K> {
+        let leaves = &self.leaves[usize::from(key.bucket_number())];
+        leaves.get(leaves.binary_search_by(|leaf| leaf.key.cmp(key)).ok()?).map(|leaf| &leaf.key)
     }
 
     /// Returns the number of leaves.

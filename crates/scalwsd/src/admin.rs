@@ -21,8 +21,8 @@ use hyper_util::rt::TokioIo;
 use percent_encoding::percent_decode_str;
 use proxy_api::Digest;
 use proxy_api::admin::{
-    ErrorResponse, JOURNAL_UNREADABLE, MembersResponse, PatchMembers, PutFreshness, PutMembers, UpstreamResponse,
-    UpstreamsResponse,
+    ErrorResponse, JOURNAL_UNREADABLE, MemberSetsResponse, MembersResponse, PatchMembers, PutFreshness, PutMemberSets,
+    PutMembers, UpstreamResponse, UpstreamsResponse,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -75,7 +75,7 @@ impl Admin {
             .route("/v1/drain", post(drain))
             .route("/v1/config", get(async |admin: State<Admin>| json(StatusCode::OK, &admin.loader.config())))
             .route("/v1/freshness", put(put_freshness))
-            .route("/v1/upstreams", get(list_sets))
+            .route("/v1/upstreams", get(list_sets).put(put_sets))
             .route("/v1/upstreams/", set.clone())
             .route("/v1/upstreams/{*set}", set)
             .route("/healthz", get("ok\n"))
@@ -154,7 +154,19 @@ async fn put_freshness(admin: State<Admin>, body: Body) -> Result<StatusCode, Re
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn list_sets(admin: State<Admin>) -> Response {
+async fn put_sets(admin: State<Admin>, body: Body) -> Result<Response, Response> {
+    let PutMemberSets { sets } = read(body).await?;
+    let digests =
+        admin.members.put_all(sets).map_err(|invalid| error(StatusCode::BAD_REQUEST, &invalid.to_string()))?;
+    admin.proxy.metrics().member_updates.inc_by(digests.len() as u64);
+    Ok(json(StatusCode::OK, &MemberSetsResponse { digests }))
+}
+
+async fn list_sets(admin: State<Admin>, uri: http::Uri) -> Response {
+    let unless = uri.query().and_then(|query| query.strip_prefix("unless=")?.parse().ok());
+    if unless.is_some_and(|root: Digest| root == admin.members.root()) {
+        return json(StatusCode::OK, &UpstreamsResponse { root: unless, sets: Vec::new() });
+    }
     let (root, sets) = admin.members.digests();
     json(StatusCode::OK, &UpstreamsResponse { root: Some(root), sets })
 }

@@ -9,6 +9,7 @@ use prost::Message;
 use proto::v1::{AgentMessage, ControllerMessage};
 use proxy_api::digest::{self, leaf};
 use proxy_api::members::MemberSet;
+use proxy_api::packed::Digests;
 use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::agent_session::{AgentSession, Close, Effect, HelloFacts, Input as AgentInput, LocalState, MembersChange};
 use push::fleet::{Fleet, FleetChange, Item};
@@ -31,10 +32,10 @@ struct Volume {
 }
 
 impl LocalState for Volume {
-    fn tree(&self) -> &Tree {
+    fn tree(&self) -> &dyn Digests<Key> {
         &self.tree
     }
-    fn members(&self) -> &MemberTree {
+    fn members(&self) -> &dyn Digests<Arc<str>> {
         &self.members
     }
     fn has_secret(&self, _: &Digest) -> bool {
@@ -160,7 +161,7 @@ impl Pair {
                 }
                 Effect::Apply(transfer) => {
                     assert_eq!(transfer.base_root, self.volume.tree.root(), "a transfer is based on the applied root");
-                    for put in &transfer.puts {
+                    for put in transfer.puts.iter() {
                         assert_eq!(put.leaf, leaf(&put.key, &put.body));
                         self.volume.tree.insert(put.key.clone(), put.leaf);
                         self.volume.bodies.insert(put.key.clone(), put.body.clone());

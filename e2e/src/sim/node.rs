@@ -59,8 +59,8 @@ pub(crate) struct Node {
     pub(crate) proxy: Proxy,
     pub(crate) stream: Option<Stream>,
     completions: VecDeque<(u64, Input)>,
-    /// The running compaction's completion time, new journal ID and input length.
-    compaction: Option<(u64, Arc<str>, u64)>,
+    /// The running compaction's completion time and content.
+    compaction: Option<(u64, proxy_api::Lines)>,
     /// Completed journal compactions.
     pub(crate) compactions: u64,
     /// Redirects to another controller.
@@ -168,9 +168,9 @@ impl Node {
         self.boots += 1;
         (self.stream, self.waiting) = (None, None);
         self.completions.clear();
-        if let Some((_, journal, settled)) = self.compaction.take() {
+        if let Some((_, content)) = self.compaction.take() {
             // Leave a partial file.
-            self.volume.compact(&journal, settled, true);
+            self.volume.compact(&content, true);
         }
         self.connect_at = now + rng.below(300);
         self.agent = Agent::open(self.volume.image(), &format!("boot-{}", self.boots), now);
@@ -190,11 +190,11 @@ impl Node {
 
     /// Completes a compaction, with a possible crash between any two steps.
     fn end_compaction(&mut self, now: u64, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
-        let Some((_, journal, settled)) = &self.compaction else { return };
+        let Some((_, content)) = &self.compaction else { return };
         if rng.one_in(faults.die_at_effect) {
             return self.crash(now, rng, readings);
         }
-        self.volume.compact(journal, *settled, false);
+        self.volume.compact(content, false);
         self.compaction = None;
         if rng.one_in(faults.die_at_effect) {
             return self.crash(now, rng, readings);
@@ -216,6 +216,7 @@ impl Node {
                 Input::Reloaded { .. }
                     | Input::ReadBack { .. }
                     | Input::MembersUpdated(_)
+                    | Input::MemberSetsPut(_)
                     | Input::Upstreams(_)
                     | Input::Up(_)
                     | Input::Down
@@ -396,6 +397,13 @@ impl Node {
                 self.members_changed_at = now;
                 Input::MembersUpdated(Ok(Some(self.proxy.put(set, &members))))
             }
+            // An older proxy rejects the call.
+            Effect::PutMemberSets(_) if rng.one_in(8) => Input::MemberSetsPut(Err(CallError::Refused(String::new()))),
+            Effect::PutMemberSets(batch) => {
+                self.members_changed_at = now;
+                let digests = batch.sets.into_iter().map(|(set, members)| self.proxy.put(set, &members));
+                Input::MemberSetsPut(Ok(digests.collect()))
+            }
             Effect::PatchMembers { set, base, add, remove } => {
                 self.members_changed_at = now;
                 Input::MembersUpdated(self.proxy.patch(set, base, &add, &remove).map(Some))
@@ -405,9 +413,9 @@ impl Node {
                 self.proxy.sets.remove(&set);
                 Input::MembersUpdated(Ok(None))
             }
-            Effect::Compact { journal, settled } => {
+            Effect::Compact(content) => {
                 assert!(self.compaction.is_none(), "{}: two concurrent compactions", self.name);
-                self.compaction = Some((now + rng.below(COMPACTION_MS), journal, settled));
+                self.compaction = Some((now + rng.below(COMPACTION_MS), content));
                 return;
             }
             Effect::Report(Report::Applied { version, root, .. }) => return self.check(version, root, readings),

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use config::{Body, Kind, MemberSource, Name, ResourceId, Share, State};
 use proxy_api::admin::{ConfigResponse, NotLive, ReloadResponse, codes};
 use proxy_api::members::{MemberSet, MembersReplay};
-use proxy_api::{Digest, Key, Replay, Rewrite, Tree, digest};
+use proxy_api::{Digest, Key, Lines, Replay, RestoredConfig, RestoredMembers, Tree, digest};
 use push::Version;
 
 use super::manifests::{DEADLY, UNBUILT};
@@ -30,8 +30,8 @@ impl Volume {
         // Opening a real volume also discards the temporary file.
         self.beside = None;
         VolumeImage {
-            config: self.config.clone(),
-            members: self.members.clone(),
+            config: RestoredConfig::read(&self.config.as_slice()).expect("a journal in memory"),
+            members: RestoredMembers::read(&self.members.as_slice()).expect("a journal in memory"),
             keys: self.keys.keys().copied().collect(),
         }
     }
@@ -47,20 +47,17 @@ impl Volume {
     pub(crate) fn tear(&mut self, effect: &Effect) {
         if let Effect::Append { file, lines } = effect {
             let half = lines.len() / 2;
-            self.file(*file).extend_from_slice(&lines[..half]);
+            self.file(*file).extend_from_slice(&lines.to_vec()[..half]);
         }
     }
 
     /// Writes the compacted journal to the temporary file, or only `half` of it.
-    pub(crate) fn compact(&mut self, journal: &str, settled: u64, half: bool) {
+    pub(crate) fn compact(&mut self, content: &Lines, half: bool) {
         self.beside = None;
         if self.full {
             return;
         }
-        let settled = usize::try_from(settled).unwrap_or(usize::MAX);
-        let old = self.config.get(..settled).expect("what settled is in the file");
-        let mut new = Vec::new();
-        Rewrite::of(old, journal).and_then(|rewrite| rewrite.write_to(&mut new)).expect("what settled can be read");
+        let mut new = content.to_vec();
         new.truncate(if half { new.len() / 2 } else { new.len() });
         self.beside = Some(new);
     }
@@ -85,7 +82,7 @@ impl Volume {
                 Some(true)
             }
             Effect::Append { file, lines } => {
-                self.file(*file).extend_from_slice(lines);
+                self.file(*file).extend(lines.to_vec());
                 Some(true)
             }
             Effect::Truncate { file, len } => {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use proxy_api::members::MemberSet;
+use proxy_api::packed::Digests;
 use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::Prefix;
 use push::agent_session::{LocalState, MembersChange, Transfer};
@@ -24,11 +25,11 @@ pub struct MemoryVolume {
 }
 
 impl LocalState for MemoryVolume {
-    fn tree(&self) -> &Tree {
+    fn tree(&self) -> &dyn Digests<Key> {
         &self.tree
     }
 
-    fn members(&self) -> &MemberTree {
+    fn members(&self) -> &dyn Digests<Arc<str>> {
         &self.members
     }
 
@@ -64,7 +65,7 @@ impl MemoryVolume {
             self.tree.remove(key);
             self.bodies.remove(key);
         }
-        for put in transfer.puts {
+        for put in transfer.puts.iter() {
             self.tree.insert(put.key.clone(), put.leaf);
             self.bodies.insert(put.key, shared(put.leaf, put.body));
         }

@@ -16,6 +16,7 @@ use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 use proto::v1::{AgentMessage, ControllerMessage};
 use proxy_api::digest::leaf;
+use proxy_api::packed::Digests;
 use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::agent_session::{self, AgentSession, Effect, HelloFacts, LocalState, Transfer};
 use push::fleet::{Fleet, FleetChange, Item};
@@ -122,11 +123,11 @@ struct Volume {
 }
 
 impl LocalState for Volume {
-    fn tree(&self) -> &Tree {
+    fn tree(&self) -> &dyn Digests<Key> {
         &self.stored.tree
     }
 
-    fn members(&self) -> &MemberTree {
+    fn members(&self) -> &dyn Digests<Arc<str>> {
         &self.stored.members
     }
 
@@ -147,7 +148,7 @@ impl Volume {
             self.named.remove(key);
             self.stored.bodies.remove(key);
         }
-        for put in &transfer.puts {
+        for put in transfer.puts.iter() {
             self.stored.tree.insert(put.key.clone(), leaf(&put.key, &put.body));
             self.named.insert(put.key.clone(), put.secrets.clone());
             self.stored.bodies.insert(put.key.clone(), put.body.clone());

@@ -1,10 +1,12 @@
 //! Applies a transfer: validates, journals, reloads, reads back and accepts it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use proxy_api::admin::{ConfigResponse, NotLive, ReloadResponse};
+use proxy_api::packed::{Changes, Digests, PackedResource};
 use proxy_api::record::encode_transaction;
-use proxy_api::{Digest, Head, Key, Record, Stored};
+use proxy_api::{Digest, Head, Lines, Record};
 use push::Version;
 use push::agent_session::{Timings, Transfer};
 use push::rejection;
@@ -12,15 +14,16 @@ use push::rejection;
 use super::{ConfigLane, OpenCommit, Phase, leaves, pair, version_of};
 use crate::core::compaction;
 use crate::core::types::{CallError, Effect, Report};
-use crate::core::validate::{TransferError, apply_to_tree, plan};
+use crate::core::validate::{TransferError, plan};
 
 impl ConfigLane {
-    pub(super) fn start(&mut self, transfer: Transfer, out: &mut Vec<Effect>) {
+    pub(super) fn start(&mut self, mut transfer: Transfer, out: &mut Vec<Effect>) {
         let version = transfer.version;
         if let Some(fenced) = self.fence(version, transfer.root) {
             return self.refuse(version, transfer.root, rejection::FENCED, fenced, true, out);
         }
-        let planned = plan(&transfer, &self.resources, &mut self.tree, &self.absent, &self.keys);
+        let referenced: BTreeSet<Digest> = transfer.puts.packed().flat_map(PackedResource::secrets).collect();
+        let planned = plan(&mut transfer, &self.tree, &self.absent, &self.keys);
         let changes = match planned {
             Ok(changes) => changes,
             Err(e) => {
@@ -45,7 +48,6 @@ impl ConfigLane {
             return out.push(Effect::Report(report));
         }
         self.truncate_to(self.settled, out);
-        let referenced: BTreeSet<Digest> = transfer.puts.iter().flat_map(|put| put.secrets.iter().copied()).collect();
         for (digest, bytes) in transfer.blobs {
             if referenced.contains(&digest) && self.keys.insert(digest) {
                 out.push(Effect::WriteKey { digest, bytes });
@@ -55,24 +57,11 @@ impl ConfigLane {
     }
 
     /// Journals the changes and starts the reload.
-    fn begin_commit(
-        &mut self,
-        version: Version,
-        root: Digest,
-        changes: BTreeMap<Key, Option<Stored>>,
-        out: &mut Vec<Effect>,
-    ) {
+    fn begin_commit(&mut self, version: Version, root: Digest, changes: Changes, out: &mut Vec<Effect>) {
         self.last_commit += 1;
         let head = Head { commit: self.last_commit, version: pair(version), root };
-        let records = changes.iter().map(|(key, change)| match change {
-            Some(stored) => {
-                Record::Put { key: key.clone(), secrets: stored.secrets.clone(), body: stored.body.clone() }
-            }
-            None => Record::Remove { key: key.clone() },
-        });
-        let mut lines = Vec::new();
-        encode_transaction(records, head.commit, head.version, head.root, &mut lines);
-        self.append(lines, out);
+        let changes = Arc::new(changes);
+        self.append(Lines::transaction(Arc::clone(&changes), head), out);
         self.pending = Some(OpenCommit {
             head,
             changes,
@@ -190,29 +179,7 @@ impl ConfigLane {
         Record::Accepted { id: pending.head.commit }.encode_into(&mut lines);
         self.append(lines, out);
         self.settled = self.len;
-        apply_to_tree(&mut self.tree, &pending.changes);
-        let mut released = BTreeSet::new();
-        let changed: Vec<Key> = pending.changes.keys().cloned().collect();
-        for (key, change) in pending.changes {
-            self.live += change.as_ref().map_or(0, |new| compaction::put_len(&key, new));
-            for secret in change.iter().flat_map(|new| new.secrets.iter()) {
-                *self.references.entry(*secret).or_default() += 1;
-            }
-            let old = match change {
-                Some(stored) => self.resources.insert(key.clone(), stored),
-                None => self.resources.remove(&key),
-            };
-            if let Some(old) = old {
-                self.live = self.live.saturating_sub(compaction::put_len(&key, &old));
-                for secret in old.secrets.iter() {
-                    match self.references.get_mut(secret) {
-                        Some(count @ 2..) => *count -= 1,
-                        _ => released.extend(self.references.remove_entry(secret).map(|(secret, _)| secret)),
-                    }
-                }
-            }
-        }
-        self.find_absent(changed);
+        let released = self.merge(Arc::unwrap_or_clone(pending.changes));
         self.head = Some(pending.head);
         self.saw_epoch(pending.head.version.0);
         self.phase = Phase::Idle;
@@ -221,8 +188,36 @@ impl ConfigLane {
         } else {
             out.push(Effect::Report(Report::LocalStateChanged));
         }
-        self.unlink_among(released.into_iter().collect(), out);
+        self.unlink_among(released, out);
         self.advance(out);
+    }
+
+    /// Applies changes to the accepted resources. Returns the secrets that are no longer referenced.
+    fn merge(&mut self, changes: Changes) -> Vec<Digest> {
+        for put in changes.puts.packed() {
+            self.live += compaction::put_len(put);
+            put.secrets().for_each(|secret| *self.references.entry(secret).or_default() += 1);
+        }
+        let lacking = self.lacking_secrets(&changes.puts);
+        let tree = Arc::make_mut(&mut self.tree);
+        // A changed resource must replace its absent version.
+        let absent = std::mem::take(&mut self.absent);
+        let suspects = absent.packed().map(|resource| resource.key().to_key()).chain(lacking).collect();
+        tree.append(absent);
+        let mut released = Vec::new();
+        let replaced = changes.puts.packed().filter_map(|put| tree.same_key(put));
+        for old in replaced.chain(changes.removes.iter().filter_map(|key| tree.get(key))) {
+            self.live = self.live.saturating_sub(compaction::put_len(old));
+            for secret in old.secrets() {
+                match self.references.get_mut(&secret) {
+                    Some(count @ 2..) => *count -= 1,
+                    _ => released.extend(self.references.remove(&secret).map(|_| secret)),
+                }
+            }
+        }
+        changes.apply_to(tree);
+        self.find_absent(suspects);
+        released
     }
 
     pub(super) fn applied_report(&mut self, timings: Timings, out: &mut Vec<Effect>) {
@@ -258,10 +253,10 @@ impl ConfigLane {
         if let Some(fenced) = self.fence(version, root) {
             return self.refuse(version, root, rejection::FENCED, fenced, true, out);
         }
-        if self.head.is_none() && self.tree.root() == root {
+        if self.head.is_none() && self.tree.current_root() == root {
             // Load even an empty first configuration, so that scalwsd becomes ready.
             self.truncate_to(self.settled, out);
-            return self.begin_commit(version, root, BTreeMap::new(), out);
+            return self.begin_commit(version, root, Changes::default(), out);
         }
         let Some(head) = self.head.filter(|head| head.root == root && self.absent.is_empty()) else {
             let message = "the agent has a different root".to_owned();

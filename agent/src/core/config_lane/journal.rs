@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use proxy_api::{Digest, Record};
+use proxy_api::packed::PackedResource;
+use proxy_api::{Digest, Lines, Record};
 
 use super::{ConfigLane, Phase};
 use crate::core::types::{Effect, File};
@@ -12,8 +12,8 @@ use crate::core::types::{Effect, File};
 impl ConfigLane {
     /// Deletes secret files that neither the accepted state nor the open commit references.
     pub(super) fn unlink_unreferenced(&mut self, out: &mut Vec<Effect>) {
-        let open = self.pending.iter().flat_map(|pending| pending.changes.values().flatten());
-        let needed: BTreeSet<Digest> = open.flat_map(|stored| stored.secrets.iter().copied()).collect();
+        let open = self.pending.iter().flat_map(|pending| pending.changes.puts.packed());
+        let needed: BTreeSet<Digest> = open.flat_map(PackedResource::secrets).collect();
         self.unlink_among(self.keys.difference(&needed).copied().collect(), out);
     }
 
@@ -25,9 +25,10 @@ impl ConfigLane {
         }
     }
 
-    pub(super) fn append(&mut self, lines: Vec<u8>, out: &mut Vec<Effect>) {
+    pub(super) fn append(&mut self, lines: impl Into<Lines>, out: &mut Vec<Effect>) {
+        let lines = lines.into();
         self.len += lines.len() as u64;
-        out.push(Effect::Append { file: File::Config, lines: Bytes::from(lines) });
+        out.push(Effect::Append { file: File::Config, lines });
     }
 
     /// Appends records that take effect without a transaction.
@@ -47,17 +48,19 @@ impl ConfigLane {
     }
 
     pub(super) fn compact(&mut self, out: &mut Vec<Effect>) {
-        let journal = self.begin_replacement();
-        out.push(Effect::Compact { journal, settled: self.settled });
+        out.push(Effect::Compact(self.begin_replacement()));
     }
 
-    /// Returns the ID of a new journal, and stops writing until [`ConfigLane::replaced`] is called.
-    pub(super) fn begin_replacement(&mut self) -> Arc<str> {
+    /// Returns the accepted state as a journal with a new ID, and stops writing until [`ConfigLane::replaced`] is called.
+    pub(super) fn begin_replacement(&mut self) -> Lines {
         self.journals += 1;
         let journal: Arc<str> = format!("{}-{}", self.boot_id, self.journals).into();
         self.phase = Phase::Compacting;
-        self.next_journal = Some(Arc::clone(&journal));
-        journal
+        let resources = vec![Arc::clone(&self.tree), Arc::new(self.absent.clone())];
+        let content =
+            Lines::config_journal(&journal, self.highest_epoch, self.quarantined.clone(), self.head, resources);
+        self.next_journal = Some(journal);
+        content
     }
 
     pub(in crate::core) fn replaced(&mut self, len: Option<u64>, out: &mut Vec<Effect>) {

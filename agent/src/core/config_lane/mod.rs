@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use proxy_api::admin::{ConfigResponse, NotLive};
-use proxy_api::{Digest, Head, Key, Record, Replay, Stored, Tree, digest};
+use proxy_api::packed::{Changes, PackedResource, Resources};
+use proxy_api::{Digest, Head, Key, Record, RestoredConfig, Stored};
 use push::Version;
 use push::agent_session::{Timings, Transfer};
 
@@ -24,7 +25,7 @@ const QUARANTINED: usize = 64;
 #[derive(Debug)]
 struct OpenCommit {
     head: Head,
-    changes: BTreeMap<Key, Option<Stored>>,
+    changes: Arc<Changes>,
     /// Start IDs of the `scalwsd` processes that tried to load it, in order.
     tries: Vec<String>,
     /// The number of crashes for which `scalwsd check` has run.
@@ -70,13 +71,12 @@ pub struct ConfigLane {
     journals: u64,
     journal: Arc<str>,
     head: Option<Head>,
-    resources: BTreeMap<Key, Stored>,
-    /// Digests of the resources whose secrets are all present.
-    tree: Tree,
-    /// Resources in the journal that are not in the tree.
-    absent: BTreeSet<Key>,
+    /// The accepted resources whose secrets are all present. Shared with a journal that is being written.
+    tree: Arc<Resources>,
+    /// The other accepted resources.
+    absent: Resources,
     keys: BTreeSet<Digest>,
-    /// How often `resources` reference each secret, so that replacing one does not scan them all.
+    /// How often the accepted resources reference each secret, so that replacing one does not scan them all.
     references: BTreeMap<Digest, u32>,
     /// Leaves that crashed `scalwsd`, newest first.
     quarantined: Vec<Digest>,
@@ -112,22 +112,24 @@ pub struct ConfigLane {
 }
 
 impl ConfigLane {
-    pub(super) fn open(text: &[u8], keys: BTreeSet<Digest>, boot_id: &str, out: &mut Vec<Effect>) -> ConfigLane {
-        let replay = Replay::of(text).unless_corrupt();
-        let len = text.len() as u64;
+    pub(super) fn open(
+        replay: RestoredConfig,
+        keys: BTreeSet<Digest>,
+        boot_id: &str,
+        out: &mut Vec<Effect>,
+    ) -> ConfigLane {
         let mut references = BTreeMap::new();
-        for secret in replay.resources.values().flat_map(|stored| stored.secrets.iter()) {
-            *references.entry(*secret).or_default() += 1;
+        for secret in replay.resources.packed().flat_map(PackedResource::secrets) {
+            *references.entry(secret).or_default() += 1;
         }
         let mut lane = ConfigLane {
             boot_id: boot_id.to_owned(),
             journals: 0,
             journal: replay.journal.as_deref().unwrap_or_default().into(),
             head: replay.head,
-            live: replay.resources.iter().map(|(key, stored)| compaction::put_len(key, stored)).sum(),
-            resources: replay.resources,
-            tree: replay.tree,
-            absent: BTreeSet::new(),
+            live: replay.resources.packed().map(compaction::put_len).sum(),
+            tree: Arc::new(replay.resources),
+            absent: Resources::default(),
             keys,
             references,
             quarantined: replay.quarantined.into_iter().collect(),
@@ -136,7 +138,7 @@ impl ConfigLane {
             recorded_epoch: replay.highest_epoch,
             last_commit: replay.head.map_or(0, |h| h.commit),
             settled: replay.settled,
-            len,
+            len: replay.len,
             compact_from: 0,
             floor: compaction::FLOOR,
             next_journal: None,
@@ -156,16 +158,10 @@ impl ConfigLane {
         } else if replay.journal.is_none() {
             lane.compact(out);
         } else if let Some(open) = replay.open {
-            let stored = |put: proxy_api::Put| Stored { body: put.body(text), secrets: put.secrets };
-            let changes = open.changes.into_iter().map(|c| (c.key, c.put.map(stored)));
             lane.last_commit = open.commit.id;
             lane.pending = Some(OpenCommit {
-                head: Head {
-                    commit: open.commit.id,
-                    version: (open.commit.epoch, open.commit.generation),
-                    root: open.commit.root,
-                },
-                changes: changes.collect(),
+                head: Head::of(&open.commit),
+                changes: Arc::new(open.changes),
                 tries: open.tries,
                 checked_for: 0,
                 dead: Vec::new(),
@@ -180,24 +176,34 @@ impl ConfigLane {
     }
 
     fn find_all_absent(&mut self) {
-        let all = self.resources.iter().filter(|(_, stored)| !stored.secrets.is_empty());
-        self.find_absent(all.map(|(key, _)| key.clone()).collect());
+        self.find_absent(self.lacking_secrets(&self.tree));
     }
 
-    /// Updates the tree for changed and previously absent resources. One with a missing secret counts as absent.
-    fn find_absent(&mut self, changed: Vec<Key>) {
-        for key in std::mem::take(&mut self.absent).into_iter().chain(changed) {
-            let Some(stored) = self.resources.get(&key) else {
-                self.tree.remove(&key);
-                continue;
-            };
-            if stored.secrets.iter().all(|secret| self.keys.contains(secret)) {
-                self.tree.insert(key.clone(), digest::leaf(&key, &stored.body));
-            } else {
-                self.tree.remove(&key);
-                self.absent.insert(key);
+    fn lacking_secrets(&self, resources: &Resources) -> Vec<Key> {
+        let lacking = resources.packed().filter(|resource| !has_secrets(*resource, &self.keys));
+        lacking.map(|resource| resource.key().to_key()).collect()
+    }
+
+    /// Moves those of `suspects` that lack a secret out of the tree, and resources whose secrets have arrived into it.
+    fn find_absent(&mut self, suspects: Vec<Key>) {
+        for key in suspects {
+            if let Some(resource) = self.tree.get(&key) {
+                self.absent.insert_packed(resource);
+                Arc::make_mut(&mut self.tree).remove(&key);
             }
         }
+        self.absent.retain(|resource| {
+            let is_complete = has_secrets(resource, &self.keys);
+            if is_complete {
+                Arc::make_mut(&mut self.tree).insert_packed(resource);
+            }
+            !is_complete
+        });
+    }
+
+    /// Returns an accepted resource.
+    fn accepted(&self, key: &Key) -> Option<PackedResource<'_>> {
+        self.tree.get(key).or_else(|| self.absent.get(key))
     }
 
     pub(super) fn highest_epoch(&self) -> u64 {
@@ -208,12 +214,8 @@ impl ConfigLane {
         self.head.map(|head| (version_of(&head), head.root))
     }
 
-    pub(super) fn tree(&mut self) -> &mut Tree {
-        &mut self.tree
-    }
-
-    /// Returns the digest tree, which omits leaves with a missing key file.
-    pub(super) fn current(&self) -> &Tree {
+    /// Returns the accepted resources, except those with a missing key file.
+    pub fn tree(&self) -> &Resources {
         &self.tree
     }
 
@@ -233,9 +235,10 @@ impl ConfigLane {
         self.pending.is_none() && self.waiting.is_none()
     }
 
-    /// Returns the accepted resources.
-    pub fn resources(&self) -> &BTreeMap<Key, Stored> {
-        &self.resources
+    /// Returns an uncompressed copy of all accepted resources, for inspection.
+    pub fn resources(&self) -> BTreeMap<Key, Stored> {
+        let all = self.tree.iter().chain(self.absent.iter());
+        all.map(|one| (one.key, Stored { body: one.body, secrets: one.secrets.into() })).collect()
     }
 
     /// Returns whether `scalwsd` runs the accepted configuration.
@@ -373,9 +376,13 @@ impl ConfigLane {
     }
 }
 
+fn has_secrets(resource: PackedResource<'_>, keys: &BTreeSet<Digest>) -> bool {
+    resource.secrets().all(|secret| keys.contains(&secret))
+}
+
 /// Returns the leaves of all puts.
-fn leaves(changes: &BTreeMap<Key, Option<Stored>>) -> impl Iterator<Item = Digest> {
-    changes.iter().filter_map(|(key, change)| change.as_ref().map(|stored| digest::leaf(key, &stored.body)))
+fn leaves(changes: &Changes) -> impl Iterator<Item = Digest> {
+    changes.puts.packed().map(PackedResource::leaf)
 }
 
 fn pair(version: Version) -> (u64, u64) {

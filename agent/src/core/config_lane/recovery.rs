@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use proxy_api::admin::ReloadResponse;
-use proxy_api::{Digest, Key, digest};
+use proxy_api::packed::PackedResource;
+use proxy_api::{Digest, Key};
 use push::rejection;
 
 use super::{ConfigLane, Phase, QUARANTINED, leaves};
@@ -35,11 +36,8 @@ impl ConfigLane {
         };
         if !pending.dead.is_empty() {
             // The cause can also be an accepted resource, since a new process loads everything.
-            let body = |key: &Key| match pending.changes.get(key) {
-                Some(change) => change.as_ref().map(|stored| &stored.body),
-                None => self.resources.get(key).map(|stored| &stored.body),
-            };
-            let leaf = |key: &Key| body(key).map(|body| digest::leaf(key, body));
+            let kept = |key: &Key| self.accepted(key).filter(|_| !pending.changes.removes.contains(key));
+            let leaf = |key: &Key| pending.changes.puts.get(key).or_else(|| kept(key)).map(PackedResource::leaf);
             let blamed: Vec<Digest> = pending.dead.iter().filter_map(leaf).take(QUARANTINED).collect();
             self.quarantine(&blamed);
             return self.roll_back(rejection::CRASHED, message, blamed, false, out);
@@ -49,7 +47,7 @@ impl ConfigLane {
         }
         // The crashes may have an external cause, so quarantine nothing locally. The controller decides, based on what
         // is live on other proxies. Too many suspects are not reported at all.
-        let suspects: Vec<Digest> = leaves(&pending.changes).collect();
+        let suspects: Vec<Digest> = leaves(&pending.changes).take(QUARANTINED + 1).collect();
         if suspects.is_empty() || suspects.len() > QUARANTINED {
             let message = format!("{message}; no resource was identified as the cause");
             return self.roll_back(rejection::CRASH_LOOP, message, Vec::new(), true, out);

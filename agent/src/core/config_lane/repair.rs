@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use proxy_api::record::encode_transaction;
-use proxy_api::{Digest, Record};
+use proxy_api::Digest;
 
 use super::ConfigLane;
 use crate::core::types::{Effect, File, Report};
@@ -17,26 +16,10 @@ impl ConfigLane {
 
     /// Replaces the journal with the accepted state. Its new ID makes `scalwsd` discard its position in the old one.
     pub(super) fn rewrite(&mut self, out: &mut Vec<Effect>) {
-        let mut content = Vec::new();
-        Record::Journal { id: self.begin_replacement().to_string() }.encode_into(&mut content);
-        if self.highest_epoch > 0 {
-            Record::Epoch { highest: self.highest_epoch }.encode_into(&mut content);
-        }
-        if !self.quarantined.is_empty() {
-            Record::Quarantined { leaves: self.quarantined.clone() }.encode_into(&mut content);
-        }
-        if let Some(head) = self.head {
-            let puts = self.resources.iter().map(|(key, stored)| Record::Put {
-                key: key.clone(),
-                secrets: stored.secrets.clone(),
-                body: stored.body.clone(),
-            });
-            encode_transaction(puts, head.commit, head.version, head.root, &mut content);
-            Record::Accepted { id: head.commit }.encode_into(&mut content);
-        }
+        let content = self.begin_replacement();
         // scalwsd keeps the damaged file open until its next reload.
         self.needs_reload = true;
-        out.push(Effect::Replace { file: File::Config, content: content.into() });
+        out.push(Effect::Replace { file: File::Config, content });
     }
 
     /// Returns whether `scalwsd` runs a commit that the journal had lost before this agent started.
@@ -47,7 +30,7 @@ impl ConfigLane {
     /// Discards an accepted state that is older than what `scalwsd` runs. A restarted `scalwsd` must stay unready
     /// rather than serve it, because it may lack a later restriction.
     pub(super) fn discard_outdated(&mut self, out: &mut Vec<Effect>) {
-        (self.head, self.resources, self.tree, self.absent, self.references) = Default::default();
+        (self.head, self.tree, self.absent, self.references) = Default::default();
         out.push(Effect::Report(Report::LocalStateChanged));
     }
 

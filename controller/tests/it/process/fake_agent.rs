@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use proxy_api::members::MemberSet;
+use proxy_api::packed::Digests;
 use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::Version;
 use push::agent_session::{AgentSession, Effect, HelloFacts, Input, LocalState, MembersChange, Timings, Transfer};
@@ -27,11 +28,11 @@ pub(crate) struct Volume {
 }
 
 impl LocalState for Volume {
-    fn tree(&self) -> &Tree {
+    fn tree(&self) -> &dyn Digests<Key> {
         &self.tree
     }
 
-    fn members(&self) -> &MemberTree {
+    fn members(&self) -> &dyn Digests<Arc<str>> {
         &self.members
     }
 
@@ -54,7 +55,7 @@ impl Volume {
             self.tree.remove(&key);
             self.bodies.remove(&key);
         }
-        for put in transfer.puts {
+        for put in transfer.puts.iter() {
             self.tree.insert(put.key.clone(), put.leaf);
             self.bodies.insert(put.key, put.body);
         }

@@ -15,8 +15,8 @@ use tokio::net::UnixStream;
 use tokio::sync::watch;
 
 use crate::admin::{
-    ConfigResponse, ErrorResponse, MembersResponse, PatchMembers, PutFreshness, PutMembers, ReloadRequest,
-    ReloadResponse, UpstreamResponse, UpstreamsResponse,
+    ConfigResponse, ErrorResponse, MemberSetsResponse, MembersResponse, PatchMembers, PutFreshness, PutMemberSets,
+    PutMembers, ReloadRequest, ReloadResponse, UpstreamResponse, UpstreamsResponse,
 };
 use crate::{Digest, MemberTree};
 
@@ -114,6 +114,15 @@ impl AdminClient {
         Ok(response.digest)
     }
 
+    /// Replaces several member sets and returns their digests.
+    ///
+    /// # Errors
+    /// Fails if `scalwsd` is unreachable, rejects a set, or is too old to know the call.
+    pub async fn put_member_sets(&mut self, sets: &PutMemberSets) -> Result<Vec<Digest>, AdminError> {
+        let response: MemberSetsResponse = self.json(Method::PUT, "/v1/upstreams", Some(sets)).await?;
+        Ok(response.digests)
+    }
+
     /// Patches a member set and returns its new digest.
     ///
     /// # Errors
@@ -168,6 +177,17 @@ impl AdminClient {
             response.root = Some(tree.root());
         }
         Ok(response)
+    }
+
+    /// Returns the digests of all member sets, or `None` if they have this root.
+    ///
+    /// # Errors
+    /// Fails if `scalwsd` is unreachable.
+    pub async fn upstreams_unless(&mut self, root: Digest) -> Result<Option<Vec<(String, Digest)>>, AdminError> {
+        // An older scalwsd ignores the query.
+        let path = format!("/v1/upstreams?unless={root}");
+        let response: UpstreamsResponse = self.json(Method::GET, &path, None::<&()>).await?;
+        Ok((response.root != Some(root)).then_some(response.sets))
     }
 
     /// Returns a member set, or `None` if it does not exist.

@@ -4,6 +4,8 @@ mod check;
 mod client;
 mod crash_check;
 
+use std::sync::Arc;
+
 pub use check::CheckLine;
 pub use client::{AdminClient, AdminError, upstream_path};
 pub use crash_check::Checker;
@@ -86,6 +88,21 @@ pub struct PutMembers {
     pub members: Vec<String>,
 }
 
+/// The body of `PUT /v1/upstreams`, which replaces several sets in order, or none if one is invalid.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PutMemberSets {
+    /// The name and members of each set.
+    pub sets: Vec<(Arc<str>, Arc<[Arc<str>]>)>,
+}
+
+/// The 200 response to `PUT /v1/upstreams`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberSetsResponse {
+    /// The digest of each set, in the order of the request.
+    pub digests: Vec<Digest>,
+}
+
 /// The body of `PATCH /v1/upstreams/{set}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -140,7 +157,7 @@ pub struct ConfigResponse {
 pub struct UpstreamsResponse {
     /// The member root: [`crate::MemberTree`] over all sets.
     pub root: Option<Digest>,
-    /// Set name and digest, sorted by name.
+    /// Set name and digest, sorted by name. Empty if the query was `unless=ROOT` with this root.
     pub sets: Vec<(String, Digest)>,
 }
 

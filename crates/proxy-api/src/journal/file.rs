@@ -3,14 +3,14 @@
 //! The volume is memory-backed and does not survive a reboot, so there is no fsync.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};
+use std::io::{self, Seek, SeekFrom, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
-use super::compaction::Rewrite;
+use super::lines::Lines;
 
 /// The single writer of a journal file. Concurrent readers are allowed.
 #[derive(Debug)]
@@ -63,6 +63,17 @@ impl JournalFile {
         Ok(())
     }
 
+    /// Like [`JournalFile::append`], for lines that are encoded while they are written.
+    ///
+    /// # Errors
+    /// As for [`JournalFile::append`].
+    pub fn append_lines(&mut self, lines: &Lines) -> io::Result<()> {
+        self.file.seek(SeekFrom::Start(self.len))?;
+        lines.write_to(&mut self.file)?;
+        self.len += lines.len() as u64;
+        Ok(())
+    }
+
     /// Truncates the file to `len` bytes.
     ///
     /// # Errors
@@ -73,10 +84,9 @@ impl JournalFile {
         Ok(())
     }
 
-    /// Prepares to compact the first `settled` bytes under a new `id`. Do not append until [`JournalFile::adopt`]
-    /// returns.
-    pub fn compaction(&self, id: &str, settled: u64) -> Compaction {
-        Compaction { path: self.path.clone(), id: id.to_owned(), settled }
+    /// Prepares to replace the file with `content`. Do not append until [`JournalFile::adopt`] returns.
+    pub fn compaction(&self, content: Lines) -> Compaction {
+        Compaction { path: self.path.clone(), content }
     }
 
     /// Replaces the file with a compacted one. Returns the old file, which can be slow to close.
@@ -93,8 +103,8 @@ impl JournalFile {
     ///
     /// # Errors
     /// Returns I/O errors, keeping the old file.
-    pub fn replace(&mut self, content: &[u8]) -> io::Result<()> {
-        let written = write_temp(&self.path, content.len() as u64, |out| out.write_all(content))?;
+    pub fn replace(&mut self, content: &Lines) -> io::Result<()> {
+        let written = write_temp(&self.path, content)?;
         self.adopt(written).map(drop)
     }
 }
@@ -103,8 +113,7 @@ impl JournalFile {
 #[derive(Debug)]
 pub struct Compaction {
     path: PathBuf,
-    id: String,
-    settled: u64,
+    content: Lines,
 }
 
 /// A compacted journal in a temporary file.
@@ -118,18 +127,9 @@ impl Compaction {
     /// Writes the compacted journal to a temporary file.
     ///
     /// # Errors
-    /// Fails if the journal is corrupt or the volume is full. No temporary file remains.
-    pub fn run(&self) -> io::Result<Compacted> {
-        let mut text = Vec::new();
-        File::open(&self.path)?.take(self.settled).read_to_end(&mut text)?;
-        if text.len() as u64 != self.settled {
-            return Err(io::Error::new(
-                io::ErrorKind::UnexpectedEof,
-                "the journal was truncated before its last accepted record",
-            ));
-        }
-        let rewrite = Rewrite::of(&text, &self.id)?;
-        write_temp(&self.path, rewrite.len(), |out| rewrite.write_to(out))
+    /// Fails if the volume is full, for example. No temporary file remains.
+    pub fn run(self) -> io::Result<Compacted> {
+        write_temp(&self.path, &self.content)
     }
 }
 
@@ -146,18 +146,13 @@ impl Compacted {
 }
 
 /// Writes the temporary file for `path`, removing it on failure.
-fn write_temp(
-    path: &Path,
-    len: u64,
-    write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
-) -> io::Result<Compacted> {
+fn write_temp(path: &Path, content: &Lines) -> io::Result<Compacted> {
+    let len = content.len() as u64;
     let temp_path = JournalFile::temp_path(path);
     let written =
-        OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&temp_path).and_then(|file| {
+        OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&temp_path).and_then(|mut file| {
             reserve(&file, len)?;
-            let mut out = BufWriter::with_capacity(1 << 18, file);
-            write(&mut out)?;
-            let file = out.into_inner().map_err(io::IntoInnerError::into_error)?;
+            content.write_to(&mut file)?;
             Ok(Compacted { file, len })
         });
     if written.is_err() {

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
 
 use super::record::Record;
-use super::replay::read_file;
-use super::transactions::{Corrupt, lines};
+use super::source::{LineReader, Source};
+use super::transactions::Corrupt;
 use crate::{Digest, MemberTree, digest};
 
 /// One member set.
@@ -47,8 +46,6 @@ pub struct MembersReplay {
     pub sets: BTreeMap<Arc<str>, MemberSet>,
     /// Their digests.
     pub tree: MemberTree,
-    /// Whether the journal ID record is present.
-    pub named: bool,
     /// The end offset of the valid records.
     pub settled: u64,
     /// Why reading stopped before the end, if it did.
@@ -58,46 +55,57 @@ pub struct MembersReplay {
 impl MembersReplay {
     /// Replays a members journal, stopping at the first invalid record.
     pub fn of(text: &[u8]) -> MembersReplay {
-        let mut replay = MembersReplay::default();
-        for (from, to) in lines(text) {
-            if let Err(why) = replay.line(text.get(from..to - 1).unwrap_or_default()) {
-                replay.corrupt = Some(Corrupt { offset: from as u64, why });
-                break;
+        let (mut sets, mut tree) = (BTreeMap::new(), MemberTree::default());
+        let read = read_sets(&text, |name, set| match set {
+            Some(set) => {
+                tree.insert(name.clone(), set.digest);
+                sets.insert(name, set);
             }
-            replay.settled = to as u64;
-        }
-        replay
+            None => {
+                tree.remove(&name);
+                sets.remove(&name);
+            }
+        });
+        // Reading from memory cannot fail.
+        let (settled, corrupt) = read.unwrap_or_default();
+        MembersReplay { sets, tree, settled, corrupt }
     }
+}
 
-    /// Replays a file. A missing file yields an empty state.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be read.
-    pub fn read(path: &Path) -> io::Result<MembersReplay> {
-        Ok(read_file(path)?.map(|text| MembersReplay::of(&text)).unwrap_or_default())
+/// Passes each record of a members journal to `visit`, where `None` drops the set. Returns the end offset of the valid
+/// records and the first invalid one.
+///
+/// # Errors
+/// Returns I/O errors.
+pub fn read_sets(
+    source: &dyn Source,
+    mut visit: impl FnMut(Arc<str>, Option<MemberSet>),
+) -> io::Result<(u64, Option<Corrupt>)> {
+    let mut lines = LineReader::new(source, 0);
+    while let Some((offset, line)) = lines.next_line()? {
+        if let Err(why) = read_line(line, offset == 0, &mut visit) {
+            return Ok((offset, Some(Corrupt { offset, why })));
+        }
     }
+    Ok((lines.end, None))
+}
 
-    fn line(&mut self, line: &[u8]) -> Result<(), String> {
-        let record = Record::decode(line).map_err(|e| e.to_string())?;
-        if self.named == matches!(record, Record::Journal { .. }) {
-            return Err("the journal ID record must come first and only once".to_owned());
-        }
-        match record {
-            Record::Journal { .. } => self.named = true,
-            Record::Set { name, members, digest: named } => {
-                let set = MemberSet::new(&name, members.to_vec());
-                if set.digest != named || set.members != members {
-                    return Err(format!("digest mismatch in member set {name}"));
-                }
-                self.tree.insert(name.clone(), set.digest);
-                self.sets.insert(name, set);
-            }
-            Record::Drop { name } => {
-                self.tree.remove(&name);
-                self.sets.remove(&name);
-            }
-            _ => return Err("unexpected configuration record in a members journal".to_owned()),
-        }
-        Ok(())
+fn read_line(line: &[u8], is_first: bool, visit: impl FnOnce(Arc<str>, Option<MemberSet>)) -> Result<(), String> {
+    let record = Record::decode(line).map_err(|e| e.to_string())?;
+    if is_first != matches!(record, Record::Journal { .. }) {
+        return Err("the journal ID record must come first and only once".to_owned());
     }
+    match record {
+        Record::Journal { .. } => {}
+        Record::Set { name, members, digest: named } => {
+            let set = MemberSet::new(&name, members.to_vec());
+            if set.digest != named || set.members != members {
+                return Err(format!("digest mismatch in member set {name}"));
+            }
+            visit(name, Some(set));
+        }
+        Record::Drop { name } => visit(name, None),
+        _ => return Err("unexpected configuration record in a members journal".to_owned()),
+    }
+    Ok(())
 }

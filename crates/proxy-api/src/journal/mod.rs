@@ -1,20 +1,25 @@
 //! The agent writes journals on the shared volume, and `scalwsd` reads them (`docs/reference/volume.md`).
 
-mod compaction;
 mod file;
+mod lines;
 pub mod members;
+pub mod packed;
 mod reader;
 pub mod record;
 mod replay;
+mod restore;
+mod source;
 #[cfg(test)]
 mod tests;
 mod transactions;
 
-pub use compaction::Rewrite;
 pub use file::{Compacted, Compaction, JournalFile};
+pub use lines::Lines;
 pub use reader::{JournalChange, JournalError, JournalReader, Staged};
 pub use record::Record;
 pub use replay::{Accepted, Head, Outline, Replay, Stored};
+pub use restore::{RestoredConfig, RestoredMembers};
+pub use source::{Source, open_or_empty};
 pub use transactions::{Change, Corrupt, Put, Transaction};
 
 /// The name of the configuration journal on a volume.

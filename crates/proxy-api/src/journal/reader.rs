@@ -2,17 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-use super::record::{self, Commit, Record, checksum};
-use super::replay::Outline;
-use super::transactions::{Change, Event, Parser, Put, Transaction, lines};
+use super::record::{self, Commit, Record};
+use super::replay::{Head, Outline};
+use super::source::LineReader;
+use super::transactions::{Change, Event, Parser, ReadError, Transaction, has_valid_checksum};
 use crate::digest::{self, Place};
-use crate::{Digest, Head, Key, Tree};
+use crate::{Digest, Key, Tree};
 
 /// A difference between the loaded state and the requested commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,40 +67,49 @@ pub enum JournalError {
     },
 }
 
-/// Changes that were read but not loaded yet. Pass this to [`JournalReader::keep`] after loading them.
+/// A commit that was read but not loaded yet. Pass this to [`JournalReader::keep`] to load it.
 #[derive(Debug)]
 pub struct Staged {
-    /// The differences from the loaded state, sorted by key.
-    pub changes: Vec<JournalChange>,
-    /// The root after the changes, recomputed from the bodies.
+    /// The root of the commit, recomputed from the bodies.
     pub root: Digest,
-    /// Epoch and generation.
-    pub version: (u64, u64),
     journal: String,
     commit: u64,
-    /// The changes accepted since the reader's offset.
-    settled: BTreeMap<Key, Option<Located>>,
-    settled_offset: u64,
-    settled_commit: u64,
-    settled_head: Option<(Digest, (u64, u64))>,
-    /// The changes of the commit itself.
-    tail: BTreeMap<Key, Option<Located>>,
-    /// Whether `settled` replaces the whole state.
-    from_start: bool,
-    /// A new journal file. `moved` has the new locations of loaded bodies.
+    position: Position,
+    /// A newly opened journal file.
     file: Option<File>,
-    moved: Vec<(Key, Place)>,
+    update: Update,
 }
 
 /// A leaf digest and the location of its body.
 type Located = (Digest, Place);
 
-/// A compacted transaction that equals the loaded state.
-struct Skipped {
-    head: Commit,
-    /// The end offset.
-    len: usize,
-    places: Vec<(Key, Place)>,
+/// New values by key, where `None` is a removal.
+type Edits = BTreeMap<Key, Option<Located>>;
+
+/// How a commit differs from the loaded state.
+#[derive(Debug)]
+enum Update {
+    /// The whole state, read from the start of the journal.
+    Replace(Tree),
+    Edit {
+        /// The locations of all loaded bodies in a new journal, which has accepted the loaded state.
+        moved: Option<Vec<(Key, Place)>>,
+        /// The changes that lead from the loaded state to the last accepted one.
+        settled: Edits,
+        /// The changes of the commit itself.
+        tail: Edits,
+    },
+}
+
+/// Where the next read starts.
+#[derive(Clone, Copy, Debug, Default)]
+struct Position {
+    /// The end of the accepted records.
+    offset: u64,
+    /// The last commit before `offset`.
+    accepted: Option<Head>,
+    /// The loaded commit and the offset of its record, if it follows `offset`.
+    unaccepted: Option<(Commit, u64)>,
 }
 
 /// An incremental journal reader. It stores only body locations, and verifies each body when it is read.
@@ -110,13 +120,10 @@ pub struct JournalReader {
     journal: Option<String>,
     commit: u64,
     root: Digest,
-    /// The end of the accepted records.
-    offset: u64,
-    offset_commit: u64,
-    /// Root and version at `offset`, once something was accepted.
-    accepted: Option<(Digest, (u64, u64))>,
-    /// The previous values of the keys changed by a loaded but unaccepted commit.
-    before: BTreeMap<Key, Option<Located>>,
+    position: Position,
+    /// The accepted values of the keys that the unaccepted commit changed. They are unknown after an
+    /// [`Update::Replace`], which would need an entry for every resource.
+    before: Option<Edits>,
     /// The loaded state, including that commit.
     tree: Tree,
 }
@@ -128,33 +135,23 @@ impl JournalReader {
     /// # Errors
     /// Fails if the file exists but cannot be read.
     pub fn open(path: &Path) -> io::Result<(JournalReader, Option<Head>)> {
-        let mut text = Vec::new();
         let file = match File::open(path) {
-            Ok(mut file) => {
-                file.read_to_end(&mut text)?;
-                Some(file)
-            }
-            Err(e) if e.kind() == io::ErrorKind::NotFound => None,
-            Err(e) => return Err(e),
+            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok((JournalReader::empty(path), None)),
+            file => file?,
         };
-        let outline = Outline::of(&text);
-        if outline.corrupt.is_some() {
+        let Outline { journal, head, mut tree, settled, corrupt, .. } = Outline::read(&file)?;
+        if corrupt.is_some() || journal.is_none() {
             return Ok((JournalReader::empty(path), None));
         }
-        let head = outline.head.filter(|_| outline.journal.is_some());
-        let commit = outline.head.map_or(0, |h| h.commit);
-        let mut tree = outline.tree;
         let reader = JournalReader {
             path: path.to_owned(),
             // The descriptor remains valid after compaction replaces the path.
-            file: file.filter(|_| outline.journal.is_some()),
-            journal: outline.journal,
-            commit,
+            file: Some(file),
+            journal,
+            commit: head.map_or(0, |head| head.commit),
             root: tree.root(),
-            offset: outline.settled,
-            offset_commit: commit,
-            accepted: outline.head.map(|h| (h.root, h.version)),
-            before: BTreeMap::new(),
+            position: Position { offset: settled, accepted: head, unaccepted: None },
+            before: Some(Edits::new()),
             tree,
         };
         Ok((reader, head))
@@ -169,12 +166,20 @@ impl JournalReader {
             journal: None,
             commit: 0,
             root: tree.root(),
-            offset: 0,
-            offset_commit: 0,
-            accepted: None,
-            before: BTreeMap::new(),
+            position: Position::default(),
+            before: None,
             tree,
         }
+    }
+
+    /// Forgets the loaded state.
+    pub fn clear(&mut self) {
+        *self = JournalReader::empty(&self.path);
+    }
+
+    /// Returns whether no resource is loaded.
+    pub fn is_empty(&self) -> bool {
+        self.tree.is_empty()
     }
 
     /// Returns the keys of the loaded resources.
@@ -187,20 +192,7 @@ impl JournalReader {
     /// # Errors
     /// Fails if the file cannot be read or the body does not match its digest.
     pub fn body(&self, key: &Key) -> io::Result<Option<Bytes>> {
-        self.tree.get_at(key).map(|loaded| self.read_body(key, loaded)).transpose()
-    }
-
-    fn read_body(&self, key: &Key, (leaf, place): Located) -> io::Result<Bytes> {
-        let file = self.file.as_ref().ok_or(io::ErrorKind::NotFound)?;
-        let mut body = vec![0; place.len()];
-        file.read_exact_at(&mut body, place.offset())?;
-        if digest::leaf(key, &body) != leaf {
-            return Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                format!("the journaled body of {key} no longer matches its digest"),
-            ));
-        }
-        Ok(body.into())
+        self.tree.get_at(key).map(|loaded| read_body(self.file.as_ref(), key, loaded)).transpose()
     }
 
     /// Returns the ID of the loaded journal.
@@ -218,255 +210,243 @@ impl JournalReader {
         self.root
     }
 
-    /// Reads up to `commit`. The reader does not advance until [`JournalReader::keep`] is called.
+    /// Reads up to `commit`. The loaded state does not change until [`JournalReader::keep`] is called.
     ///
     /// # Errors
     /// Fails if the journal ID differs, the commit is missing, or its root does not match.
     pub fn read_to(&mut self, journal: &str, commit: u64) -> Result<Staged, JournalError> {
-        let io = |source| JournalError::Io { path: self.path.clone(), source };
-        let known = self.journal.as_deref() == Some(journal) && self.file.is_some();
-        if known && commit == self.offset_commit && self.accepted.is_some() {
-            return self.back_to_accepted();
+        let is_known = self.journal.as_deref() == Some(journal);
+        if is_known && commit > self.commit {
+            self.skip_accepted_commit();
         }
-        let mut opened = if known { None } else { Some(File::open(&self.path).map_err(io)?) };
-        let (from, after) = if known { (self.offset, self.offset_commit) } else { (0, 0) };
-        let mut text = Vec::new();
-        if let Some(file) = opened.as_mut().or(self.file.as_mut()) {
-            file.seek(SeekFrom::Start(from)).map_err(io)?;
-            file.read_to_end(&mut text).map_err(io)?;
-        }
-        let mut found = self.scan((&text, from, after, known), journal, commit)?;
-        found.file = opened;
-        Ok(found)
-    }
-
-    /// Rolls back a loaded commit that was never accepted.
-    fn back_to_accepted(&mut self) -> Result<Staged, JournalError> {
-        let (root, version) = self.accepted.unwrap_or((self.root, (0, 0)));
-        let mut staged = Staged {
-            changes: Vec::new(),
-            root,
-            version,
-            journal: self.journal.clone().unwrap_or_default(),
-            commit: self.offset_commit,
-            settled: BTreeMap::new(),
-            settled_offset: self.offset,
-            settled_commit: self.offset_commit,
-            settled_head: self.accepted,
-            tail: BTreeMap::new(),
-            from_start: false,
-            file: None,
-            moved: Vec::new(),
+        let (file, read) = match (&self.file, &self.before) {
+            (Some(file), Some(before)) if is_known && !self.is_empty() => {
+                (None, read_edits(file, self.position, before.clone(), None, commit))
+            }
+            _ => {
+                let file = self.open_journal(journal)?;
+                let read = match self.skip_loaded_state(&file) {
+                    Some((position, moved)) => read_edits(&file, position, Edits::new(), Some(moved), commit),
+                    None => read_all(&file, commit),
+                };
+                (Some(file), read)
+            }
         };
-        staged.changes = self.difference(&staged, &[], 0)?;
-        Ok(staged)
-    }
-
-    /// Parses `text`, which starts at file offset `base`, following commit `after`. A new file is read from its start.
-    fn scan(
-        &mut self,
-        (text, base, after, known): (&[u8], u64, u64, bool),
-        journal: &str,
-        commit: u64,
-    ) -> Result<Staged, JournalError> {
         let no_commit = |why: String| JournalError::NoCommit { path: self.path.clone(), commit, why };
-        if !known {
-            let found = lines(text).next().and_then(|(from, to)| match Record::decode(&text[from..to - 1]) {
-                Ok(Record::Journal { id }) => Some(id),
-                _ => None,
-            });
-            if found.as_deref() != Some(journal) {
-                return Err(JournalError::OtherJournal {
-                    path: self.path.clone(),
-                    requested: journal.to_owned(),
-                    found,
-                });
-            }
-        }
-        let skipped = if known { None } else { self.skip_loaded_state(text) };
-        // Skip the state that is already loaded.
-        let (whole, whole_base) = (text, base);
-        let (text, base, after) = match &skipped {
-            Some(skipped) => (text.get(skipped.len..).unwrap_or_default(), skipped.len as u64, skipped.head.id),
-            None => (text, base, after),
+        let (named, position, mut update) = match read {
+            Ok(Some(read)) => read,
+            Ok(None) => return Err(no_commit("unexpected end of file".to_owned())),
+            Err(ReadError::Corrupt(corrupt)) => return Err(no_commit(corrupt.to_string())),
+            Err(ReadError::Io(source)) => return Err(self.io_error(source)),
         };
-        let from_start = !known && skipped.is_none();
-        let mut parser = if from_start { Parser::default() } else { Parser::after(after) };
-        let mut staged = Staged {
-            changes: Vec::new(),
-            root: self.root,
-            version: (0, 0),
-            journal: journal.to_owned(),
-            commit,
-            settled: BTreeMap::new(),
-            settled_offset: base,
-            settled_commit: after,
-            settled_head: self.accepted.filter(|_| known),
-            tail: BTreeMap::new(),
-            from_start,
-            file: None,
-            moved: Vec::new(),
+        let found = match &mut update {
+            Update::Replace(tree) => tree.root(),
+            Update::Edit { settled, tail, .. } => {
+                let leaves = settled.iter().chain(&*tail).map(|(key, new)| (key.clone(), new.map(|(leaf, _)| leaf)));
+                let mut changes = BTreeMap::new();
+                changes.extend(leaves);
+                self.tree.root_after(&changes)
+            }
         };
-        if let Some(Skipped { head, places, .. }) = skipped {
-            let (root, version) = (head.root, (head.epoch, head.generation));
-            staged.settled_head = Some((root, version));
-            // The roots match, so the last loaded commit is accepted in the new file.
-            let kept = self.before.keys().map(|key| (key.clone(), self.tree.get_at(key)));
-            staged.settled.extend(kept);
-            for (key, place) in &places {
-                if let Some(Some(loaded)) = staged.settled.get_mut(key) {
-                    loaded.1 = *place;
-                }
-            }
-            staged.moved = places;
-            if head.id == commit {
-                (staged.root, staged.version) = (root, version);
-                staged.changes = self.difference(&staged, whole, whole_base)?;
-                return Ok(staged);
-            }
+        if found != named {
+            return Err(JournalError::Root { commit, named, found });
         }
-        let loaded = |put: Option<Put>| put.map(|put| (put.leaf, put.place));
-        for (from, to) in lines(text) {
-            match parser.line(text, from, to, base).map_err(|e| no_commit(e.to_string()))? {
-                Some(Event::Accepted(done)) => {
-                    staged.settled_commit = done.commit.id;
-                    staged.settled_head = Some((done.commit.root, (done.commit.epoch, done.commit.generation)));
-                    staged.settled.extend(done.changes.into_iter().map(|c| (c.key, loaded(c.put))));
-                    staged.settled_offset = base + to as u64;
-                }
-                Some(Event::Committed) if parser.open().is_some_and(|open| open.commit.id == commit) => break,
-                Some(Event::Committed) | None => {}
-                Some(Event::Journal(_) | Event::Epoch(_) | Event::Quarantined(_)) => {
-                    staged.settled_offset = base + to as u64;
-                }
-            }
-        }
-        let Some(Transaction { commit: head, changes, .. }) = parser.take_open().filter(|t| t.commit.id == commit)
-        else {
-            return Err(no_commit("unexpected end of file".to_owned()));
+        Ok(Staged { root: named, journal: journal.to_owned(), commit, position, file, update })
+    }
+
+    fn io_error(&self, source: io::Error) -> JournalError {
+        JournalError::Io { path: self.path.clone(), source }
+    }
+
+    fn open_journal(&self, journal: &str) -> Result<File, JournalError> {
+        let file = File::open(&self.path).map_err(|e| self.io_error(e))?;
+        let found = match next_record(&mut LineReader::new(&file, 0)).map_err(|e| self.io_error(e))? {
+            Some(Record::Journal { id }) => Some(id),
+            _ => None,
         };
-        staged.tail = changes.into_iter().map(|Change { key, put }| (key, loaded(put))).collect();
-        (staged.root, staged.version) = (head.root, (head.epoch, head.generation));
-        staged.changes = self.difference(&staged, whole, whole_base)?;
-        let after = staged.changes.iter().map(|c| (c.key.clone(), c.body.as_ref().map(|b| digest::leaf(&c.key, b))));
-        let found = self.tree.root_after(&after.collect());
-        if found != head.root {
-            return Err(JournalError::Root { commit, named: head.root, found });
+        if found.as_deref() == Some(journal) {
+            return Ok(file);
         }
-        Ok(staged)
+        Err(JournalError::OtherJournal { path: self.path.clone(), requested: journal.to_owned(), found })
+    }
+
+    /// Moves past the loaded commit if it was accepted meanwhile, so that its changes are not parsed again. Its record
+    /// identifies them by their checksum.
+    fn skip_accepted_commit(&mut self) {
+        let (Some(file), Some((commit, offset))) = (&self.file, self.position.unaccepted) else { return };
+        let mut lines = LineReader::new(file, offset);
+        let mut records = std::iter::from_fn(|| next_record(&mut lines).ok().flatten());
+        let is_try = |record: &Record| matches!(record, Record::Try { commit: id, .. } if *id == commit.id);
+        if records.next() == Some(Record::Commit(commit))
+            && records.find(|record| !is_try(record)) == Some(Record::Accepted { id: commit.id })
+        {
+            self.position = Position { offset: lines.end, accepted: Some(Head::of(&commit)), unaccepted: None };
+            self.before = Some(Edits::new());
+        }
     }
 
     /// Skips the first transaction of a compacted journal if its checksum is valid and it equals the loaded state.
-    fn skip_loaded_state(&self, text: &[u8]) -> Option<Skipped> {
+    /// Returns the position after it, and the new location of each body.
+    fn skip_loaded_state(&self, file: &File) -> Option<(Position, Vec<(Key, Place)>)> {
+        if self.is_empty() {
+            return None;
+        }
+        let mut lines = LineReader::new(file, 0);
+        lines.next_line().ok()??;
         let mut start = None;
-        let mut places = Vec::new();
-        let mut all = lines(text).skip(1);
-        let (line, to) = loop {
-            let (from, to) = all.next()?;
-            let line = text.get(from..to - 1)?;
+        let mut places = Vec::with_capacity(self.tree.len());
+        let (commit, end) = loop {
+            let (offset, line) = lines.next_line().ok()??;
             if line.starts_with(br#"{"put":"#) {
-                start.get_or_insert(from);
+                start.get_or_insert(offset);
                 let (key, body) = record::put_at(line)?;
-                places.push((key, Place::new((from + body.start) as u64, body.len())?));
+                places.push((self.tree.key(&key)?.clone(), Place::new(offset + body.start as u64, body.len())?));
                 continue;
             }
             match Record::decode(line).ok()? {
-                Record::Commit(head) => break ((head, start.unwrap_or(from), from), to),
+                Record::Commit(commit) => break (commit, offset),
                 Record::Epoch { .. } | Record::Quarantined { .. } if start.is_none() => {}
                 _ => return None,
             }
         };
-        let (head, start, end) = line;
-        let sum = checksum(text.get(start..end)?, head.id, head.epoch, head.generation, &head.root);
-        let (from, to_accepted) = all.next().filter(|(from, _)| *from == to)?;
-        let accepted = Record::decode(text.get(from..to_accepted - 1)?).ok()?;
-        let loaded = head.root == self.root && self.commit > 0 && places.len() == self.tree.len();
-        (loaded && sum == head.checksum && accepted == Record::Accepted { id: head.id }).then_some(Skipped {
-            head,
-            len: to_accepted,
-            places,
-        })
+        let is_loaded = commit.root == self.root
+            && places.len() == self.tree.len()
+            && next_record(&mut lines).ok()? == Some(Record::Accepted { id: commit.id })
+            && has_valid_checksum(file, start?..end, &commit).ok()?;
+        is_loaded.then(|| (Position { offset: lines.end, accepted: Some(Head::of(&commit)), unaccepted: None }, places))
     }
 
-    /// Diffs `staged` against the loaded state. Only changed keys are compared, unless the journal is new.
-    fn difference(&self, staged: &Staged, text: &[u8], base: u64) -> Result<Vec<JournalChange>, JournalError> {
-        let touched = self.before.keys().chain(staged.settled.keys()).chain(staged.tail.keys());
-        let all = staged.from_start.then(|| self.keys()).into_iter().flatten();
-        let keys: BTreeSet<&Key> = touched.chain(all).collect();
-        let mut changes = Vec::new();
-        for key in keys {
-            let staged_new = staged.tail.get(key).or_else(|| staged.settled.get(key));
-            let new = match staged_new {
-                Some(new) => *new,
-                None if staged.from_start => None,
-                None => self.accepted(key),
-            };
-            if new.map(|(leaf, _)| leaf) == self.tree.get(key) {
-                continue;
+    /// Returns the differences between the loaded state and `staged`, sorted by key.
+    ///
+    /// # Errors
+    /// Fails if a body cannot be read or does not match its digest.
+    pub fn changes(&self, staged: &Staged) -> Result<Vec<JournalChange>, JournalError> {
+        let keys: BTreeSet<&Key> = match &staged.update {
+            Update::Replace(tree) => {
+                let changed = tree.iter().filter(|(key, leaf)| self.tree.get(key) != Some(**leaf)).map(|(key, _)| key);
+                changed.chain(self.keys().filter(|key| tree.get(key).is_none())).collect()
             }
-            let body = match (new, staged_new) {
-                (None, _) => None,
-                (Some((_, place)), Some(_)) if place.offset() >= base => {
-                    let from = usize::try_from(place.offset() - base).unwrap_or(usize::MAX);
-                    let body = text.get(from..from.saturating_add(place.len())).unwrap_or_default();
-                    Some(Bytes::copy_from_slice(body))
-                }
-                (Some(loaded), _) => {
-                    let read = self.read_body(key, loaded);
-                    Some(read.map_err(|source| JournalError::Io { path: self.path.clone(), source })?)
-                }
+            Update::Edit { settled, tail, .. } => settled.keys().chain(tail.keys()).collect(),
+        };
+        let file = staged.file.as_ref().or(self.file.as_ref());
+        let mut changes = Vec::with_capacity(keys.len());
+        for key in keys {
+            let new = match &staged.update {
+                Update::Replace(tree) => tree.get_at(key),
+                Update::Edit { settled, tail, .. } => tail.get(key).or_else(|| settled.get(key)).copied().flatten(),
             };
-            changes.push(JournalChange { key: key.clone(), body });
+            if new.map(|(leaf, _)| leaf) != self.tree.get(key) {
+                let body = new.map(|new| read_body(file, key, new)).transpose().map_err(|e| self.io_error(e))?;
+                changes.push(JournalChange { key: key.clone(), body });
+            }
         }
         Ok(changes)
     }
 
-    /// Returns the last accepted value of `key`.
-    fn accepted(&self, key: &Key) -> Option<Located> {
-        match self.before.get(key) {
-            Some(before) => *before,
-            None => self.tree.get_at(key),
-        }
-    }
-
     /// Marks `staged` as loaded, so that the next read starts from it.
     pub fn keep(&mut self, staged: Staged) {
-        // Undo the unaccepted commit, apply the newly accepted changes, then apply the new commit.
-        for (key, loaded) in std::mem::take(&mut self.before) {
-            self.put(key, loaded);
-        }
-        if staged.from_start {
-            self.tree = Tree::default();
-        }
-        for (key, place) in staged.moved {
-            if let Some(leaf) = self.tree.get(&key) {
-                self.tree.insert_at(key, leaf, place);
+        match staged.update {
+            Update::Replace(tree) => (self.tree, self.before) = (tree, None),
+            Update::Edit { moved, settled, tail } => {
+                for (key, place) in moved.into_iter().flatten() {
+                    if let Some(leaf) = self.tree.get(&key) {
+                        self.tree.insert_at(key, leaf, place);
+                    }
+                }
+                settled.into_iter().for_each(|(key, new)| put(&mut self.tree, key, new));
+                self.before = Some(tail.keys().map(|key| (key.clone(), self.tree.get_at(key))).collect());
+                tail.into_iter().for_each(|(key, new)| put(&mut self.tree, key, new));
             }
         }
-        if let Some(file) = staged.file {
-            self.file = Some(file);
-            self.journal = Some(staged.journal);
-        }
-        for (key, loaded) in staged.settled {
-            self.put(key, loaded);
-        }
-        for (key, loaded) in staged.tail {
-            let old = self.tree.get_at(&key);
-            self.put(key.clone(), loaded);
-            self.before.insert(key, old);
-        }
-        self.tree.root();
-        self.offset = staged.settled_offset;
-        self.offset_commit = staged.settled_commit;
-        self.accepted = staged.settled_head;
-        self.commit = staged.commit;
-        self.root = staged.root;
+        self.file = staged.file.or(self.file.take());
+        self.root = self.tree.root();
+        (self.journal, self.commit, self.position) = (Some(staged.journal), staged.commit, staged.position);
     }
+}
 
-    fn put(&mut self, key: Key, loaded: Option<Located>) {
-        match loaded {
-            Some((leaf, place)) => drop(self.tree.insert_at(key, leaf, place)),
-            None => drop(self.tree.remove(&key)),
-        }
+/// The declared root of a commit, the position after loading it and its changes, or `None` if it was not found.
+type Found = Result<Option<(Digest, Position, Update)>, ReadError>;
+
+/// Reads from `position`. `settled` leads from the loaded state to the accepted state at that position.
+fn read_edits(
+    file: &File,
+    mut position: Position,
+    mut settled: Edits,
+    moved: Option<Vec<(Key, Place)>>,
+    commit: u64,
+) -> Found {
+    // A request for the accepted commit rolls back a loaded commit that was never accepted.
+    if let Some(head) = position.accepted.filter(|head| head.commit == commit) {
+        let update = Update::Edit { moved, settled, tail: Edits::new() };
+        return Ok(Some((head.root, Position { unaccepted: None, ..position }, update)));
     }
+    let parser = Parser::after(file, position.offset, position.accepted.map_or(0, |head| head.commit));
+    let open = scan(parser, &mut position, commit, |changes| settled.extend(changes.into_iter().map(located)))?;
+    Ok(open.map(|open| {
+        let mut tail = Edits::new();
+        tail.extend(open.changes.into_iter().map(located));
+        (open.commit.root, position, Update::Edit { moved, settled, tail })
+    }))
+}
+
+/// Reads from the start.
+fn read_all(file: &File, commit: u64) -> Found {
+    let (mut tree, mut position) = (Tree::default(), Position::default());
+    let mut apply =
+        |changes: Vec<Change>| changes.into_iter().map(located).for_each(|(key, new)| put(&mut tree, key, new));
+    let Some(open) = scan(Parser::new(file), &mut position, commit, &mut apply)? else { return Ok(None) };
+    apply(open.changes);
+    Ok(Some((open.commit.root, position, Update::Replace(tree))))
+}
+
+/// Returns the transaction of `commit`. Passes the accepted changes before it to `accept`, and advances `position`.
+fn scan(
+    mut parser: Parser<'_>,
+    position: &mut Position,
+    commit: u64,
+    mut accept: impl FnMut(Vec<Change>),
+) -> Result<Option<Transaction>, ReadError> {
+    while let Some(event) = parser.next_event()? {
+        match event {
+            Event::Committed if parser.open().is_some_and(|open| open.commit.id == commit) => {
+                let open = parser.take_open();
+                position.unaccepted = open.as_ref().map(|open| (open.commit, open.commit_offset));
+                return Ok(open);
+            }
+            Event::Committed => continue,
+            Event::Accepted(done) => {
+                position.accepted = Some(Head::of(&done.commit));
+                accept(done.changes);
+            }
+            Event::Journal(_) | Event::Epoch(_) | Event::Quarantined(_) => {}
+        }
+        position.offset = parser.end();
+    }
+    Ok(None)
+}
+
+/// Returns the next record, or `None` at the end or if it is invalid.
+fn next_record(lines: &mut LineReader<'_>) -> io::Result<Option<Record>> {
+    Ok(lines.next_line()?.and_then(|(_, line)| Record::decode(line).ok()))
+}
+
+fn located(change: Change) -> (Key, Option<Located>) {
+    (change.key, change.put.map(|put| (put.leaf, put.place)))
+}
+
+fn put(tree: &mut Tree, key: Key, new: Option<Located>) {
+    match new {
+        Some((leaf, place)) => drop(tree.insert_at(key, leaf, place)),
+        None => drop(tree.remove(&key)),
+    }
+}
+
+fn read_body(file: Option<&File>, key: &Key, (leaf, place): Located) -> io::Result<Bytes> {
+    let mut body = vec![0; place.len()];
+    file.ok_or(io::ErrorKind::NotFound)?.read_exact_at(&mut body, place.offset())?;
+    if digest::leaf(key, &body) != leaf {
+        let why = format!("the journaled body of {key} no longer matches its digest");
+        return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+    }
+    Ok(body.into())
 }

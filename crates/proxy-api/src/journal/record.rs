@@ -172,7 +172,8 @@ pub fn check_body(key: &Key, body: &[u8]) -> Result<(), RecordError> {
 /// Like [`check_body`], for input that is known to be valid JSON.
 fn check_form(key: &Key, body: &[u8]) -> Result<(), RecordError> {
     let fail = |why| Err(RecordError::Body { key: key.clone(), why });
-    if body.iter().any(|b| *b < 0x20) {
+    // Unlike `any`, this is vectorized.
+    if body.iter().fold(u8::MAX, |least, byte| least.min(*byte)) < 0x20 {
         return fail("contains a byte below 0x20");
     }
     if has_loose_space(body) {
@@ -183,6 +184,9 @@ fn check_form(key: &Key, body: &[u8]) -> Result<(), RecordError> {
 
 /// Whether there is a space outside of strings.
 fn has_loose_space(body: &[u8]) -> bool {
+    if !body.contains(&b' ') {
+        return false;
+    }
     let (mut quoted, mut escaped) = (false, false);
     for byte in body {
         match (quoted, byte) {
@@ -230,7 +234,7 @@ impl Record {
     /// Appends the line, its line feed included. A body is written byte for byte.
     pub fn encode_into(&self, out: &mut Vec<u8>) {
         match self {
-            Record::Put { key, secrets, body } => encode_put(key, secrets, body, out),
+            Record::Put { key, secrets, body } => encode_put(&key.kind, &key.name, secrets, body, out),
             Record::Journal { id } => write_line(&Line::Journal { id: id.into() }, out),
             Record::Epoch { highest } => write_line(&Line::Epoch { highest: *highest }, out),
             Record::Remove { key } => {
@@ -326,11 +330,11 @@ fn write_line(line: &Line<'_>, out: &mut Vec<u8>) {
     out.push(b'\n');
 }
 
-fn encode_put(key: &Key, secrets: &[Digest], body: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn encode_put(kind: &str, name: &str, secrets: &[Digest], body: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(br#"{"put":{"kind":"#);
-    let _infallible = serde_json::to_writer(&mut *out, &*key.kind);
+    let _infallible = serde_json::to_writer(&mut *out, kind);
     out.extend_from_slice(br#","name":"#);
-    let _infallible = serde_json::to_writer(&mut *out, &*key.name);
+    let _infallible = serde_json::to_writer(&mut *out, name);
     if !secrets.is_empty() {
         out.extend_from_slice(br#","secrets":"#);
         let _infallible = serde_json::to_writer(&mut *out, secrets);

@@ -1,13 +1,15 @@
 //! Replays `config.jsonl` to recover the last accepted state and any pending transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::transactions::{Change, Corrupt, Event, Parser, Put, Transaction, body_at, lines};
+use super::record::Commit;
+use super::source::Source;
+use super::transactions::{Change, Corrupt, Event, Parser, Put, ReadError, Transaction, body_at};
 use crate::{Digest, Key, Tree};
 
 /// A journaled resource.
@@ -28,6 +30,13 @@ pub struct Head {
     pub version: (u64, u64),
     /// The root of the state.
     pub root: Digest,
+}
+
+impl Head {
+    /// Returns the head that a commit produces.
+    pub fn of(commit: &Commit) -> Head {
+        Head { commit: commit.id, version: (commit.epoch, commit.generation), root: commit.root }
+    }
 }
 
 /// The last accepted state of a journal, for `scalwsd`.
@@ -73,7 +82,8 @@ pub struct Replay {
 impl Replay {
     /// Replays a journal, stopping at the first invalid record.
     pub fn of(text: &[u8]) -> Replay {
-        let outline = Outline::of(text);
+        // Reading from memory cannot fail.
+        let outline = Outline::read(&text).unwrap_or_default();
         let Outline { journal, highest_epoch, quarantined, head, tree, secrets, settled, open, corrupt } = outline;
         let mut resources: BTreeMap<Key, Stored> = BTreeMap::new();
         for (key, place) in tree.places() {
@@ -96,7 +106,10 @@ impl Replay {
     /// # Errors
     /// Fails if the file cannot be read.
     pub fn read(path: &Path) -> io::Result<Option<Replay>> {
-        Ok(read_file(path)?.map(|text| Replay::of(&text)))
+        match std::fs::read(path) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
+            text => Ok(Some(Replay::of(&text?))),
+        }
     }
 
     /// Returns the last accepted state in a file, if any.
@@ -146,25 +159,29 @@ pub struct Outline {
 
 impl Outline {
     /// Replays a journal, stopping at the first invalid record.
-    pub fn of(text: &[u8]) -> Outline {
+    ///
+    /// # Errors
+    /// Returns I/O errors.
+    pub fn read(source: &dyn Source) -> io::Result<Outline> {
         let mut outline = Outline::default();
-        let mut parser = Parser::default();
-        for (from, to) in lines(text) {
-            let step = parser.line(text, from, to, 0).and_then(|event| match event {
-                Some(event) => outline.take(event, to as u64),
-                None => Ok(()),
-            });
-            if let Err(corrupt) = step {
-                outline.corrupt = Some(corrupt);
-                parser.take_open();
-                break;
-            }
+        match outline.replay(source) {
+            Ok(()) => {}
+            Err(ReadError::Corrupt(corrupt)) => outline.corrupt = Some(corrupt),
+            Err(ReadError::Io(error)) => return Err(error),
         }
-        outline.open = parser.take_open();
-        outline
+        Ok(outline)
     }
 
-    fn take(&mut self, event: Event, end: u64) -> Result<(), Corrupt> {
+    fn replay(&mut self, source: &dyn Source) -> Result<(), ReadError> {
+        let mut parser = Parser::new(source);
+        while let Some(event) = parser.next_event()? {
+            self.take(event, parser.end()).map_err(ReadError::Corrupt)?;
+        }
+        self.open = parser.take_open();
+        Ok(())
+    }
+
+    fn take(&mut self, event: Event<Vec<Change>>, end: u64) -> Result<(), Corrupt> {
         match event {
             Event::Committed => return Ok(()),
             Event::Journal(id) => self.journal = Some(id),
@@ -191,9 +208,8 @@ impl Outline {
             self.apply(key, put);
         }
         if self.tree.root() == commit.root {
-            let version = (commit.epoch, commit.generation);
             self.highest_epoch = self.highest_epoch.max(commit.epoch);
-            self.head = Some(Head { commit: commit.id, version, root: commit.root });
+            self.head = Some(Head::of(&commit));
             return Ok(());
         }
         if first {
@@ -202,7 +218,7 @@ impl Outline {
         for (key, old) in undo.into_iter().rev() {
             self.apply(key, old);
         }
-        Err(Corrupt { offset: start, why: format!("root mismatch in commit {}", commit.id) })
+        Err(Corrupt::root_mismatch(start, &commit))
     }
 
     fn apply(&mut self, key: Key, put: Option<Put>) {
@@ -220,18 +236,5 @@ impl Outline {
                 self.secrets.remove(&key);
             }
         }
-    }
-}
-
-/// Reads a file, or returns `None` if it does not exist.
-pub(crate) fn read_file(path: &Path) -> io::Result<Option<Vec<u8>>> {
-    match std::fs::File::open(path) {
-        Ok(mut file) => {
-            let mut text = Vec::new();
-            file.read_to_end(&mut text)?;
-            Ok(Some(text))
-        }
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(e) => Err(e),
     }
 }

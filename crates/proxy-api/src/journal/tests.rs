@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::record::{check_body, encode_transaction};
-use crate::{Digest, JournalError, JournalFile, JournalReader, Key, Record, Replay, Tree, digest};
+use crate::{
+    Digest, JournalError, JournalFile, JournalReader, Key, Lines, Record, Replay, RestoredConfig, Tree, digest,
+};
 use bytes::Bytes;
 use proptest::prelude::*;
 
@@ -45,6 +47,26 @@ fn line(record: Record) -> Vec<u8> {
     out
 }
 
+/// Returns the accepted state of `text` as a new journal.
+fn compacted(text: &[u8], id: &str) -> Lines {
+    let old = RestoredConfig::read(&text).unwrap();
+    Lines::config_journal(id, old.highest_epoch, Vec::new(), old.head, vec![old.resources.into()])
+}
+
+/// Replays a journal, and checks that the agent restores the same from it.
+fn replay_both(text: &[u8]) -> Replay {
+    let (replay, restored) = (Replay::of(text), RestoredConfig::read(&text).unwrap());
+    let expected = replay.clone().unless_corrupt();
+    assert_eq!(
+        (&restored.journal, restored.head, restored.settled),
+        (&expected.journal, expected.head, expected.settled)
+    );
+    assert_eq!((restored.highest_epoch, &restored.corrupt), (expected.highest_epoch, &expected.corrupt));
+    assert_eq!(restored.open.map(|open| open.commit), expected.open.as_ref().map(|open| open.commit));
+    assert_eq!(restored.resources.iter().map(|one| (one.key, one.body)).collect::<BTreeMap<_, _>>(), bodies(&expected));
+    replay
+}
+
 fn head() -> Vec<u8> {
     line(Record::Journal { id: "one".to_owned() })
 }
@@ -77,7 +99,7 @@ proptest! {
             last_end = text.len();
         }
         for cut in last_start..=last_end {
-            let replay = Replay::of(&text[..cut]);
+            let replay = replay_both(&text[..cut]);
             let want = if cut == last_end { &state } else { &before };
             prop_assert_eq!(&bodies(&replay), &want.bodies);
             prop_assert_eq!(replay.tree.clone().root(), want.tree.clone().root());
@@ -99,7 +121,7 @@ proptest! {
         }
         let at = at.index(text.len());
         text[at] ^= 1 << bit;
-        let replay = Replay::of(&text);
+        let replay = replay_both(&text);
         prop_assert!(states.contains(&bodies(&replay)));
     }
 
@@ -140,7 +162,7 @@ proptest! {
 
     /// The writer accepts, truncates, abandons and compacts commits at random.
     #[test]
-    fn the_reader_matches_the_writer(steps in steps(), outcomes in proptest::collection::vec(0u8..6, 5)) {
+    fn the_reader_matches_the_writer(steps in steps(), outcomes in proptest::collection::vec(0u8..7, 5)) {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("config.jsonl");
         let mut file = JournalFile::open(&path).unwrap();
@@ -176,13 +198,20 @@ proptest! {
                     continue;
                 }
                 _ => {
-                    for change in &staged.changes {
+                    for change in &reader.changes(&staged).unwrap() {
                         match &change.body {
                             Some(body) => loaded.insert(change.key.clone(), body.clone()),
                             None => loaded.remove(&change.key),
                         };
                     }
                     reader.keep(staged);
+                    // The commit is loaded, but the agent rolls it back.
+                    if outcome == 6 {
+                        prop_assert_eq!(&loaded, &state.bodies);
+                        file.truncate(settled).unwrap();
+                        state = before;
+                        continue;
+                    }
                     file.append(&line(Record::Accepted { id: commit })).unwrap();
                 }
             }
@@ -191,7 +220,7 @@ proptest! {
             if outcome == 5 {
                 id = format!("journal-{commit}");
                 let old = Replay::of(&std::fs::read(&path).unwrap());
-                let compacted = file.compaction(&id, file.len()).run().unwrap();
+                let compacted = file.compaction(compacted(&std::fs::read(&path).unwrap(), &id)).run().unwrap();
                 drop(file.adopt(compacted).unwrap());
                 let text = std::fs::read(&path).unwrap();
                 let new = Replay::of(&text);
@@ -202,7 +231,7 @@ proptest! {
         let (reopened, accepted) = JournalReader::open(&path).unwrap();
         prop_assert_eq!(reopened.root(), state.tree.root());
         prop_assert_eq!(accepted.is_some(), reopened.commit() > 0);
-        for reader in [&reader, &reopened] {
+        for reader in [&reader, &reopened].into_iter().filter(|reader| reader.commit() == reopened.commit()) {
             let read = reader.keys().map(|key| (key.clone(), reader.body(key).unwrap().unwrap()));
             prop_assert_eq!(read.collect::<BTreeMap<_, _>>(), state.bodies.clone(), "bodies are read back as they were put");
         }
@@ -229,7 +258,7 @@ fn an_unaccepted_commit_is_discarded_by_later_records() {
         let mut text = text.clone();
         text.extend(line(next));
         text.extend(line(Record::Accepted { id: 2 }));
-        let replay = Replay::of(&text);
+        let replay = replay_both(&text);
         assert!(replay.open.is_none());
         assert_eq!(bodies(&replay), accepted.bodies);
         assert!(replay.corrupt.is_some(), "an accepted record without its commit is damage");
@@ -242,7 +271,7 @@ fn an_epoch_and_quarantined_leaves_survive_without_a_transaction() {
     text.extend(line(Record::Epoch { highest: 7 }));
     text.extend(line(Record::Quarantined { leaves: vec![Digest([1; 32]), Digest([2; 32])] }));
     text.extend(line(Record::Quarantined { leaves: vec![Digest([2; 32])] }));
-    let replay = Replay::of(&text);
+    let replay = replay_both(&text);
     assert_eq!(replay.highest_epoch, 7);
     assert_eq!(replay.quarantined.into_iter().collect::<Vec<_>>(), vec![Digest([2; 32])]);
     assert_eq!(replay.settled as usize, text.len());
@@ -289,7 +318,7 @@ fn the_reader_skips_compacted_state_that_is_already_loaded() {
     let mut text = compacted(true);
     rename(&text);
     let staged = reader.read_to("two", 2).unwrap();
-    assert!(staged.changes.is_empty());
+    assert!(reader.changes(&staged).unwrap().is_empty());
     encode_transaction(
         state.clone().apply(&vec![(1, None)]),
         3,
@@ -303,11 +332,11 @@ fn the_reader_skips_compacted_state_that_is_already_loaded() {
     );
     rename(&text);
     let staged = reader.read_to("two", 3).unwrap();
-    assert_eq!(staged.changes.len(), 1);
+    assert_eq!(reader.changes(&staged).unwrap().len(), 1);
     reader.keep(staged);
     assert_eq!((reader.journal(), reader.commit()), (Some("two"), 3));
     let staged = reader.read_to("two", 2).unwrap();
-    assert_eq!((staged.changes.len(), staged.root), (1, root), "back to the accepted state");
+    assert_eq!((reader.changes(&staged).unwrap().len(), staged.root), (1, root), "back to the accepted state");
 }
 
 #[test]
@@ -328,7 +357,7 @@ fn the_reader_rolls_back_a_truncated_commit() {
     assert_eq!((reader.commit(), reader.root()), (2, state.tree.root()));
     std::fs::write(&path, &text[..settled]).unwrap();
     let staged = reader.read_to("one", 1).unwrap();
-    assert_eq!(staged.changes.len(), 2);
+    assert_eq!(reader.changes(&staged).unwrap().len(), 2);
     reader.keep(staged);
     assert_eq!((reader.commit(), reader.root()), (1, root));
 }
@@ -393,16 +422,15 @@ fn three_commits() -> Vec<u8> {
 }
 
 #[test]
-fn compaction_preserves_the_state_or_fails_cleanly() {
+fn compaction_preserves_the_state() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("config.jsonl");
     let mut text = three_commits();
-    let settled = text.len() as u64;
     let old = Replay::of(&text);
     text.extend_from_slice(b"leftovers of a write that was cut short");
     std::fs::write(&path, &text).unwrap();
     let mut file = JournalFile::open(&path).unwrap();
-    let compacted = file.compaction("new", settled).run().unwrap();
+    let compacted = file.compaction(compacted(&text, "new")).run().unwrap();
     assert_eq!(std::fs::read(&path).unwrap(), text, "nothing happens to the old one before the rename");
     drop(file.adopt(compacted).unwrap());
     let new = Replay::of(&std::fs::read(&path).unwrap());
@@ -411,23 +439,6 @@ fn compaction_preserves_the_state_or_fails_cleanly() {
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     file.append(&line(Record::Epoch { highest: 9 })).unwrap();
     assert_eq!(Replay::of(&std::fs::read(&path).unwrap()).highest_epoch, 9, "what follows goes to the new one");
-
-    // Compacting a corrupt, unaccepted or truncated journal fails and leaves no temporary file.
-    let good = three_commits();
-    let mut damaged = good.clone();
-    let middle = damaged.windows(6).position(|w| w == b"{\"n\":2").unwrap() + 5;
-    damaged[middle] = b'7';
-    let open = good[..good.len() - line(Record::Accepted { id: 3 }).len()].to_vec();
-    for (what, text, settled) in
-        [("damaged", &damaged, good.len()), ("open", &open, open.len()), ("short", &open, good.len())]
-    {
-        std::fs::write(&path, text).unwrap();
-        let file = JournalFile::open(&path).unwrap();
-        let refused = file.compaction("newer", settled as u64).run();
-        assert!(refused.is_err(), "{what}: a state that is older than what was accepted");
-        assert_eq!(&std::fs::read(&path).unwrap(), text, "{what}: the old one stays");
-        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1, "{what}");
-    }
 }
 
 #[test]
@@ -439,4 +450,40 @@ fn open_removes_a_leftover_temporary_file() {
     drop(JournalFile::open(&path).unwrap());
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     assert_eq!(std::fs::read(&path).unwrap(), three_commits());
+}
+
+#[test]
+fn the_reader_does_not_parse_a_loaded_commit_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("config.jsonl");
+    let (mut state, mut text, mut reader) = (State::default(), head(), JournalReader::empty(&path));
+    for commit in 1..4 {
+        let start = text.len();
+        encode_transaction(state.apply(&vec![(commit, Some(1))]), commit.into(), (1, 1), state.tree.root(), &mut text);
+        std::fs::write(&path, &text).unwrap();
+        let staged = reader.read_to("one", commit.into()).unwrap();
+        assert_eq!(reader.changes(&staged).unwrap().len(), 1);
+        reader.keep(staged);
+        text.extend(line(Record::Try { commit: commit.into(), start: "s".to_owned() }));
+        text.extend(line(Record::Accepted { id: commit.into() }));
+        // Parsing this record again would fail.
+        text[start] = b'!';
+    }
+    assert_eq!(reader.keys().filter(|key| reader.body(key).is_ok()).count(), 3);
+}
+
+#[test]
+fn a_journal_larger_than_the_buffers_is_written_and_read_back() {
+    let (mut state, mut text) = (State::default(), head());
+    let step: Step = (0..=255).map(|name| (name, Some(1))).collect();
+    let mut records = state.apply(&step);
+    for name in ["a", "b", "c"] {
+        let (key, body) = (Key::new("policy", name), Bytes::from(format!("\"{}\"", name.repeat(70_000))));
+        state.tree.insert(key.clone(), digest::leaf(&key, &body));
+        records.push(Record::Put { key, secrets: Vec::new().into(), body });
+    }
+    encode_transaction(records, 1, (1, 1), state.tree.root(), &mut text);
+    text.extend(line(Record::Accepted { id: 1 }));
+    let (old, new) = (replay_both(&text), replay_both(&compacted(&text, "new").to_vec()));
+    assert_eq!((new.resources.len(), new.resources, new.corrupt), (259, old.resources, None));
 }

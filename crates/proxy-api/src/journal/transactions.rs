@@ -1,10 +1,13 @@
-//! Groups the records of `config.jsonl` into transactions, without I/O.
+//! Groups the records of `config.jsonl` into transactions.
 
+use std::io::{self, Read as _};
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::record::{Commit, Read, Record, checksum};
+use super::record::{Checksum, Commit, Read, Record};
+use super::source::{Cursor, LineReader, Source};
 use crate::digest::{self, Place};
 use crate::{Digest, Key};
 
@@ -42,15 +45,17 @@ pub(crate) fn body_at(text: &[u8], place: Place) -> Bytes {
 
 /// A commit with its changes and reload attempts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Transaction {
+pub struct Transaction<C = Vec<Change>> {
     /// The commit record.
     pub commit: Commit,
-    /// In the order of the file.
-    pub changes: Vec<Change>,
+    /// The changes.
+    pub changes: C,
     /// The `scalwsd` start ID of each reload attempt.
     pub tries: Vec<String>,
     /// Offset of its first line.
     pub start: u64,
+    /// Offset of its commit record.
+    pub commit_offset: u64,
     /// The end offset of its last complete record.
     pub end: u64,
 }
@@ -65,102 +70,149 @@ pub struct Corrupt {
     pub why: String,
 }
 
-/// The result of parsing a line.
+impl Corrupt {
+    pub(crate) fn root_mismatch(offset: u64, commit: &Commit) -> Corrupt {
+        Corrupt { offset, why: format!("root mismatch in commit {}", commit.id) }
+    }
+}
+
+/// The reason for which a journal cannot be read further.
+#[derive(Debug)]
+pub(crate) enum ReadError {
+    Io(io::Error),
+    Corrupt(Corrupt),
+}
+
+impl From<io::Error> for ReadError {
+    fn from(error: io::Error) -> ReadError {
+        ReadError::Io(error)
+    }
+}
+
+/// Collects the changes of a transaction, which arrive in the order of the file.
+pub(crate) trait Collect: Default {
+    fn put(&mut self, key: Key, put: Put, body: &[u8]);
+    fn remove(&mut self, key: Key);
+}
+
+impl Collect for Vec<Change> {
+    fn put(&mut self, key: Key, put: Put, _: &[u8]) {
+        self.push(Change { key, put: Some(put) });
+    }
+
+    fn remove(&mut self, key: Key) {
+        self.push(Change { key, put: None });
+    }
+}
+
+/// A record that changes the state of a journal.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Event {
+pub(crate) enum Event<C> {
     /// The first record.
     Journal(String),
     Epoch(u64),
     Quarantined(Vec<Digest>),
     /// A commit with a valid checksum is waiting for its `accepted` record.
     Committed,
-    Accepted(Transaction),
+    Accepted(Transaction<C>),
 }
 
-#[derive(Debug, Default)]
-pub(crate) struct Parser {
+pub(crate) struct Parser<'a, C = Vec<Change>> {
+    source: &'a dyn Source,
+    lines: LineReader<'a>,
     named: bool,
     last_commit: u64,
-    changes: Vec<Change>,
-    /// Offset of the first line of the changes above.
-    start: u64,
-    open: Option<Transaction>,
+    /// The changes without a commit, and the offset of the first.
+    changes: Option<(u64, C)>,
+    open: Option<Transaction<C>>,
 }
 
-impl Parser {
-    /// Creates a parser that resumes after `last_commit`.
-    pub(crate) fn after(last_commit: u64) -> Parser {
-        Parser { named: true, last_commit, ..Parser::default() }
+impl<'a, C: Collect> Parser<'a, C> {
+    /// Creates a parser that reads from the start.
+    pub(crate) fn new(source: &'a dyn Source) -> Parser<'a, C> {
+        Parser { named: false, ..Parser::after(source, 0, 0) }
+    }
+
+    /// Creates a parser that resumes at `offset`, after `last_commit`.
+    pub(crate) fn after(source: &'a dyn Source, offset: u64, last_commit: u64) -> Parser<'a, C> {
+        Parser { source, lines: LineReader::new(source, offset), named: true, last_commit, changes: None, open: None }
+    }
+
+    /// Returns the offset after the last record that was read.
+    pub(crate) fn end(&self) -> u64 {
+        self.lines.end
     }
 
     /// Returns the commit that is waiting for `accepted`.
-    pub(crate) fn open(&self) -> Option<&Transaction> {
+    pub(crate) fn open(&self) -> Option<&Transaction<C>> {
         self.open.as_ref()
     }
 
-    pub(crate) fn take_open(&mut self) -> Option<Transaction> {
+    pub(crate) fn take_open(&mut self) -> Option<Transaction<C>> {
         self.open.take()
     }
 
-    /// Parses `text[from..to]`, which includes the newline. `base` is the file offset of `text`.
-    pub(crate) fn line(&mut self, text: &[u8], from: usize, to: usize, base: u64) -> Result<Option<Event>, Corrupt> {
-        let offset = base + from as u64;
-        let end = base + to as u64;
-        let fail = |why: String| Err(Corrupt { offset, why });
-        let line = text.get(from..to).and_then(|l| l.strip_suffix(b"\n")).unwrap_or_default();
-        let record = match Read::of(line) {
-            Ok(Read::Other(record)) => record,
-            Ok(Read::Put { key, secrets, body }) if self.named => {
-                let leaf = digest::leaf(&key, body);
-                // The body ends before two braces and the line feed.
-                let from = end - 3 - body.len() as u64;
-                let Some(place) = Place::new(from, body.len()) else {
-                    return fail(format!("the length or offset of the body of {key} is out of range"));
-                };
-                self.change(Change { key, put: Some(Put { leaf, place, secrets }) }, offset);
-                return Ok(None);
+    /// Reads up to the next event, or returns `None` at the end.
+    pub(crate) fn next_event(&mut self) -> Result<Option<Event<C>>, ReadError> {
+        while let Some((offset, line)) = self.lines.next_line()? {
+            let corrupt = |why: String| ReadError::Corrupt(Corrupt { offset, why });
+            let read = Read::of(line).map_err(|e| corrupt(e.to_string()))?;
+            if self.named == matches!(read, Read::Other(Record::Journal { .. })) {
+                return Err(corrupt("the journal ID record must come first and only once".to_owned()));
             }
-            Ok(Read::Put { .. }) => {
-                return fail("the journal ID record must come first and only once".to_owned());
+            match read {
+                Read::Put { key, secrets, body } => {
+                    // The body ends before two braces.
+                    let place = Place::new(offset + (line.len() - 2 - body.len()) as u64, body.len());
+                    let out_of_range = || corrupt(format!("the length or offset of the body of {key} is out of range"));
+                    let put = Put { leaf: digest::leaf(&key, body), place: place.ok_or_else(out_of_range)?, secrets };
+                    self.open = None;
+                    self.changes.get_or_insert_with(|| (offset, C::default())).1.put(key, put, body);
+                }
+                Read::Other(record) => {
+                    if let Some(event) = self.record(record, offset)? {
+                        return Ok(Some(event));
+                    }
+                }
             }
-            Err(e) => return fail(e.to_string()),
-        };
-        if self.named == matches!(record, Record::Journal { .. }) {
-            return fail("the journal ID record must come first and only once".to_owned());
         }
+        Ok(None)
+    }
+
+    fn record(&mut self, record: Record, offset: u64) -> Result<Option<Event<C>>, ReadError> {
+        let fail = |why: String| Err(ReadError::Corrupt(Corrupt { offset, why }));
+        let end = self.end();
         match record {
             Record::Journal { id } => {
                 self.named = true;
                 Ok(Some(Event::Journal(id)))
             }
             Record::Epoch { highest } => {
-                self.discard_pending();
+                (self.open, self.changes) = (None, None);
                 Ok(Some(Event::Epoch(highest)))
             }
             Record::Quarantined { leaves } => {
-                self.discard_pending();
+                (self.open, self.changes) = (None, None);
                 Ok(Some(Event::Quarantined(leaves)))
             }
-            // Handled above.
+            // Handled by the caller.
             Record::Put { .. } => Ok(None),
             Record::Remove { key } => {
-                self.change(Change { key, put: None }, offset);
+                self.open = None;
+                self.changes.get_or_insert_with(|| (offset, C::default())).1.remove(key);
                 Ok(None)
             }
             Record::Commit(commit) => {
                 // A new commit discards an unaccepted one.
                 self.open = None;
-                let start = if self.changes.is_empty() { offset } else { self.start };
-                let lines = usize::try_from(start - base).ok().and_then(|s| text.get(s..from)).unwrap_or_default();
-                let sum = checksum(lines, commit.id, commit.epoch, commit.generation, &commit.root);
-                if sum != commit.checksum {
+                let (start, changes) = self.changes.take().unwrap_or_else(|| (offset, C::default()));
+                if !has_valid_checksum(self.source, start..offset, &commit)? {
                     return fail(format!("checksum mismatch in commit {}", commit.id));
                 }
                 if commit.id <= self.last_commit {
                     return fail(format!("commit {} follows commit {}", commit.id, self.last_commit));
                 }
-                let changes = std::mem::take(&mut self.changes);
-                self.open = Some(Transaction { commit, changes, tries: Vec::new(), start, end });
+                self.open = Some(Transaction { commit, changes, tries: Vec::new(), start, commit_offset: offset, end });
                 Ok(Some(Event::Committed))
             }
             Record::Try { commit, start } => match &mut self.open {
@@ -184,29 +236,16 @@ impl Parser {
             }
         }
     }
-
-    fn change(&mut self, change: Change, offset: u64) {
-        self.open = None;
-        if self.changes.is_empty() {
-            self.start = offset;
-        }
-        self.changes.push(change);
-    }
-
-    fn discard_pending(&mut self) {
-        self.open = None;
-        self.changes.clear();
-    }
 }
 
-/// Returns the byte ranges of all complete lines, including their newlines.
-pub(crate) fn lines(text: &[u8]) -> impl Iterator<Item = (usize, usize)> + '_ {
-    let mut from = 0;
-    std::iter::from_fn(move || {
-        let rest = text.get(from..)?;
-        let to = from + rest.iter().position(|b| *b == b'\n')? + 1;
-        let line = (from, to);
-        from = to;
-        Some(line)
-    })
+/// Verifies the changes of a commit. They are read again, because the checksum starts with their size.
+pub(crate) fn has_valid_checksum(source: &dyn Source, changes: Range<u64>, commit: &Commit) -> io::Result<bool> {
+    let len = changes.end - changes.start;
+    let mut sum = Checksum::over(len);
+    let mut reader = Cursor { source, offset: changes.start }.take(len);
+    let mut buffer = vec![0; usize::from(u16::try_from(len).unwrap_or(u16::MAX)) + 1];
+    while let read @ 1.. = reader.read(&mut buffer)? {
+        sum.add(&buffer[..read]);
+    }
+    Ok(sum.end(commit.id, commit.epoch, commit.generation, &commit.root) == commit.checksum)
 }

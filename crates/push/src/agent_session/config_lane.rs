@@ -1,6 +1,6 @@
 //! Receives configuration transfers: fences old epochs, applies one transfer at a time and sends the ACK or NACK.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use prost::Message as _;
 use proto::v1::agent_message::Message;
@@ -55,7 +55,7 @@ impl From<ProtocolError> for Stop {
 }
 
 fn root(local: &dyn LocalState) -> Digest {
-    local.tree().root_after(&BTreeMap::new())
+    local.tree().current_root()
 }
 
 impl ConfigLane {
@@ -157,7 +157,7 @@ impl ConfigLane {
             };
         }
         let (version, root) = (staging.version, staging.root);
-        let decoded = staging.decode();
+        let decoded = staging.commit();
         let missing = staging.missing(local);
         let rejected = match decoded {
             Err(rejected) => Some(rejected),
@@ -246,7 +246,7 @@ impl ConfigLane {
         if self.applying.is_none()
             && let Some(transfer) = self.send_buckets.take()
         {
-            let digests = local.tree().digests_after(&BTreeMap::new());
+            let digests = local.tree().current_buckets();
             let bucket_digests = if local.tree().is_empty() { bytes::Bytes::new() } else { wire::raw_all(&digests) };
             out.push(Effect::Send(wire::to_controller(Message::Resync(Resync { bucket_digests, transfer }))));
         }

@@ -1,6 +1,9 @@
 //! Tracks whether the agent's member sets follow those of a leader.
 
-use proxy_api::{Digest, MemberTree};
+use std::sync::Arc;
+
+use proxy_api::Digest;
+use proxy_api::packed::Digests;
 
 use crate::limits;
 
@@ -22,7 +25,7 @@ pub(super) enum Freshness {
 
 impl Freshness {
     /// Returns the state after Welcome. An agent without member sets has nothing that could be stale.
-    pub(super) fn welcomed(root: Digest, local: &MemberTree) -> Freshness {
+    pub(super) fn welcomed(root: Digest, local: &dyn Digests<Arc<str>>) -> Freshness {
         if local.is_empty() { Freshness::Current } else { Freshness::Resyncing { root, seq: None, heartbeats: 0 } }
     }
 

@@ -8,8 +8,6 @@ mod member_lane;
 mod staging;
 mod types;
 
-use std::collections::BTreeMap;
-
 use proto::v1::agent_message::Message as ToController;
 use proto::v1::controller_message::Message as FromController;
 use proto::v1::{
@@ -204,7 +202,7 @@ impl AgentSession {
         self.phase = Phase::Waiting;
         self.last_received = now;
         self.config.connected(facts.highest_epoch, facts.applied);
-        let root = local.tree().root_after(&BTreeMap::new());
+        let root = local.tree().current_root();
         self.hello_root = Some(root);
         let served = facts.served.iter().map(|&(root, age_ms)| ServedRoot { root: root.0.to_vec().into(), age_ms });
         send(
@@ -352,7 +350,7 @@ impl AgentSession {
         self.freshness = Freshness::welcomed(member_root, local.members());
         out.push(Effect::Welcomed { version, root });
         // The controller would otherwise compute its delta from the stale root in Hello.
-        if self.hello_root.take().is_some_and(|hello| hello != local.tree().root_after(&BTreeMap::new())) {
+        if self.hello_root.take().is_some_and(|hello| hello != local.tree().current_root()) {
             self.config.send_buckets();
         }
         self.config.target(version, root, true, now, local);
@@ -389,7 +387,7 @@ impl AgentSession {
     fn reply(&self, local: &dyn LocalState, out: &mut Vec<Effect>) {
         let reply = HeartbeatReply {
             applied: self.config.applied().map(Version::to_wire),
-            root: wire::raw(&local.tree().root_after(&BTreeMap::new())),
+            root: wire::raw(&local.tree().current_root()),
             member_seq: self.members.applied(),
             member_root: wire::raw(&member_root(local)),
             proxy_down: self.proxy_down,
@@ -403,19 +401,24 @@ fn send(message: ToController, out: &mut Vec<Effect>) {
 }
 
 fn member_root(local: &dyn LocalState) -> Digest {
-    local.members().root_after(&BTreeMap::new())
+    local.members().current_root()
 }
 
 fn send_member_buckets(local: &dyn LocalState, out: &mut Vec<Effect>) {
-    let digests = local.members().digests_after(&BTreeMap::new());
+    let digests = local.members().current_buckets();
     send(ToController::MemberBuckets(MemberBuckets { bucket_digests: wire::raw_all(&digests) }), out);
 }
 
 /// Lists the sets in these buckets, in messages of bounded size.
 fn send_member_sets(buckets: &[u8], local: &dyn LocalState, out: &mut Vec<Effect>) {
-    let sets = buckets.iter().flat_map(|number| local.members().bucket(*number));
-    let mut sets =
-        sets.map(|(name, digest)| MemberSet { name: name.to_string(), digest: wire::raw(digest) }).peekable();
+    let sets = buckets.iter().flat_map(|number| {
+        let mut sets = Vec::new();
+        local.members().for_each_leaf(*number, &mut |key, digest| {
+            sets.push(MemberSet { name: key.name().into_owned(), digest: wire::raw(&digest) });
+        });
+        sets
+    });
+    let mut sets = sets.peekable();
     loop {
         let part: Vec<MemberSet> = sets.by_ref().take(limits::MEMBER_SETS).collect();
         let last = sets.peek().is_none();

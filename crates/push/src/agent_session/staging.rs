@@ -1,4 +1,4 @@
-//! Buffers the chunks of an incoming transfer, then decodes and verifies it.
+//! Decodes an incoming transfer as its chunks arrive, and verifies it when it is complete.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,10 +6,11 @@ use bytes::Bytes;
 use prost::Message;
 use proto::v1::{Begin, Change, Patch, Put, change};
 use proxy_api::digest::leaf;
+use proxy_api::packed::{Digests, PackedResource, Resources};
 use proxy_api::{Digest, Key};
 use zeroize::Zeroizing;
 
-use super::{LocalState, Transfer, TransferPut};
+use super::{LocalState, Transfer};
 use crate::secret::Secret;
 use crate::wire::{self, ProtocolError};
 use crate::{Prefix, Version};
@@ -18,6 +19,8 @@ use crate::{limits, rejection};
 /// A [`rejection`] code and a human-readable message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Rejection(pub(super) &'static str, pub(super) &'static str);
+
+const MALFORMED: Rejection = Rejection(rejection::MALFORMED, "failed to decode the transfer");
 
 /// The result of verifying a complete transfer.
 #[derive(Debug)]
@@ -39,9 +42,11 @@ pub(super) struct Staging {
     expected: u64,
     limit: u64,
     received: u64,
-    /// May contain keys. Allocated up front so that no reallocation leaves an unzeroized copy.
+    /// The start of a change whose end has not arrived. It may contain a key, so it is never reallocated in place.
     buffer: Zeroizing<Vec<u8>>,
-    puts: BTreeMap<Key, TransferPut>,
+    /// The first decoding error. It is reported at Commit.
+    rejected: Option<Rejection>,
+    puts: Resources,
     /// Patches, which become puts once the base is verified.
     patches: BTreeMap<Key, Patch>,
     removes: BTreeSet<Key>,
@@ -71,11 +76,6 @@ impl Staging {
         if begin.bytes > limit {
             return Ok(Err(Rejection(rejection::TOO_LARGE, "the transfer exceeds the agent's staging limit")));
         }
-        let capacity = usize::try_from(begin.bytes).unwrap_or(usize::MAX);
-        let mut buffer = Zeroizing::new(Vec::new());
-        if buffer.try_reserve_exact(capacity).is_err() {
-            return Ok(Err(Rejection(rejection::TOO_LARGE, "failed to allocate memory for the transfer")));
-        }
         Ok(Ok(Staging {
             transfer: begin.transfer,
             version,
@@ -86,8 +86,9 @@ impl Staging {
             expected: begin.bytes,
             limit,
             received: 0,
-            buffer,
-            puts: BTreeMap::new(),
+            buffer: Zeroizing::default(),
+            rejected: None,
+            puts: Resources::default(),
             patches: BTreeMap::new(),
             removes: BTreeSet::new(),
             blobs: BTreeMap::new(),
@@ -96,7 +97,7 @@ impl Staging {
         }))
     }
 
-    /// Appends a chunk. A duplicate is ignored, and a gap is a protocol error.
+    /// Decodes a chunk. A duplicate is ignored, and a gap is a protocol error.
     pub(super) fn chunk(&mut self, data: &[u8], offset: u64) -> Result<(), ProtocolError> {
         if data.len() > limits::CHUNK {
             return Err(ProtocolError("a chunk is too long"));
@@ -109,26 +110,38 @@ impl Staging {
         if offset > self.received || end > limit {
             return Err(ProtocolError("a chunk is missing, or there are too many"));
         }
-        if self.buffer.capacity() - self.buffer.len() < data.len() {
-            // Only requested secrets can exceed the size announced in Begin.
-            let mut larger = Zeroizing::new(Vec::with_capacity((self.buffer.len() + data.len()).next_power_of_two()));
+        self.received = end;
+        if self.rejected.is_some() {
+            return Ok(());
+        }
+        let len = self.buffer.len() + data.len();
+        if self.buffer.capacity() < len {
+            let mut larger = Zeroizing::new(Vec::with_capacity(len.max(2 * self.buffer.len())));
             larger.extend_from_slice(&self.buffer);
             self.buffer = larger;
         }
         self.buffer.extend_from_slice(data);
-        self.received = end;
+        let complete = complete_changes(&self.buffer);
+        if complete > 0 {
+            let rest = Zeroizing::new(self.buffer[complete..].to_vec());
+            // Decoded fields are slices of the buffer, so no key is copied without being zeroized.
+            let bytes = Bytes::from_owner(std::mem::replace(&mut self.buffer, rest));
+            self.rejected = self.decode(bytes.slice(..complete)).err();
+        }
         Ok(())
     }
 
     /// Returns whether all announced bytes have arrived and a Commit would not be a duplicate.
     pub(super) fn may_commit(&self) -> bool {
-        self.complete.is_none() && self.received >= self.expected && (!self.requested || !self.buffer.is_empty())
+        self.complete.is_none() && self.received >= self.expected && (!self.requested || self.received > self.expected)
     }
 
-    /// Decodes the bytes received since the last Commit.
-    pub(super) fn decode(&mut self) -> Result<(), Rejection> {
-        const MALFORMED: Rejection = Rejection(rejection::MALFORMED, "failed to decode the transfer");
-        let mut bytes = Bytes::from_owner(std::mem::take(&mut self.buffer));
+    /// Fails unless all bytes so far were valid changes.
+    pub(super) fn commit(&self) -> Result<(), Rejection> {
+        self.rejected.or((!self.buffer.is_empty()).then_some(MALFORMED)).map_or(Ok(()), Err)
+    }
+
+    fn decode(&mut self, mut bytes: Bytes) -> Result<(), Rejection> {
         while !bytes.is_empty() {
             let change = Change::decode_length_delimited(&mut bytes).map_err(|_| MALFORMED)?;
             match change.change.ok_or(MALFORMED)? {
@@ -142,7 +155,7 @@ impl Staging {
                 _ if self.requested => {
                     return Err(Rejection(rejection::MALFORMED, "the response to BlobRequest contains other changes"));
                 }
-                change::Change::Put(put) => self.put(put)?,
+                change::Change::Put(put) => self.put(&put)?,
                 change::Change::Patch(patch) => {
                     let key = self.unique_key(&patch.kind, &patch.name)?;
                     wire::digests(&patch.secrets, limits::SECRETS)
@@ -161,38 +174,43 @@ impl Staging {
         Ok(())
     }
 
-    fn put(&mut self, put: Put) -> Result<(), Rejection> {
+    fn put(&mut self, put: &Put) -> Result<(), Rejection> {
         let key = self.unique_key(&put.kind, &put.name)?;
         let secrets = wire::digests(&put.secrets, limits::SECRETS)
             .map_err(|ProtocolError(what)| Rejection(rejection::MALFORMED, what))?;
-        // Copy, because a slice would keep the whole buffer and its keys alive.
-        let put = checked(key, Bytes::copy_from_slice(&put.body), secrets)?;
-        self.puts.insert(put.key.clone(), put);
+        self.insert(&key, &put.body, &secrets)
+    }
+
+    /// Adds a put if the body can be stored in the journal.
+    fn insert(&mut self, key: &Key, body: &[u8], secrets: &[Digest]) -> Result<(), Rejection> {
+        if !is_one_json_line(body) {
+            return Err(Rejection(rejection::INVALID_BODY, "a body is not one JSON value on one line"));
+        }
+        self.puts.insert(key, leaf(key, body), secrets, body);
         Ok(())
     }
 
     /// Returns the key of a change, unless the transfer already contains it.
     fn unique_key(&self, kind: &str, name: &str) -> Result<Key, Rejection> {
         let key = key(kind, name)?;
-        let listed = self.puts.contains_key(&key) || self.patches.contains_key(&key) || self.removes.contains(&key);
+        let listed = self.puts.get(&key).is_some() || self.patches.contains_key(&key) || self.removes.contains(&key);
         if listed { Err(Rejection(rejection::MALFORMED, "duplicate resource in the transfer")) } else { Ok(key) }
     }
 
     /// Converts patches into puts. Returns `None` if one does not fit the local body, which requires a resync.
     fn resolve_patches(&mut self, local: &dyn LocalState) -> Option<()> {
         for (key, patch) in std::mem::take(&mut self.patches) {
-            let current = local.tree().get(&key).and_then(|_| local.body(&key))?;
+            let current = local.tree().leaf(&key).and_then(|_| local.body(&key))?;
             let secrets = wire::digests(&patch.secrets, limits::SECRETS).ok()?;
-            let put = checked(key.clone(), apply_patch(&current, &patch)?, secrets).ok()?;
-            self.puts.insert(key, put);
+            self.insert(&key, &apply_patch(&current, &patch)?, &secrets).ok()?;
         }
         Some(())
     }
 
     /// Returns the referenced secrets that are in neither the transfer nor the volume.
     pub(super) fn missing(&self, local: &dyn LocalState) -> Vec<Digest> {
-        let needed = self.puts.values().filter(|put| local.tree().get(&put.key) != Some(put.leaf));
-        let mut needed: BTreeSet<Digest> = needed.flat_map(|put| put.secrets.iter().copied()).collect();
+        let needed = self.puts.packed().filter(|put| put.secrets().len() > 0 && !exists(*put, local.tree()));
+        let mut needed: BTreeSet<Digest> = needed.flat_map(PackedResource::secrets).collect();
         // The digests in patches were validated during decoding.
         needed.extend(
             self.patches.values().flat_map(|patch| &patch.secrets).flat_map(|listed| Digest::from_slice(listed)),
@@ -203,26 +221,28 @@ impl Staging {
     /// Computes the changes to the local state and verifies the resulting root.
     pub(super) fn finish(mut self, local: &dyn LocalState) -> Result<Outcome, Rejection> {
         let tree = local.tree();
-        let base_root = tree.root_after(&BTreeMap::new());
+        let base_root = tree.current_root();
         if !self.base_root.fits(&base_root) || self.resolve_patches(local).is_none() {
             return Ok(Outcome::NoBase);
         }
-        let mut removes: BTreeSet<Key> = self.removes.into_iter().filter(|key| tree.get(key).is_some()).collect();
+        let mut puts = self.puts;
+        let mut removes = self.removes;
+        removes.retain(|key| tree.leaf(key).is_some());
         for number in &self.replaced {
-            let current = tree.bucket(*number).map(|(key, _)| key);
-            removes.extend(current.filter(|key| !self.puts.contains_key(key)).cloned());
+            tree.for_each_leaf(*number, &mut |key, _| {
+                removes.extend(Some(key.to_key()).filter(|key| puts.get(key).is_none()));
+            });
         }
-        let puts: Vec<TransferPut> =
-            self.puts.into_values().filter(|put| tree.get(&put.key) != Some(put.leaf)).collect();
-        let mut changes: BTreeMap<Key, Option<Digest>> = removes.iter().map(|key| (key.clone(), None)).collect();
-        changes.extend(puts.iter().map(|put| (put.key.clone(), Some(put.leaf))));
-        if tree.root_after(&changes) != self.root {
+        if !tree.is_empty() {
+            puts.retain(|put| !exists(put, tree));
+        }
+        if puts.root_over(tree, &removes) != self.root {
             return Err(Rejection(rejection::ROOT_MISMATCH, "the transfer does not produce the announced root"));
         }
-        if changes.is_empty() {
+        if puts.is_empty() && removes.is_empty() {
             return Ok(Outcome::Unchanged);
         }
-        let needed: BTreeSet<&Digest> = puts.iter().flat_map(|put| &put.secrets).collect();
+        let needed: BTreeSet<Digest> = puts.packed().flat_map(PackedResource::secrets).collect();
         let blobs = self.blobs.into_iter().filter(|(digest, _)| needed.contains(digest)).collect();
         Ok(Outcome::Apply(Box::new(Transfer {
             version: self.version,
@@ -246,13 +266,18 @@ fn key(kind: &str, name: &str) -> Result<Key, Rejection> {
     Ok(Key::new(kind, name))
 }
 
-/// Builds a put if the body can be stored in the journal.
-fn checked(key: Key, body: Bytes, secrets: Vec<Digest>) -> Result<TransferPut, Rejection> {
-    if !is_one_json_line(&body) {
-        return Err(Rejection(rejection::INVALID_BODY, "a body is not one JSON value on one line"));
+fn exists(put: PackedResource<'_>, tree: &dyn Digests<Key>) -> bool {
+    tree.leaf(&put.key().to_key()) == Some(put.leaf())
+}
+
+/// Returns the size of the length-delimited changes that `bytes` contains in full.
+fn complete_changes(bytes: &[u8]) -> usize {
+    let mut complete = 0;
+    let mut rest = bytes;
+    while let Some(after) = prost::decode_length_delimiter(&mut rest).ok().and_then(|len| rest.get(len..)) {
+        (complete, rest) = (bytes.len() - after.len(), after);
     }
-    let leaf = leaf(&key, &body);
-    Ok(TransferPut { key, body, leaf, secrets })
+    complete
 }
 
 /// Applies a patch to a body. Returns `None` if the body is too short.
@@ -264,7 +289,7 @@ fn apply_patch(current: &[u8], patch: &Patch) -> Option<Bytes> {
 
 /// The body is embedded verbatim in a journal line.
 fn is_one_json_line(body: &[u8]) -> bool {
-    body.iter().all(|byte| *byte >= 0x20)
+    body.iter().fold(u8::MAX, |least, byte| least.min(*byte)) >= 0x20
         && serde_json::from_slice::<&serde_json::value::RawValue>(body)
             .is_ok_and(|value| value.get().len() == body.len())
 }

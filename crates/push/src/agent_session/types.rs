@@ -6,7 +6,9 @@ use bytes::Bytes;
 pub use proto::v1::{AgentMessage, ControllerMessage, Timings};
 use proxy_api::admin::NotLive;
 use proxy_api::members::MemberSet;
-use proxy_api::{Digest, Key, MemberTree, Tree};
+pub use proxy_api::packed::Digests;
+use proxy_api::packed::Resources;
+use proxy_api::{Digest, Key};
 
 use crate::secret::Secret;
 use crate::{Prefix, Version};
@@ -16,9 +18,9 @@ use crate::{Prefix, Version};
 /// During an [`Effect::Apply`] or [`Effect::Adopt`] it may show the old or the new state.
 pub trait LocalState {
     /// Returns the digests of the accepted configuration, without leaves whose key file is missing or corrupt.
-    fn tree(&self) -> &Tree;
+    fn tree(&self) -> &dyn Digests<Key>;
     /// Returns the digests of the member sets that `scalwsd` last confirmed.
-    fn members(&self) -> &MemberTree;
+    fn members(&self) -> &dyn Digests<Arc<str>>;
     /// Returns whether the volume has an intact file for this secret.
     fn has_secret(&self, digest: &Digest) -> bool;
     /// Returns the body of a resource. If this is `None`, a patch to it causes a resync.
@@ -121,25 +123,12 @@ pub struct Transfer {
     pub base_root: Digest,
     /// The resulting root, verified by the session.
     pub root: Digest,
-    /// New and changed resources, sorted by key and unique.
-    pub puts: Vec<TransferPut>,
+    /// New and changed resources, whose secrets are on the volume or in [`Transfer::blobs`].
+    pub puts: Resources,
     /// Existing resources to remove, sorted by key. Includes those omitted from a replaced bucket.
     pub removes: Vec<Key>,
     /// Secrets to write first, each verified against its digest.
     pub blobs: Vec<(Digest, Secret)>,
-}
-
-/// A resource to create or replace.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TransferPut {
-    /// Kind and name.
-    pub key: Key,
-    /// The body: valid JSON without bytes below 0x20.
-    pub body: Bytes,
-    /// The digest of key and body.
-    pub leaf: Digest,
-    /// Referenced secrets. Each is on the volume or in [`Transfer::blobs`].
-    pub secrets: Vec<Digest>,
 }
 
 impl std::fmt::Debug for Transfer {

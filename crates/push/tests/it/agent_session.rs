@@ -184,6 +184,22 @@ fn update(effects: Vec<Effect>) -> Transfer {
 }
 
 #[test]
+fn chunks_may_end_anywhere_within_a_change() {
+    let changes = [put("b", &format!("\"{}\"", "x".repeat(200)), &[]), remove("a"), put("c", "1", &[])];
+    let (whole, bytes) = (update(Fixture::new().push(2, &changes)), encoded(&changes));
+    for size in [1, 2, 7, 100] {
+        let mut fixture = Fixture::new();
+        let begin = fixture.begin(2, &changes);
+        let transfer = begin.transfer;
+        fixture.receive(Down::Begin(begin));
+        for (offset, data) in (0..).step_by(size).zip(bytes.chunks(size)) {
+            fixture.receive(Down::Chunk(Chunk { transfer, data: bytes.slice_ref(data), offset }));
+        }
+        assert_eq!(update(fixture.receive(Down::Commit(Commit { transfer }))), whole, "chunks of {size} bytes");
+    }
+}
+
+#[test]
 fn a_delta_is_acknowledged_only_after_it_is_applied() {
     let mut fixture = Fixture::new();
     let changes = [put("b", "{\"n\":1}", &[]), remove("a")];
@@ -575,8 +591,8 @@ fn a_patch_is_applied_or_causes_a_resync() {
     let begin = promised(&fixture, &[patch(head, 2, middle(), &[])]);
     let effects = fixture.receive(Down::Begin(begin));
     let [Effect::Apply(transfer)] = &effects[..] else { panic!("{effects:?}") };
-    assert_eq!(transfer.puts[0].body, new);
-    assert_eq!(transfer.puts[0].leaf, leaf(&Key::new("fragment", "b"), new.as_bytes()));
+    assert_eq!(transfer.puts.iter().next().unwrap().body, new);
+    assert_eq!(transfer.puts.iter().next().unwrap().leaf, leaf(&Key::new("fragment", "b"), new.as_bytes()));
 
     // A patch's secrets are requested like those of a put.
     let mut fixture = holding();

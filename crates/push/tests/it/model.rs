@@ -7,6 +7,7 @@ use bytes::Bytes;
 use proto::v1::{AgentMessage, ControllerMessage};
 use proxy_api::digest::{leaf, members};
 use proxy_api::members::MemberSet;
+use proxy_api::packed::Digests;
 use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::agent_session::{self, AgentSession, Effect, HelloFacts, LocalState, MembersChange, Transfer};
 use push::fleet::{Fleet, FleetChange, Item};
@@ -29,11 +30,11 @@ pub struct Volume {
 }
 
 impl LocalState for Volume {
-    fn tree(&self) -> &Tree {
+    fn tree(&self) -> &dyn Digests<Key> {
         &self.tree
     }
 
-    fn members(&self) -> &MemberTree {
+    fn members(&self) -> &dyn Digests<Arc<str>> {
         &self.member_tree
     }
 
@@ -60,7 +61,7 @@ impl Volume {
             self.named.remove(key);
             self.tree.remove(key);
         }
-        for put in &transfer.puts {
+        for put in transfer.puts.iter() {
             assert!(put.secrets.iter().all(|secret| self.keys.contains(secret)), "no body without its keys");
             assert_eq!(put.leaf, leaf(&put.key, &put.body));
             self.tree.insert(put.key.clone(), put.leaf);

@@ -24,7 +24,7 @@ use crate::shared_map::SharedMap;
 
 /// The route tables of all listeners. `F` and `H` are the caller's payloads for fragments and hosts.
 ///
-/// A router is immutable. [`Router::update`] returns a new one that shares all unchanged tables.
+/// [`Router::update`] returns a new router that shares all unchanged tables.
 #[derive(Debug)]
 pub struct Router<F, H> {
     listeners: BTreeMap<ListenerName, Hosts<F, H>>,
@@ -125,17 +125,6 @@ impl<F> IndexUpdates<F> {
     }
 }
 
-/// Interns a domain.
-fn shared(domains: &mut BTreeSet<Domain>, domain: &Domain) -> Domain {
-    match domains.get(domain) {
-        Some(known) => known.clone(),
-        None => {
-            domains.insert(domain.clone());
-            domain.clone()
-        }
-    }
-}
-
 impl<F, H> Default for Router<F, H> {
     fn default() -> Router<F, H> {
         Router { listeners: BTreeMap::new(), fragments: SharedMap::default() }
@@ -158,13 +147,20 @@ impl<F, H> Router<F, H> {
     /// Returns a router with `changes` applied in order. Only the affected match lists are rebuilt.
     pub fn update(&self, changes: impl IntoIterator<Item = Change<F, H>>) -> Router<F, H> {
         let mut next = self.clone();
+        next.apply(changes);
+        next
+    }
+
+    /// Like [`Router::update`], but in place. Clones are unaffected. The temporary memory grows with `changes`, so
+    /// apply many in several calls.
+    pub fn apply(&mut self, changes: impl IntoIterator<Item = Change<F, H>>) {
         let mut edits: BTreeMap<HostName, Edit<F, H>> = BTreeMap::new();
         let mut fragments: BTreeMap<Name, Option<Fragment<F>>> = BTreeMap::new();
         let mut domains: BTreeSet<Domain> = BTreeSet::new();
         for change in changes {
             match change {
                 Change::Host(name, host) => {
-                    let domain = shared(&mut domains, &name.domain);
+                    let domain = self.shared(&mut domains, &name.domain);
                     edits.entry(HostName { domain, ..name }).or_default().host = Some(Some(Arc::new(host)));
                 }
                 Change::NoHost(name) => edits.entry(name).or_default().host = Some(None),
@@ -177,27 +173,35 @@ impl<F, H> Router<F, H> {
             }
         }
         for (name, new) in fragments {
-            let old = next.fragments.get(name.as_str()).cloned();
+            let old = self.fragments.get(name.as_str()).cloned();
             for host in old.iter().flat_map(|old| hosts_of(old)) {
                 edits.entry(host).or_default().fragments.removed.extend(old.clone());
             }
             let new = new.map(|mut new| {
-                new.share_domain(shared(&mut domains, new.domain()));
+                new.share_domain(self.shared(&mut domains, new.domain()));
                 Arc::new(new)
             });
             for host in new.iter().flat_map(|new| hosts_of(new)) {
                 edits.entry(host).or_default().fragments.added.extend(new.clone());
             }
             match new {
-                Some(new) => next.fragments.insert(name.shared(), new),
-                None => next.fragments.remove(name.as_str()),
+                Some(new) => self.fragments.insert(name.shared(), new),
+                None => self.fragments.remove(name.as_str()),
             }
         }
         let mut updates = IndexUpdates(BTreeMap::new());
         for (name, edit) in edits {
-            next.edit(&name, edit, &mut updates);
+            self.edit(&name, edit, &mut updates);
         }
-        next
+    }
+
+    /// Interns a domain among those of this batch and of the first listeners, which are usually all.
+    fn shared(&self, domains: &mut BTreeSet<Domain>, domain: &Domain) -> Domain {
+        let table = self.listeners.values().take(4).find_map(|hosts| hosts.tables.get(DomainKey::of(domain)));
+        table.map(|table| &table.name().domain).or(domains.get(domain)).cloned().unwrap_or_else(|| {
+            domains.insert(domain.clone());
+            domain.clone()
+        })
     }
 
     fn edit(&mut self, name: &HostName, edit: Edit<F, H>, updates: &mut IndexUpdates<F>) {

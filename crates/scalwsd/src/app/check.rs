@@ -125,7 +125,8 @@ fn resources(journal: &Path, options: &Check) -> Result<BTreeMap<Key, Bytes>, St
         resources.extend(body.map(|body| (key.clone(), body)));
     }
     if let (Some(id), Some(commit)) = (&options.journal, options.commit) {
-        for change in reader.read_to(id, commit).map_err(|e| e.to_string())?.changes {
+        let changes = reader.read_to(id, commit).and_then(|staged| reader.changes(&staged));
+        for change in changes.map_err(|e| e.to_string())? {
             match change.body {
                 Some(body) => resources.insert(change.key, body),
                 None => resources.remove(&change.key),

@@ -10,7 +10,7 @@ pub mod watchdog;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -19,14 +19,15 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use config::{Kind, Name, ResourceId};
 use proxy_api::admin::{ConfigResponse, NotLive, ReloadRequest, ReloadResponse, codes};
-use proxy_api::members::MembersReplay;
-use proxy_api::{Digest, Head, JournalReader, Key};
+use proxy_api::members::read_sets;
+use proxy_api::{Digest, Head, JournalError, JournalReader, Key};
 use tokio::sync::Mutex;
 
 use crate::handler::Proxy;
 use crate::listener::Listeners;
 use crate::resource::{Fault, Faults, Keys, list};
 use crate::upstream::dns::Resolver;
+use crate::upstream::member_sets::Members;
 use quarantine::Quarantine;
 use standalone::ConfigFile;
 use state::{Bodies, Builder, Change, State};
@@ -156,22 +157,13 @@ impl Loader {
     pub async fn load_volume(&self, accepted: Option<Head>, members: Option<PathBuf>) -> Result<(), ReloadError> {
         let mut inner = self.inner.lock().await;
         if let Some(path) = members {
-            let replay = MembersReplay::read(&path).map_err(|e| format!("{}: {e}", path.display()))?;
-            if let Some(corrupt) = &replay.corrupt {
-                tracing::warn!(path = %path.display(), offset = corrupt.offset, why = %corrupt.why, "the members journal is corrupt; ignoring the remaining records");
-            }
-            for (name, set) in replay.sets {
-                if let Err(error) = inner.builder.members.insert(name, set) {
-                    tracing::warn!(%error, "ignoring an invalid member set in the journal");
-                }
-            }
+            load_members(&path, &inner.builder.members).map_err(|e| format!("{}: {e}", path.display()))?;
         }
         let Some(accepted) = accepted else { return Ok(()) };
         let _guard = AbortOnPanic;
         let Source::Volume(reader) = &inner.source else { return Ok(()) };
         let journal = reader.journal().map(str::to_owned);
-        let keys: Vec<Key> = reader.keys().cloned().collect();
-        inner.fill(&keys, &self.proxy)?;
+        inner.fill(&self.proxy)?;
         inner.loaded = Loaded { journal, commit: accepted.commit, root: Some(accepted.root) };
         self.publish(&mut inner).await;
         Ok(())
@@ -289,6 +281,22 @@ impl Loader {
     }
 }
 
+fn load_members(path: &Path, members: &Members) -> std::io::Result<()> {
+    let (_, corrupt) = read_sets(&*proxy_api::open_or_empty(path)?, |name, set| match set {
+        Some(set) => {
+            if let Err(error) = members.insert(Arc::clone(&name), set) {
+                tracing::warn!(%error, "ignoring an invalid member set in the journal");
+                members.remove(&name);
+            }
+        }
+        None => drop(members.remove(&name)),
+    })?;
+    if let Some(corrupt) = corrupt {
+        tracing::warn!(path = %path.display(), offset = corrupt.offset, why = %corrupt.why, "the members journal is corrupt; ignoring the remaining records");
+    }
+    Ok(())
+}
+
 const UNKNOWN_KIND: &str = "this version of scalwsd does not support the resource kind";
 
 /// Runs blocking work without stalling the other tasks of a multi-threaded runtime.
@@ -304,18 +312,44 @@ impl Inner {
             return Err("reloading from a volume requires journal and commit".to_owned().into());
         };
         let Source::Volume(reader) = &mut self.source else { return Ok(0) };
-        let staged = run_blocking(|| reader.read_to(journal, commit));
-        let staged = staged.map_err(|e| ReloadError(vec![e.to_string()], Cause::Journal))?;
-        let changes: Vec<_> = staged.changes.iter().map(|c| (c.key.clone(), c.body.clone())).collect();
-        let changed = changes.len();
+        let unreadable = |error: JournalError| ReloadError(vec![error.to_string()], Cause::Journal);
+        let staged = run_blocking(|| reader.read_to(journal, commit)).map_err(unreadable)?;
         let loaded = Loaded { journal: Some(journal.clone()), commit, root: Some(staged.root) };
-        self.load(changes, proxy)?;
-        staged.changes.iter().for_each(|change| self.quarantine.release(&change.key));
-        if let Source::Volume(reader) = &mut self.source {
+        let changed = if reader.is_empty() {
             reader.keep(staged);
-        }
+            reader.keys().for_each(|key| self.quarantine.release(key));
+            self.load_first(proxy)?
+        } else {
+            let changes = run_blocking(|| reader.changes(&staged)).map_err(unreadable)?;
+            let keys: Vec<Key> = changes.iter().map(|change| change.key.clone()).collect();
+            self.load(changes.into_iter().map(|change| (change.key, change.body)).collect(), proxy)?;
+            keys.iter().for_each(|key| self.quarantine.release(key));
+            if let Source::Volume(reader) = &mut self.source {
+                reader.keep(staged);
+            }
+            keys.len()
+        };
         self.loaded = loaded;
         Ok(changed)
+    }
+
+    /// Loads the first configuration without holding its bodies. There is nothing to preserve, so a failure just
+    /// restores the empty state.
+    fn load_first(&mut self, proxy: &Proxy) -> Result<usize, ReloadError> {
+        let filled = self.fill(proxy).and_then(|()| {
+            // A fragment that was not read has no claims, so its requests would reach another route.
+            let unread = self.state.faults().iter().find(|(_, fault)| fault.code == codes::VOLUME);
+            unread.map_or(Ok(()), |(name, fault)| {
+                Err(ReloadError(vec![format!("{name}: {}", fault.message)], Cause::Journal))
+            })
+        });
+        if let (Err(_), Source::Volume(reader)) = (&filled, &mut self.source) {
+            reader.clear();
+            self.state.clear();
+            self.unknown_kinds.clear();
+            self.count(proxy);
+        }
+        filled.map(|()| self.state.len() + self.unknown_kinds.len())
     }
 
     fn reload_file(&mut self, proxy: &Proxy) -> Result<usize, ReloadError> {
@@ -360,18 +394,19 @@ impl Inner {
         Ok(changed)
     }
 
-    /// Performs the initial load.
-    fn fill(&mut self, keys: &[Key], proxy: &Proxy) -> Result<(), ReloadError> {
+    /// Loads all resources of the journal reader into the empty state.
+    fn fill(&mut self, proxy: &Proxy) -> Result<(), ReloadError> {
         let Inner { source, state, builder, unknown_kinds, quarantine, watchdog, .. } = self;
-        let mut known = Vec::with_capacity(keys.len());
-        for key in keys {
+        let Source::Volume(reader) = &*source else { return Ok(()) };
+        let mut known = Vec::with_capacity(reader.keys().count());
+        for key in reader.keys() {
             match key.kind.parse::<Kind>() {
                 Ok(kind) => known.push(ResourceId { kind, name: Name::from_wire(Arc::clone(&key.name)) }),
                 Err(_) => drop(unknown_kinds.insert(key.to_string(), Fault::unsupported(UNKNOWN_KIND))),
             }
         }
         let armed = watchdog.arm(watchdog::limit(known.len()));
-        run_blocking(|| state.fill(known, builder, &Filtered(source, quarantine))).map_err(ReloadError::invalid)?;
+        run_blocking(|| state.fill(&known, builder, &Filtered(source, quarantine))).map_err(ReloadError::invalid)?;
         drop(armed);
         self.count(proxy);
         Ok(())

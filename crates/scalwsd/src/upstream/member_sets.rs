@@ -226,6 +226,15 @@ impl Members {
         self.lock().store(name, &set)
     }
 
+    /// Replaces sets in order and returns their digests.
+    ///
+    /// # Errors
+    /// Fails without changing anything if an address is invalid.
+    pub fn put_all(&self, sets: Vec<(Arc<str>, Arc<[Arc<str>]>)>) -> Result<Vec<Digest>, MembersError> {
+        sets.iter().try_for_each(|(name, members)| parse_addresses(name, members).map(drop))?;
+        sets.into_iter().map(|(name, members)| self.put(&name, members.to_vec())).collect()
+    }
+
     /// Patches a set and returns its new digest.
     ///
     /// # Errors
@@ -264,6 +273,11 @@ impl Members {
     /// Returns a set by name.
     pub fn get(&self, name: &str) -> Option<MemberSet> {
         self.lock().get(name)
+    }
+
+    /// Returns the member root.
+    pub fn root(&self) -> Digest {
+        self.lock().tree.root()
     }
 
     /// Returns the root and the digest of every set, sorted by name.
@@ -320,14 +334,7 @@ impl Inner {
     }
 
     fn store(&mut self, name: Arc<str>, stored: &MemberSet) -> Result<Digest, MembersError> {
-        let mut addresses = Vec::with_capacity(stored.members.len());
-        for member in stored.members.iter() {
-            let address = member.parse::<SocketAddr>().ok().filter(|a| a.port() > 0);
-            addresses.push(address.ok_or_else(|| MembersError::Address {
-                set: name.chars().take(300).collect(),
-                member: member.chars().take(100).collect(),
-            })?);
-        }
+        let addresses = parse_addresses(&name, &stored.members)?;
         // Share the allocation of the name.
         let name = self.sets.get_key_value(&name).map_or(name, |(known, _)| Arc::clone(known));
         let set = self.sets.entry(Arc::clone(&name)).or_insert_with(|| Set { stored: None, targets: Targets::empty() });
@@ -336,6 +343,16 @@ impl Inner {
         self.tree.insert(name, stored.digest);
         Ok(stored.digest)
     }
+}
+
+fn parse_addresses(set: &str, members: &[Arc<str>]) -> Result<Vec<SocketAddr>, MembersError> {
+    let parse = |member: &Arc<str>| {
+        member.parse::<SocketAddr>().ok().filter(|address| address.port() > 0).ok_or_else(|| MembersError::Address {
+            set: set.chars().take(300).collect(),
+            member: member.chars().take(100).collect(),
+        })
+    };
+    members.iter().map(parse).collect()
 }
 
 #[cfg(test)]

@@ -103,10 +103,14 @@ impl Fixture {
         response
     }
 
-    /// Commits edits and returns the expected reload error.
+    /// Commits edits and returns the expected reload error. The next commit starts from the accepted state.
     pub(crate) async fn commit_rejected(&mut self, edits: impl IntoIterator<Item = Edit>) -> ReloadError {
+        let (accepted, len) = (self.tree.clone(), self.journal.len());
         let request = self.write(edits);
-        self.worker.loader.reload(&request).await.unwrap_err()
+        let error = self.worker.loader.reload(&request).await.unwrap_err();
+        self.tree = accepted;
+        self.journal.truncate(len).unwrap();
+        error
     }
 
     /// Writes a transaction up to its commit.

@@ -150,3 +150,21 @@ async fn the_admin_api_puts_patches_and_drops_sets() {
     assert_eq!(client.upstream(set.as_str()).await.unwrap(), None);
     assert_eq!(client.upstreams().await.unwrap().root, Some(proxy_api::MemberTree::default().root()));
 }
+
+#[tokio::test]
+async fn the_admin_api_puts_all_sets_of_a_batch_or_none() {
+    let fixture = Fixture::new().await;
+    let socket = fixture.dir.path().join("admin");
+    tokio::spawn(fixture.worker.admin().serve(scalwsd::admin::bind(&socket).unwrap()));
+    let mut client = AdminClient::connect(&socket).await.unwrap();
+    let batch = |members: [&str; 2]| proxy_api::admin::PutMemberSets {
+        sets: ["a", "b"].into_iter().zip(members).map(|(set, member)| (set.into(), [member.into()].into())).collect(),
+    };
+    let digests = client.put_member_sets(&batch(["10.0.0.1:80", "10.0.0.2:80"])).await.unwrap();
+    let refused = client.put_member_sets(&batch(["10.0.0.3:80", "somewhere"])).await.unwrap_err();
+    assert!(refused.to_string().contains("somewhere"), "{refused}");
+    let all = client.upstreams().await.unwrap();
+    assert_eq!(all.sets, [("a".to_owned(), digests[0]), ("b".to_owned(), digests[1])]);
+    assert_eq!(client.upstreams_unless(all.root.unwrap()).await.unwrap(), None);
+    assert_eq!(client.upstreams_unless(digests[0]).await.unwrap(), Some(all.sets));
+}

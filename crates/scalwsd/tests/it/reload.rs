@@ -69,6 +69,39 @@ async fn an_invalid_envelope_rejects_the_whole_reload() {
 }
 
 #[tokio::test]
+async fn a_large_reload_is_loaded_whole_or_not_at_all() {
+    let mut fixture = Fixture::new().await;
+    let port = fixture.http;
+    let routes = || {
+        let respond = |domain: &str| fragment(&[port], domain, vec![("/", act(Action::Respond(204)))]);
+        (0..300).map(|n| format!("h{n}.example")).flat_map(move |domain| [host(port, &domain, None), respond(&domain)])
+    };
+    let broken = Edit::Unchecked("fragment", "Ingress/z/x/x.example", r#"{"body":{"actions":[]}}"#);
+    fixture.commit_rejected(routes().chain([broken])).await;
+    assert_eq!(get(port, "h0.example", "/").await.status, 404);
+    assert_eq!(fixture.commit(routes()).await.not_live, []);
+    for n in (0..300).step_by(23) {
+        assert_eq!(get(port, &format!("h{n}.example"), "/").await.status, 204);
+    }
+}
+
+#[tokio::test]
+async fn a_rejected_first_configuration_leaves_nothing_behind() {
+    let mut fixture = Fixture::new().await;
+    let port = fixture.http;
+    let listeners = [port, fixture.https].map(|port| config::ListenerName::tcp(port).to_name());
+    fixture.commit(listeners.map(|name| Edit::Remove(ResourceId { kind: Kind::Listener, name }))).await;
+    let before = fixture.worker.loader.config();
+    let broken = Edit::Unchecked("fragment", "Ingress/t/x/x.example", r#"{"body":{"actions":[]}}"#);
+    let unknown = Edit::Unchecked("wormhole", "t/x", "{}");
+    fixture.commit_rejected([listener_on(port, ListenerProtocol::Http), unknown, broken]).await;
+    assert_eq!(fixture.worker.loader.config(), before);
+    let response = fixture.commit([host(port, "a.example", None)]).await;
+    assert_eq!((response.changed, response.not_live), (1, vec![]));
+    assert_eq!(fixture.worker.loader.config().listening, [] as [&str; 0]);
+}
+
+#[tokio::test]
 async fn an_unknown_kind_is_not_live_and_hurts_nothing() {
     let mut fixture = Fixture::new().await;
     let response =

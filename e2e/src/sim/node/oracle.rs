@@ -1,7 +1,6 @@
 //! The oracle asserts a proxy pod's invariants and checks its convergence.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use agent::core::ScalwsdState;
 use bytes::Bytes;
@@ -71,11 +70,8 @@ impl Node {
     /// Asserts the invariants of an acknowledged configuration.
     pub(super) fn check(&mut self, version: Version, root: Digest, readings: &mut Readings) {
         assert!(self.applied.is_none_or(|before| before <= version), "{} rolled back to {version}", self.name);
-        let marks: Vec<(String, u64)> = self
-            .agent
-            .core
-            .config()
-            .resources()
+        let resources = &self.agent.core.config().resources();
+        let marks: Vec<(String, u64)> = resources
             .iter()
             .filter_map(|(key, stored)| {
                 let kept = &*key.kind == "fragment" && key.name.contains(&format!("/{KEPT}/"));
@@ -84,7 +80,6 @@ impl Node {
             })
             .collect();
         marks.into_iter().for_each(|(what, mark)| self.mark(what, mark));
-        let resources = self.agent.core.config().resources();
         let runs = resources.iter().map(|(key, stored)| (key, &stored.body)).eq(self.proxy.state.iter());
         assert!(runs, "{} acknowledged {version}, but its proxy runs something else", self.name);
         let first = *readings.roots.entry((self.fleet, version)).or_insert(root);
@@ -146,8 +141,8 @@ impl Node {
             let at = applied.map_or_else(|| "nothing".to_owned(), |version| version.to_string());
             return Some(format!("{} is at {at}, not at {}", self.name, fleet.version()));
         }
-        let held: Vec<(&Key, &Bytes)> =
-            self.agent.core.config().resources().iter().map(|(k, s)| (k, &s.body)).collect();
+        let resources = self.agent.core.config().resources();
+        let held: Vec<(&Key, &Bytes)> = resources.iter().map(|(k, s)| (k, &s.body)).collect();
         if !held.iter().copied().eq(fleet.resources()) {
             return Some(format!("{} does not hold the bytes that are desired", self.name));
         }
@@ -157,11 +152,11 @@ impl Node {
         if !held.iter().map(|(k, b)| (*k, *b)).eq(self.proxy.state.iter()) {
             return Some(format!("the proxy of {} does not run what its agent holds", self.name));
         }
-        let ours: Vec<(Arc<str>, Digest)> = self.agent.core.member_sets().map(|(n, d)| (Arc::clone(n), d)).collect();
+        let ours = self.agent.core.member_sets();
         if !ours.iter().map(|(n, d)| (n, *d)).eq(self.proxy.sets.iter().map(|(n, s)| (n, s.digest))) {
             return Some(format!("the proxy of {} does not have the members that its agent holds", self.name));
         }
-        let stored = self.agent.core.config().resources().values();
+        let stored = resources.values();
         let named: BTreeSet<Digest> = stored.flat_map(|stored| stored.secrets.iter().copied()).collect();
         if !self.volume.keys.keys().copied().eq(named) {
             return Some(format!("{} has other key files than its configuration names", self.name));

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use config::{CertificateName, Kind, Loaded, ResourceId, SecretDigest, TypedName};
+use config::{CertificateName, EnvelopeError, Kind, Loaded, ResourceId, SecretDigest, TypedName};
 use rustls::sign::CertifiedKey;
 
 use crate::policy::Policies;
@@ -15,8 +15,13 @@ use crate::snapshot::route::Routes;
 use crate::snapshot::{Host, Listener, Snapshot};
 use crate::telemetry::route_metrics::SeriesIndex;
 use crate::tls::ca_bundle::CaBundle;
-use crate::upstream::Pools;
+use crate::upstream::{Pool, Pools};
 pub use build::Builder;
+
+/// The number of changed resources that stay decoded between their check and their build. The others are decoded twice.
+const DECODED_MAX: usize = 256;
+/// The number of changes that are applied to the router at once, which bounds its temporary memory.
+const ROUTER_BATCH: usize = 256;
 
 /// A resource that changed.
 #[derive(Clone, Debug)]
@@ -90,6 +95,12 @@ impl Referrers {
     }
 }
 
+/// A changed resource whose envelope is valid.
+enum Checked {
+    Decoded(Box<Loaded>),
+    Encoded(Bytes),
+}
+
 /// The scratch state of one rebuild.
 #[derive(Default)]
 pub(crate) struct Batch {
@@ -127,9 +138,16 @@ impl State {
         let mut decoded = BTreeMap::new();
         let mut errors = Vec::new();
         for Change { id, bytes } in changes {
-            match bytes.map(|bytes| config::load(id.clone(), &bytes)).transpose() {
-                Ok(loaded) => {
-                    decoded.insert(id, loaded);
+            let check = |bytes: Bytes| {
+                let loaded = config::load(id.clone(), &bytes)?;
+                let references = references_of(&loaded);
+                let checked =
+                    if decoded.len() < DECODED_MAX { Checked::Decoded(loaded.into()) } else { Checked::Encoded(bytes) };
+                Ok::<_, EnvelopeError>((references, checked))
+            };
+            match bytes.map(check).transpose() {
+                Ok(checked) => {
+                    decoded.insert(id, checked);
                 }
                 Err(error) => errors.push(error.to_string()),
             }
@@ -140,15 +158,15 @@ impl State {
         let mut touched: BTreeSet<ResourceId> = BTreeSet::new();
         let mut loaded = BTreeMap::new();
         for (id, new) in decoded {
-            self.index_references(&id, new.as_ref());
+            let (references, new) = new.unzip();
+            self.index_references(&id, references);
             self.touch_referrers(&id, &mut touched);
             touched.insert(id.clone());
             if let Some(new) = new {
                 loaded.insert(id, new);
             }
         }
-        let mut errors = Vec::new();
-        self.rebuild(&touched, loaded, builder, bodies, &mut errors);
+        self.rebuild(&Vec::from_iter(touched), loaded, builder, bodies, &mut Vec::new());
         Ok(())
     }
 
@@ -156,22 +174,21 @@ impl State {
     ///
     /// # Errors
     /// Fails and leaves the state empty if an envelope is invalid.
-    pub fn fill(
-        &mut self,
-        ids: impl IntoIterator<Item = ResourceId>,
-        builder: &Builder,
-        bodies: &dyn Bodies,
-    ) -> Result<(), Vec<String>> {
-        let ids: BTreeSet<ResourceId> = ids.into_iter().collect();
+    pub fn fill(&mut self, ids: &[ResourceId], builder: &Builder, bodies: &dyn Bodies) -> Result<(), Vec<String>> {
         // Register all IDs first, so that references resolve.
         self.resources = ids.iter().map(|id| (id.clone(), References::default())).collect();
         let mut errors = Vec::new();
-        self.rebuild(&ids, BTreeMap::new(), builder, bodies, &mut errors);
+        self.rebuild(ids, BTreeMap::new(), builder, bodies, &mut errors);
         if errors.is_empty() {
             return Ok(());
         }
-        *self = State::default();
+        self.clear();
         Err(errors)
+    }
+
+    /// Unloads all resources.
+    pub fn clear(&mut self) {
+        std::mem::take(self).pools.values().for_each(|pool| release(pool));
     }
 
     /// Rebuilds resources with environment faults. Returns whether any such fault cleared.
@@ -185,7 +202,7 @@ impl State {
         for id in &failing {
             self.touch_referrers(id, &mut touched);
         }
-        self.rebuild(&touched, BTreeMap::new(), builder, bodies, &mut Vec::new());
+        self.rebuild(&Vec::from_iter(touched), BTreeMap::new(), builder, bodies, &mut Vec::new());
         before.iter().any(|name| !self.faults.get(name).is_some_and(environment))
     }
 
@@ -205,8 +222,9 @@ impl State {
         self.faults = faults;
     }
 
-    fn index_references(&mut self, id: &ResourceId, new: Option<&Loaded>) {
-        let mut names = new.map(references_of).unwrap_or_default();
+    fn index_references(&mut self, id: &ResourceId, new: Option<References>) {
+        let exists = new.is_some();
+        let mut names = new.unwrap_or_default();
         for named in &mut names {
             // Share the allocation of the name.
             if let Some((known, _)) = self.resources.get_key_value(named) {
@@ -217,13 +235,7 @@ impl State {
                 None => drop(self.referrers.insert(named.clone(), Referrers::One(id.clone()))),
             }
         }
-        let old = match new {
-            Some(_) => match self.resources.get_mut(id) {
-                Some(old) => Some(std::mem::replace(old, names.clone())),
-                None => self.resources.insert(id.clone(), names.clone()),
-            },
-            None => self.resources.remove(id),
-        };
+        let old = if exists { self.resources.insert(id.clone(), names.clone()) } else { self.resources.remove(id) };
         for named in old.iter().flat_map(|names| names.iter()) {
             if !names.contains(named) && self.referrers.get_mut(named).is_some_and(|referrers| referrers.remove(id)) {
                 self.referrers.remove(named);
@@ -234,23 +246,33 @@ impl State {
     /// Rebuilds `touched`, rereading what is not in `loaded`. Only the initial load can add decoding `errors`.
     fn rebuild(
         &mut self,
-        touched: &BTreeSet<ResourceId>,
-        mut loaded: BTreeMap<ResourceId, Loaded>,
+        touched: &[ResourceId],
+        mut loaded: BTreeMap<ResourceId, Checked>,
         builder: &Builder,
         bodies: &dyn Bodies,
         errors: &mut Vec<String>,
     ) {
         let mut batch = Batch::default();
+        // A panic must leave the previous router in place.
+        let mut router = self.snapshot.router.clone();
         // `Kind::ALL` is in dependency order.
         for kind in Kind::ALL {
             for id in touched.iter().filter(|id| id.kind == kind) {
-                self.faults.remove(&id.to_string());
+                if batch.router.len() >= ROUTER_BATCH {
+                    router.apply(batch.router.drain(..));
+                }
+                if !self.faults.is_empty() {
+                    self.faults.remove(&id.to_string());
+                }
                 if !self.resources.contains_key(id) {
                     self.unload(id, &mut batch);
                     continue;
                 }
                 let new = match loaded.remove(id) {
-                    Some(new) => Ok(new),
+                    Some(Checked::Decoded(new)) => Ok(*new),
+                    Some(Checked::Encoded(bytes)) => {
+                        config::load(id.clone(), &bytes).map_err(|error| Fault::invalid(error.to_string()))
+                    }
                     None => self.read_again(id, bodies, errors),
                 };
                 let dangling =
@@ -263,9 +285,8 @@ impl State {
                 }
             }
         }
-        if !batch.router.is_empty() {
-            self.snapshot.router = self.snapshot.router.update(batch.router);
-        }
+        router.apply(batch.router);
+        self.snapshot.router = router;
     }
 
     fn read_again(&mut self, id: &ResourceId, bodies: &dyn Bodies, errors: &mut Vec<String>) -> Result<Loaded, Fault> {
@@ -276,7 +297,7 @@ impl State {
             errors.push(error.to_string());
             Fault::invalid(error.to_string())
         })?;
-        self.index_references(id, Some(&loaded));
+        self.index_references(id, Some(references_of(&loaded)));
         Ok(loaded)
     }
 
@@ -300,8 +321,7 @@ impl State {
 
     pub(crate) fn remove_pool(&mut self, name: &config::Name) {
         if let Some(pool) = self.pools.remove(name) {
-            pool.targets.release();
-            pool.fallback.iter().for_each(|fallback| fallback.cluster_ip.release());
+            release(&pool);
         }
     }
 
@@ -311,6 +331,12 @@ impl State {
             None => self.snapshot.listeners.remove(&name),
         };
     }
+}
+
+/// Records that a pool no longer uses its member sets.
+fn release(pool: &Pool) {
+    pool.targets.release();
+    pool.fallback.iter().for_each(|fallback| fallback.cluster_ip.release());
 }
 
 /// Listeners are not included, because adding or removing one requires no rebuild.

@@ -73,17 +73,7 @@ impl Agent {
                 return Ok(());
             }
             Effect::WriteKey { .. } | Effect::UnlinkKeys(_) | Effect::Truncate { .. } => return Ok(()),
-            Effect::Compact { .. } => {
-                // Estimate the compacted length.
-                let lines = self
-                    .agent
-                    .core
-                    .config()
-                    .resources()
-                    .iter()
-                    .map(|(key, stored)| key.name.len() + stored.body.len() + 60);
-                Input::Replaced { file: File::Config, len: Some(lines.sum::<usize>() as u64 + 100) }
-            }
+            Effect::Compact(content) => Input::Replaced { file: File::Config, len: Some(content.len() as u64) },
             Effect::Replace { file, .. } => Input::Replaced { file, len: Some(0) },
             Effect::Reload { journal, commit } => {
                 self.runs.root = self.loads.take().context("a reload without a transfer")?;
@@ -95,6 +85,12 @@ impl Agent {
             Effect::PutMembers { set, members } => {
                 let digest = proxy_api::digest::members(&set, members.iter().map(|member| &**member));
                 Input::MembersUpdated(Ok(Some(digest)))
+            }
+            Effect::PutMemberSets(batch) => {
+                let digest = |(set, members): &(Arc<str>, Arc<[Arc<str>]>)| {
+                    proxy_api::digest::members(set, members.iter().map(|member| &**member))
+                };
+                Input::MemberSetsPut(Ok(batch.sets.iter().map(digest).collect()))
             }
             Effect::PatchMembers { set, base, add, remove } => self.patch(&set, base, &add, &remove)?,
             Effect::DeleteMembers { .. } => Input::MembersUpdated(Ok(None)),
