@@ -34,6 +34,8 @@ fn the_encoding_is_stable() {
         })),
         digest: Bytes::from_static(b"d"),
     });
+    let batch =
+        controller_message::Message::MembersBatch(MembersBatch { epoch: 3, seq: 4, updates: Bytes::from_static(b"u") });
     let put = Change {
         change: Some(change::Change::Put(Put {
             kind: "k".to_owned(),
@@ -77,6 +79,7 @@ fn the_encoding_is_stable() {
     let seen = [
         ("Begin", down(begin)),
         ("Members", down(members)),
+        ("MembersBatch", down(batch)),
         ("Put", hex(&put.encode_to_vec())),
         ("Patch", hex(&patch.encode_to_vec())),
         ("Hello", up(hello)),

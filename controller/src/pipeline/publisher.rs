@@ -164,7 +164,7 @@ impl Publisher {
     /// Publishes to one fleet. Calls `moved` for each changed lane before any session can see it.
     fn publish_to(&self, fleet: &SharedFleet, mut change: FleetChange, moved: impl FnMut(Position)) -> Publication {
         let touched = change.puts.iter().map(|item| &item.key).chain(&change.removes).cloned().collect();
-        let (published, quarantined) = fleet.with(|fleet| {
+        let (published, quarantined) = fleet.change(|fleet| {
             quarantine::disable_in(&mut change, fleet);
             // Avoid decoding bodies unless something is quarantined.
             let quarantined = if fleet.quarantines() { quarantine::origins(&change) } else { BTreeMap::new() };
@@ -176,7 +176,6 @@ impl Publisher {
             lanes(fleet).into_iter().filter(|position| !before.contains(position)).for_each(moved);
             (published, quarantined)
         });
-        fleet.wake();
         Publication { at_us: self.report.now_us(), published, touched, quarantined }
     }
 

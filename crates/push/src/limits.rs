@@ -1,7 +1,9 @@
 //! Defines the size limits and timeouts of the protocol.
 
 /// The lowest and highest protocol version that this build supports.
-pub const PROTOCOL: (u32, u32) = (1, 1);
+pub const PROTOCOL: (u32, u32) = (1, 2);
+/// The first protocol version that has `MembersBatch`.
+pub const BATCH_PROTOCOL: u32 = 2;
 
 /// Returns [`PROTOCOL`], unless a test simulates version skew.
 pub fn protocol() -> (u32, u32) {
@@ -14,7 +16,7 @@ pub fn protocol() -> (u32, u32) {
 
 /// Maximum accepted chunk size in bytes.
 pub const CHUNK: usize = 256 * 1024;
-/// Size of sent chunks in bytes. Kept small because a stream's buffer never shrinks.
+/// Size of sent chunks in bytes. Kept small so that member updates can pass between chunks.
 pub const SENT_CHUNK: usize = 8 * 1024;
 /// Maximum gRPC message size in bytes, which bounds the size of a member set.
 pub const MESSAGE: usize = 8 * 1024 * 1024;
@@ -46,8 +48,10 @@ pub const FIRST_RESPONSE_MS: u64 = 500;
 pub const EPOCH_MS: u64 = 5_000;
 /// Maximum plausible lead of an agent's epoch over the controller's.
 pub const EPOCH_JUMP: u64 = 1 << 20;
-/// Maximum number of unacknowledged member messages.
+/// Maximum number of unacknowledged member updates.
 pub const MEMBER_WINDOW: u64 = 256;
+/// A batch of member updates ends once it has this many bytes. Less than the room that [`CONTENT`] leaves.
+pub const MEMBER_BATCH: usize = 32 * 1024;
 /// Maximum number of leaves in a Hello or a NACK.
 pub const QUARANTINED: usize = 64;
 /// Maximum number of served roots in a Hello. Further ones are ignored.

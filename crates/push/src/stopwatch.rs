@@ -2,7 +2,7 @@
 
 use proto::v1::agent_message::Message as ToController;
 use proto::v1::controller_message::Message as FromController;
-use proto::v1::{AgentMessage, ControllerMessage, Drop, Members, Version};
+use proto::v1::{AgentMessage, ControllerMessage, Drop, Members, MembersBatch, Version};
 
 /// Times the traced pushes of one stream. Times are microseconds of a monotonic clock.
 #[derive(Debug, Default)]
@@ -25,7 +25,14 @@ impl Stopwatch {
             (Some(FromController::Begin(begin)), id) => {
                 self.transfer = id.map(|id| (begin.version, now_us, id.to_owned()));
             }
-            (Some(FromController::Members(Members { seq, .. }) | FromController::Drop(Drop { seq, .. })), Some(_)) => {
+            (
+                Some(
+                    FromController::Members(Members { seq, .. })
+                    | FromController::MembersBatch(MembersBatch { seq, .. })
+                    | FromController::Drop(Drop { seq, .. }),
+                ),
+                Some(_),
+            ) => {
                 self.members = Some((*seq, self.members.map_or(now_us, |(_, since)| since)));
             }
             _ => {}

@@ -378,7 +378,14 @@ impl Simulation {
 fn is_act(message: &ControllerMessage) -> bool {
     matches!(
         message.message,
-        Some(ToAgent::Welcome(_) | ToAgent::Begin(_) | ToAgent::Commit(_) | ToAgent::Members(_) | ToAgent::Drop(_))
+        Some(
+            ToAgent::Welcome(_)
+                | ToAgent::Begin(_)
+                | ToAgent::Commit(_)
+                | ToAgent::Members(_)
+                | ToAgent::MembersBatch(_)
+                | ToAgent::Drop(_)
+        )
     )
 }
 

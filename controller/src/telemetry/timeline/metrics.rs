@@ -73,8 +73,8 @@ impl PushMetrics {
             pushes: registry.series(
                 "pushes",
                 ["fleet", "lane", "mode"],
-                "Configuration transfers and member set updates sent to agents: `delta`, or `full` \
-                 (everything, whole buckets or a whole set)",
+                "Configuration transfers and batches of member updates sent to agents: `delta`, or `full` \
+                 (everything, whole buckets or at least one whole set)",
                 Counter::default,
             ),
             sizes: registry.series(

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use prost::Message as _;
 use proto::v1::members::Content;
-use proto::v1::{Drop, Members};
+use proto::v1::{Drop, Members, MembersBatch};
 use proxy_api::Digest;
 use proxy_api::digest::members;
 
@@ -36,11 +37,13 @@ pub(super) enum Decoded {
     },
 }
 
-/// The controller replicas and the schedule for trying them.
+/// The member updates of one stream.
 #[derive(Debug, Default)]
 pub(super) struct MemberLane {
     received: u64,
     applied: u64,
+    /// The sequence number that ends the latest batch. Earlier ones are not acknowledged on their own.
+    batch_end: u64,
     /// The name and latest digest for each set ID.
     names: BTreeMap<u32, (Arc<str>, Prefix)>,
     /// Sequence numbers above `applied` that completed without a call to `scalwsd`.
@@ -100,6 +103,21 @@ impl MemberLane {
         })
     }
 
+    pub(super) fn take_batch(&mut self, batch: MembersBatch) -> Result<Vec<Decoded>, ProtocolError> {
+        let (mut updates, mut decoded) = (batch.updates, Vec::new());
+        while !updates.is_empty() {
+            let index = decoded.len() as u64;
+            if index >= limits::MEMBER_WINDOW {
+                return Err(ProtocolError("too many member updates in one batch"));
+            }
+            let update = Members::decode_length_delimited(&mut updates);
+            let update = update.map_err(|_| ProtocolError("a malformed member update"))?;
+            decoded.push(self.take(Members { seq: batch.seq.saturating_add(index), ..update })?);
+        }
+        self.batch_end = self.received;
+        Ok(decoded)
+    }
+
     pub(super) fn take_drop(&mut self, message: &Drop) -> Result<Decoded, ProtocolError> {
         if !self.next(message.seq)? {
             return Ok(Decoded::Duplicate);
@@ -122,7 +140,8 @@ impl MemberLane {
         Ok((name, None))
     }
 
-    /// Marks messages up to `seq` as complete. Returns the number to acknowledge if it advanced.
+    /// Marks messages up to `seq` as complete. Returns the number to acknowledge if it advanced to the end
+    /// of the latest batch or beyond.
     pub(super) fn done(&mut self, seq: u64) -> Option<u64> {
         let before = self.applied;
         self.applied = self.applied.max(seq.min(self.received));
@@ -131,7 +150,7 @@ impl MemberLane {
         }
         let applied = self.applied;
         self.settled.retain(|number| *number > applied);
-        (applied > before).then_some(applied)
+        (applied > before && applied >= self.batch_end).then_some(applied)
     }
 
     /// Completes a message that needs no call to `scalwsd`.

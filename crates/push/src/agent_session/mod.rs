@@ -286,6 +286,13 @@ impl AgentSession {
                 self.decoded(decoded, local, out);
                 Ok(())
             }
+            FromController::MembersBatch(batch) => {
+                self.config.fence(batch.epoch, out)?;
+                let updates = self.members.take_batch(batch)?;
+                out.reserve(updates.len());
+                updates.into_iter().for_each(|decoded| self.decoded(decoded, local, out));
+                Ok(())
+            }
             FromController::Drop(message) => {
                 self.config.fence(message.epoch, out)?;
                 let decoded = self.members.take_drop(&message)?;

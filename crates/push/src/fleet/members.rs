@@ -5,12 +5,17 @@ use std::sync::{Arc, OnceLock};
 
 use proxy_api::{Digest, MemberTree};
 
+use super::member_batch::MemberBatch;
 use crate::limits;
 
 /// Number of previous states kept per set.
 const PAST: usize = 4;
 /// Maximum number of deleted sets to remember.
 const TOMBSTONES: usize = 65_536;
+/// Maximum number of shared batches. The agents of a fleet are at few distinct versions.
+const BATCHES: usize = 32;
+/// Maximum size of a shared batch in bytes.
+const BATCH_BYTES: usize = 256 * 1024;
 
 /// A delta between two states of a set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -140,6 +145,7 @@ pub struct MemberSets {
     tombstones: BTreeMap<u64, Arc<str>>,
     /// Tombstones up to this version have been evicted.
     forgotten: u64,
+    batches: VecDeque<Arc<MemberBatch>>,
 }
 
 impl MemberSets {
@@ -225,6 +231,7 @@ impl MemberSets {
     /// Finishes a publication and computes the root. If the configuration did not change, new tombstones are moved back
     /// to the current serial.
     pub(super) fn settle(&mut self, serial: u64) {
+        self.batches.clear();
         for (_, name) in self.tombstones.iter().rev() {
             match self.sets.get_mut(name).and_then(|set| set.gone.as_mut()) {
                 Some(gone) if gone.after > serial => gone.after = serial,
@@ -234,6 +241,19 @@ impl MemberSets {
         if self.root.is_none() {
             self.root = Some(self.tree.root());
         }
+    }
+
+    /// Keeps a batch until the next publication, unless it passes a deletion, which each session must track itself.
+    pub(super) fn share(&mut self, batch: &Arc<MemberBatch>) {
+        if batch.encoded.len() <= BATCH_BYTES && self.tombstones.range(batch.from + 1..).next().is_none() {
+            self.batches.truncate(BATCHES - 1);
+            self.batches.push_front(Arc::clone(batch));
+        }
+    }
+
+    /// Returns the batches that sessions have encoded for the current version, newest first.
+    pub fn batches(&self) -> &VecDeque<Arc<MemberBatch>> {
+        &self.batches
     }
 
     /// Records that a new configuration references the sets in their current state.

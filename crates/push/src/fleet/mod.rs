@@ -6,6 +6,7 @@ mod admission;
 mod bodies;
 mod frames;
 mod history;
+mod member_batch;
 mod members;
 mod quarantined;
 mod refusals;
@@ -25,6 +26,7 @@ use crate::secret::Secret;
 
 pub use admission::{Admission, Admitted};
 pub use frames::Frames;
+pub use member_batch::MemberBatch;
 pub use members::{MemberSet, MemberSets, SetDelta, Tombstone};
 pub use refusals::{Refusals, Retry};
 
@@ -280,6 +282,11 @@ impl Fleet {
     /// Returns the member sets.
     pub fn members(&self) -> &MemberSets {
         &self.members
+    }
+
+    /// Offers a batch that leads to the current member version to other sessions. See [`MemberSets::batches`].
+    pub fn share_member_batch(&mut self, batch: &Arc<MemberBatch>) {
+        self.members.share(batch);
     }
 
     /// Returns the digests of the 256 member buckets.

@@ -7,31 +7,27 @@ use std::time::{Duration, SystemTime};
 
 use futures_util::future::BoxFuture;
 use hyper_util::rt::TokioIo;
+use proto::v1::EnrollRequest;
 use proto::v1::enrollment_client::EnrollmentClient;
-use proto::v1::push_client::PushClient;
-use proto::v1::{AgentMessage, ControllerMessage, EnrollRequest};
 use rcgen::{CertificateParams, DistinguishedName, KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::ClientConfig;
 use rustls_pki_types::{CertificateDer, ServerName};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::sync::mpsc;
 use tokio_rustls::TlsConnector;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::Streaming;
+use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 use zeroize::Zeroizing;
 
+pub use super::link::{Incoming, Link};
 use super::tls::{self, CONTROLLER_NAME};
-use super::{CONNECTION_WINDOW, HEADERS, PING, PING_TIMEOUT, STREAM_WINDOW};
+use super::{CONNECTION_WINDOW, HEADERS, PING, PING_TIMEOUT, STREAM_WINDOW, link};
 use crate::limits;
 
 /// Timeout for the TCP connection and the TLS handshake together.
 const CONNECT: Duration = Duration::from_secs(10);
 /// Timeout for the enrollment request.
 const ENROLL: Duration = Duration::from_secs(30);
-/// Capacity of the outgoing message queue.
-const OUTGOING: usize = 64;
 
 /// An agent's certificate and key. They are never written to disk.
 #[derive(Clone)]
@@ -89,15 +85,6 @@ pub enum ClientError {
     Tls(#[from] tls::TlsError),
 }
 
-/// An open stream.
-#[derive(Debug)]
-pub struct Link {
-    /// Messages to the controller, in order.
-    pub send: mpsc::Sender<AgentMessage>,
-    /// Messages from the controller.
-    pub receive: Streaming<ControllerMessage>,
-}
-
 /// Generates a P-256 key (PKCS#8 DER) and a CSR that contains only its public key.
 pub fn key_and_request() -> Result<(Zeroizing<Vec<u8>>, Vec<u8>), rcgen::Error> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
@@ -152,21 +139,22 @@ pub async fn connect(address: &str, credentials: &Credentials) -> Result<Link, C
 }
 
 /// Like [`connect`], but connects with `dial`, for example to choose the source address.
-pub async fn connect_with<D, F, IO>(address: &str, credentials: &Credentials, dial: D) -> Result<Link, ClientError>
+pub async fn connect_with<D, F, IO>(address: &str, credentials: &Credentials, mut dial: D) -> Result<Link, ClientError>
 where
     D: FnMut() -> F + Send + 'static,
     F: Future<Output = io::Result<IO>> + Send + 'static,
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let config = tls::client(&credentials.ca_bundle, Some((&credentials.chain, &credentials.key)))?;
-    let channel = channel_with(address, config, dial).await?;
-    let mut client =
-        PushClient::new(channel).max_decoding_message_size(limits::MESSAGE).max_encoding_message_size(limits::MESSAGE);
-    let (send, outgoing) = mpsc::channel(OUTGOING);
-    let opened = tokio::time::timeout(CONNECT, client.sync(ReceiverStream::new(outgoing))).await;
+    let connected = tokio::time::timeout(CONNECT, handshake(TlsConnector::from(Arc::new(config)), dial())).await;
+    let io = connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+    let io = io.map_err(|error| connect_error(address, &error))?;
+    let opened = tokio::time::timeout(CONNECT, link::open(io)).await;
     let opened = opened.map_err(|_| ClientError::Response("timed out opening the stream"))?;
-    let receive = opened.map_err(|status| ClientError::Refused(status.message().to_owned()))?.into_inner();
-    Ok(Link { send, receive })
+    opened.map_err(|status| match std::error::Error::source(&status) {
+        Some(cause) => connect_error(address, cause),
+        None => ClientError::Refused(status.message().to_owned()),
+    })
 }
 
 /// Opens a gRPC channel and verifies the server certificate against [`CONTROLLER_NAME`].
@@ -204,19 +192,30 @@ where
         .http2_max_header_list_size(HEADERS);
     let connector = TlsConnector::from(Arc::new(config));
     let connect = tower::service_fn(move |_| {
-        let (connector, connection) = (connector.clone(), dial());
-        async move {
-            let name = ServerName::try_from(CONTROLLER_NAME).map_err(io::Error::other)?;
-            Ok::<_, io::Error>(TokioIo::new(connector.connect(name, connection.await?).await?))
-        }
+        let connected = handshake(connector.clone(), dial());
+        async move { connected.await.map(TokioIo::new) }
     });
-    endpoint.connect_with_connector(connect).await.map_err(|error| {
-        let cause = root_cause(&error);
-        if is_untrusted(cause) {
-            return ClientError::Untrusted { address: address.to_owned(), cause: cause.to_string() };
-        }
-        failed(cause.to_string())
-    })
+    endpoint.connect_with_connector(connect).await.map_err(|error| connect_error(address, &error))
+}
+
+/// Completes the TLS handshake and verifies the server certificate against [`CONTROLLER_NAME`].
+async fn handshake<IO>(
+    connector: TlsConnector,
+    connection: impl Future<Output = io::Result<IO>>,
+) -> io::Result<TlsStream<IO>>
+where
+    IO: AsyncRead + AsyncWrite + Unpin,
+{
+    let name = ServerName::try_from(CONTROLLER_NAME).map_err(io::Error::other)?;
+    connector.connect(name, connection.await?).await
+}
+
+fn connect_error(address: &str, error: &(dyn std::error::Error + 'static)) -> ClientError {
+    let (address, cause) = (address.to_owned(), root_cause(error));
+    if is_untrusted(cause) {
+        return ClientError::Untrusted { address, cause: cause.to_string() };
+    }
+    ClientError::Connect { address, cause: cause.to_string() }
 }
 
 /// Returns the innermost error, because tonic itself only reports "transport error".

@@ -1,8 +1,12 @@
 //! Carries the protocol over gRPC and TLS 1.3.
 
 pub mod client;
+mod framing;
+mod link;
 #[cfg(feature = "server")]
 pub mod server;
+mod signal;
+mod stream;
 pub mod tls;
 
 #[cfg(feature = "server")]
@@ -12,9 +16,11 @@ use std::time::Duration;
 
 use crate::limits;
 
-/// Interval between HTTP/2 pings on an idle connection.
+/// The HTTP request path of the push stream.
+const SYNC_PATH: &str = "/scalws.push.v1.Push/Sync";
+/// Interval between HTTP/2 pings on an idle enrollment connection. The push stream has heartbeats.
 const PING: Duration = Duration::from_secs(10);
-/// Timeout for a ping. At least three heartbeats, because on a slow link it queues behind a transfer.
+/// Timeout for a ping.
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
 /// HTTP/2 stream window. A larger one would queue member updates behind configuration.
 const STREAM_WINDOW: u32 = limits::IN_FLIGHT as u32;

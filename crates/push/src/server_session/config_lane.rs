@@ -137,6 +137,11 @@ impl ConfigLane {
         }
     }
 
+    /// Returns whether a transfer could begin.
+    pub(super) fn is_idle(&self) -> bool {
+        matches!(self.state, State::Idle)
+    }
+
     pub(super) fn base(&self) -> Option<Digest> {
         self.base
     }
@@ -160,7 +165,7 @@ impl ConfigLane {
             State::NeedBuckets => None,
             State::InFlight(flight) => Some(flight.deadline()),
         };
-        let waiting = self.waiting_for_members.filter(|_| matches!(self.state, State::Idle));
+        let waiting = self.waiting_for_members.filter(|_| self.is_idle());
         let members = waiting.map(|since| since.saturating_add(limits::MEMBER_WAIT_MS));
         [state, members].into_iter().flatten().min()
     }

@@ -52,7 +52,7 @@ impl ServerSession {
         let Some(facts) = &self.hello else { return };
         let base = facts.applied.map_or(fleet.empty_root(), |(_, root)| root);
         let config = ConfigLane::new(self.agent.uid.clone(), facts.scalwsd_version.clone(), facts.applied, base);
-        let members = MemberLane::new(facts.member_root, fleet);
+        let members = MemberLane::new(facts.member_root, fleet, self.protocol >= limits::BATCH_PROTOCOL);
         self.lanes = Some(Lanes { config, members, reported: None });
     }
 

@@ -2,7 +2,7 @@
 
 use proto::v1::agent_message::Message as FromAgent;
 use proto::v1::controller_message::Message as ToAgent;
-use proto::v1::{AgentMessage, ControllerMessage, members};
+use proto::v1::{AgentMessage, ControllerMessage};
 
 use super::ServerSession;
 use crate::Version;
@@ -17,7 +17,7 @@ pub enum Position {
     Members(u64),
 }
 
-/// A configuration transfer or a member update.
+/// A configuration transfer, or a batch of member updates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Push {
     /// The desired position when the push started.
@@ -69,10 +69,7 @@ impl ServerSession {
                     items: frames.items(),
                 });
             }
-            ToAgent::Members(set) => match set.content.as_ref()? {
-                members::Content::Full(full) => (true, full.members.len()),
-                members::Content::Delta(delta) => (false, delta.add.len() + delta.remove.len()),
-            },
+            ToAgent::Members(_) | ToAgent::MembersBatch(_) => self.lanes.as_ref()?.members.last_size(),
             ToAgent::Drop(_) => (false, 0),
             _ => return None,
         };

@@ -1,5 +1,7 @@
 //! Tracks which member sets an agent has and sends it updates.
 
+mod batch;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
@@ -75,10 +77,16 @@ pub(super) struct MemberLane {
     too_large: Vec<Arc<str>>,
     /// Unacknowledged messages, each with the member version that it completes.
     in_flight: VecDeque<(u64, Option<u64>)>,
+    /// Whether the agent supports `MembersBatch`.
+    batches: bool,
+    /// Whether changes accumulate until all updates are acknowledged. The batch size thus follows the load.
+    paused: bool,
+    /// Whether the last message had a full set, and how many members it added or removed.
+    last_size: (bool, usize),
 }
 
 impl MemberLane {
-    pub(super) fn new(agent_root: Digest, fleet: &Fleet) -> MemberLane {
+    pub(super) fn new(agent_root: Digest, fleet: &Fleet, batches: bool) -> MemberLane {
         let sets = fleet.members();
         let began_empty = agent_root == proxy_api::MemberTree::default().root();
         let (cursor, baseline) = if agent_root == sets.root() {
@@ -105,7 +113,14 @@ impl MemberLane {
             refusal_reported: false,
             too_large: Vec::new(),
             in_flight: VecDeque::new(),
+            batches,
+            paused: false,
+            last_size: (false, 0),
         }
+    }
+
+    pub(super) fn last_size(&self) -> (bool, usize) {
+        self.last_size
     }
 
     pub(super) fn seq(&self) -> u64 {
@@ -151,7 +166,8 @@ impl MemberLane {
     }
 
     /// Returns the next message. `applied` is the oldest serial that the agent may be running or loading.
-    pub(super) fn poll(&mut self, now: u64, fleet: &Fleet, applied: Option<u64>) -> Option<Message> {
+    /// `urgent` overrides a pause.
+    pub(super) fn poll(&mut self, now: u64, fleet: &mut Fleet, applied: Option<u64>, urgent: bool) -> Option<Message> {
         if !fleet.members().remembers(self.cursor) {
             self.start_resync(fleet);
         }
@@ -167,14 +183,38 @@ impl MemberLane {
             }
             _ => {}
         }
-        if self.is_full() {
+        if self.is_full() || self.paused && !urgent {
             return None;
         }
-        self.drop_next(fleet, applied).or_else(|| self.resend_next(fleet)).or_else(|| self.changed_next(fleet))
+        let message = match self.drop_next(fleet, applied) {
+            Some(drop) => Some(drop),
+            None if self.batches => self.next_batch(fleet),
+            None => {
+                self.next_update(fleet).inspect(|one| self.last_size = batch::size_of_update(one)).map(Message::Members)
+            }
+        };
+        match message {
+            Some(_) => self.in_flight.push_back((self.seq, self.complete(fleet))),
+            None => self.paused = self.batches && self.acked < self.seq,
+        }
+        message
     }
 
-    /// Returns whether the window of unacknowledged messages is full.
-    pub(super) fn is_full(&self) -> bool {
+    fn next_update(&mut self, fleet: &Fleet) -> Option<Members> {
+        self.resend_next(fleet).or_else(|| self.changed_next(fleet))
+    }
+
+    /// Returns whether a change of a set would have to wait for an ACK.
+    pub(super) fn awaits_ack(&self) -> bool {
+        self.paused || self.is_full()
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.paused
+    }
+
+    /// Returns whether the window of unacknowledged updates is full.
+    fn is_full(&self) -> bool {
         self.seq - self.acked >= limits::MEMBER_WINDOW
     }
 
@@ -205,12 +245,10 @@ impl MemberLane {
         let name = Arc::clone(self.drops.iter().find(due)?.0);
         self.drops.remove(&name);
         self.seq += 1;
-        let message = Drop { epoch: fleet.epoch(), seq: self.seq, set_name: name.to_string() };
-        self.sent(fleet);
-        Some(Message::Drop(message))
+        Some(Message::Drop(Drop { epoch: fleet.epoch(), seq: self.seq, set_name: name.to_string() }))
     }
 
-    fn resend_next(&mut self, fleet: &Fleet) -> Option<Message> {
+    fn resend_next(&mut self, fleet: &Fleet) -> Option<Members> {
         while let Some(name) = self.resend.pop_first() {
             match fleet.members().get(&name) {
                 Some(set) if set.gone().is_some() => {}
@@ -230,7 +268,7 @@ impl MemberLane {
         None
     }
 
-    fn changed_next(&mut self, fleet: &Fleet) -> Option<Message> {
+    fn changed_next(&mut self, fleet: &Fleet) -> Option<Members> {
         while let Some((version, name)) = fleet.members().next_after(self.cursor) {
             let before = std::mem::replace(&mut self.cursor, version);
             let Some(set) = fleet.members().get(name) else { continue };
@@ -295,7 +333,7 @@ impl MemberLane {
     }
 
     /// Builds the message for a set, or returns `None` if it is too large. `based` allows a delta.
-    fn send(&mut self, fleet: &Fleet, name: &Arc<str>, set: &MemberSet, based: bool) -> Option<Message> {
+    fn send(&mut self, fleet: &Fleet, name: &Arc<str>, set: &MemberSet, based: bool) -> Option<Members> {
         if !set.fits() {
             self.refused.insert(Arc::clone(name), set.digest());
             self.refusal_reported = true;
@@ -318,21 +356,14 @@ impl MemberLane {
             None => members::Content::Full(MembersFull { members: strings(set.members()) }),
         };
         let set_name = if first { name.to_string() } else { String::new() };
-        let message = Members {
+        Some(Members {
             epoch: fleet.epoch(),
             seq: self.seq,
             set_id: set.id(),
             set_name,
             content: Some(content),
             digest: wire::raw_prefix(&set.digest()),
-        };
-        self.sent(fleet);
-        Some(Message::Members(message))
-    }
-
-    fn sent(&mut self, fleet: &Fleet) {
-        let complete = self.complete(fleet);
-        self.in_flight.push_back((self.seq, complete));
+        })
     }
 
     /// Handles a cumulative ACK. Returns the member version that it completes, if any.
@@ -351,6 +382,7 @@ impl MemberLane {
             self.in_flight = VecDeque::new();
         }
         self.acked = self.acked.max(seq);
+        self.paused &= self.acked < self.seq;
         Ok(complete)
     }
 

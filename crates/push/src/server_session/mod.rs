@@ -5,6 +5,7 @@
 
 mod config_lane;
 mod hello;
+mod interest;
 pub mod measure;
 mod member_lane;
 mod types;
@@ -27,6 +28,7 @@ use crate::wire::{self, ProtocolError};
 use crate::{limits, rejection};
 
 use config_lane::{AckResult, ConfigLane};
+pub use interest::Interest;
 use member_lane::MemberLane;
 pub use types::*;
 
@@ -66,6 +68,8 @@ pub struct ServerSession {
     last_received: u64,
     heartbeat_ms: u64,
     next_heartbeat: u64,
+    /// Whether the heartbeat waits for the next batch of member updates.
+    heartbeat_waits: bool,
     /// Alternates the lane that is polled first.
     members_first: bool,
     unsure_sent: bool,
@@ -74,8 +78,6 @@ pub struct ServerSession {
     /// The permit for a full sync, released at the first ACK or NACK or when it expires.
     permit: Option<Permit>,
     events: Vec<Event>,
-    /// See [`ServerSession::take_wakeup`].
-    wakeup: bool,
 }
 
 /// An admission permit. A transfer that outlasts it continues without one, so that slow or unresponsive agents cannot
@@ -109,12 +111,12 @@ impl ServerSession {
             last_received: now,
             heartbeat_ms: limits::HEARTBEAT_MS,
             next_heartbeat: now.saturating_add(limits::HEARTBEAT_MS),
+            heartbeat_waits: false,
             members_first: true,
             unsure_sent: false,
             welcomed: false,
             permit: None,
             events: Vec::new(),
-            wakeup: true,
         }
     }
 
@@ -149,11 +151,6 @@ impl ServerSession {
         std::mem::take(&mut self.events)
     }
 
-    /// Returns whether a step since the last call may have produced a message for [`ServerSession::poll`].
-    pub fn take_wakeup(&mut self) -> bool {
-        std::mem::replace(&mut self.wakeup, false)
-    }
-
     /// Returns when the next [`Input::Tick`] is due. Call [`ServerSession::poll`] after the tick.
     pub fn deadline(&self) -> Option<u64> {
         let silence = self.silent_at();
@@ -167,12 +164,12 @@ impl ServerSession {
         let lanes =
             lanes.and_then(|lanes| [lanes.config.deadline(), lanes.members.deadline()].into_iter().flatten().min());
         let permit = self.permit.as_ref().map(|permit| permit.until);
-        [Some(silence), Some(self.next_heartbeat), phase, lanes, permit].into_iter().flatten().min()
+        let heartbeat = if self.heartbeat_waits { self.latest_heartbeat() } else { self.next_heartbeat };
+        [Some(silence), Some(heartbeat), phase, lanes, permit].into_iter().flatten().min()
     }
 
     /// Processes one input and returns the resulting events.
     pub fn step(&mut self, now: u64, input: Input, fleet: &mut Fleet) -> Vec<Event> {
-        let before = std::mem::replace(&mut self.wakeup, true);
         if !matches!(self.phase, Phase::Closed(_)) {
             match input {
                 Input::Received(message) => {
@@ -195,7 +192,6 @@ impl ServerSession {
         {
             fleet.agent_left(&self.agent.uid);
         }
-        self.wakeup |= before;
         self.take_events()
     }
 
@@ -292,14 +288,7 @@ impl ServerSession {
             FromAgent::BlobRequest(request) => {
                 lanes.config.blob_request(request.transfer, &wire::digests(&request.digests, limits::BLOBS)?)
             }
-            FromAgent::MembersAck(ack) => {
-                let full = lanes.members.is_full();
-                let complete = lanes.members.acknowledge(ack.seq)?;
-                // Wake the writer only if something was waiting for this ACK.
-                self.wakeup = full || complete.is_none();
-                self.report_members(complete);
-                Ok(())
-            }
+            FromAgent::MembersAck(ack) => lanes.members.acknowledge(ack.seq).map(|done| self.report_members(done)),
             FromAgent::MembersResync(resync) => lanes.members.resync(&resync.set_name),
             FromAgent::MembersRefused(refused) => {
                 lanes.members.refuse(&refused.set_name, fleet)?;
@@ -395,6 +384,10 @@ impl ServerSession {
         self.events.push(Event::HeartbeatReply { proxy_down: reply.proxy_down });
         if let (Phase::Live, Some(lanes)) = (&self.phase, &mut self.lanes) {
             lanes.config.compare(root);
+            // The reply repeats the latest ACK, so that a pause cannot last forever.
+            if lanes.members.is_paused() {
+                lanes.members.acknowledge(reply.member_seq).map(|done| self.report_members(done))?;
+            }
         }
         Ok(())
     }
@@ -424,9 +417,13 @@ impl ServerSession {
         message.map(wire::to_agent)
     }
 
+    /// A heartbeat may be a fifth of the interval late, so that pending updates make the member roots comparable.
+    fn latest_heartbeat(&self) -> u64 {
+        self.next_heartbeat.saturating_add(self.heartbeat_ms / 5)
+    }
+
     fn poll_lanes(&mut self, now: u64, fleet: &mut Fleet) -> Option<ToAgent> {
-        // Delay a heartbeat by up to a fifth of the interval, so that pending updates make the member roots comparable.
-        if now >= self.next_heartbeat.saturating_add(self.heartbeat_ms / 5) {
+        if now >= self.latest_heartbeat() {
             return self.heartbeat(now, Some(fleet));
         }
         let lanes = self.lanes.as_mut()?;
@@ -442,7 +439,10 @@ impl ServerSession {
                 }
                 message
             } else {
-                let message = lanes.members.poll(now, fleet, lanes.config.serial_in_use(fleet));
+                // A transfer that could begin does not wait for a member ACK.
+                let urgent = lanes.config.is_idle() && !lanes.members.sent_up_to(fleet.member_version_at_root());
+                let applied = lanes.config.serial_in_use(fleet);
+                let message = lanes.members.poll(now, fleet, applied, urgent);
                 for set in lanes.members.take_too_large() {
                     let (code, message) =
                         (rejection::TOO_LARGE.to_owned(), "the member set exceeds the size limit".to_owned());
@@ -455,8 +455,9 @@ impl ServerSession {
             }
         }
         let current = lanes.members.current(fleet);
+        self.heartbeat_waits = lanes.members.is_paused() && !lanes.members.sent_up_to(fleet.members().version());
         self.report_members(current);
-        self.heartbeat(now, Some(fleet))
+        if self.heartbeat_waits { None } else { self.heartbeat(now, Some(fleet)) }
     }
 
     fn heartbeat_on_the_wire(&self) -> u32 {
@@ -467,7 +468,7 @@ impl ServerSession {
         if now < self.next_heartbeat {
             return None;
         }
-        self.next_heartbeat = now.saturating_add(self.heartbeat_ms);
+        (self.next_heartbeat, self.heartbeat_waits) = (now.saturating_add(self.heartbeat_ms), false);
         let (Some(fleet), Some(lanes)) = (fleet, &self.lanes) else {
             return Some(ToAgent::Heartbeat(Heartbeat::default()));
         };

@@ -291,7 +291,7 @@ async fn a_large_transfer_does_not_block_the_member_lane() {
                         controller.handler.fleet.publish(FleetChange { members, ..FleetChange::default() });
                     }
                 }
-                Some(ToAgent::Members(_)) => members_after = members_after.or(Some(bytes)),
+                Some(ToAgent::MembersBatch(_)) => members_after = members_after.or(Some(bytes)),
                 Some(ToAgent::Commit(_)) => break,
                 _ => {}
             }

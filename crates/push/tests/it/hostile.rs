@@ -150,6 +150,16 @@ fn down() -> impl Strategy<Value = Down> {
                 Down::Members(Members { epoch, seq, set_id, set_name, content, digest })
             }
         ),
+        (number(), number(), prop::collection::vec((0..3u32, text(), content(), prefix()), 0..4), bytes()).prop_map(
+            |(epoch, seq, updates, rest)| {
+                let encode = |(set_id, set_name, content, digest)| {
+                    let update = Members { set_id, set_name, content, digest, ..Members::default() };
+                    update.encode_length_delimited_to_vec()
+                };
+                let updates = updates.into_iter().flat_map(encode).chain(rest).collect();
+                Down::MembersBatch(MembersBatch { epoch, seq, updates })
+            }
+        ),
         (number(), number(), text()).prop_map(|(epoch, seq, set_name)| Down::Drop(Drop { epoch, seq, set_name })),
         (number(), target(), number(), digest()).prop_map(|(epoch, target, member_seq, member_root)| {
             Down::Heartbeat(Heartbeat { epoch, target, member_seq, member_root })

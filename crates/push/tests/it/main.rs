@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, unreachable_pub, reason = "test code")]
 
 mod agent_session;
+mod batching;
 mod convergence;
 mod fleet;
 mod grpc;

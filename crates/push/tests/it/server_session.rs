@@ -135,6 +135,7 @@ fn name(message: &Down) -> &'static str {
         Down::Commit(_) => "Commit",
         Down::Abort(_) => "Abort",
         Down::Members(_) => "Members",
+        Down::MembersBatch(_) => "MembersBatch",
         Down::Drop(_) => "Drop",
         Down::Heartbeat(_) => "Heartbeat",
         Down::SendBuckets(_) => "SendBuckets",
@@ -705,23 +706,16 @@ fn a_member_delta_is_based_on_the_last_sent_state() {
 }
 
 #[test]
-fn an_ack_wakes_the_writer_only_when_needed() {
+fn an_ack_reopens_a_full_window() {
     let mut fixture = Fixture::new(FleetChange::default());
     fixture.receive(Up::Hello(hello()));
     fixture.poll_all();
-    fixture.fleet.publish(set("s0", &["10.0.0.1:80"]));
-    assert_eq!(fixture.names(), ["Members"]);
-    fixture.session.take_wakeup();
-    fixture.ack(1);
-    assert!(!fixture.session.take_wakeup(), "the writer is woken for nothing");
-    assert!(fixture.names().is_empty(), "a message is pending, but the writer was not woken");
     for n in 0..2 * limits::MEMBER_WINDOW {
         fixture.fleet.publish(set(&format!("t{n}"), &[]));
     }
     assert_eq!(fixture.names().len() as u64, limits::MEMBER_WINDOW, "the window is full");
-    fixture.session.take_wakeup();
-    fixture.ack(2);
-    assert!(fixture.session.take_wakeup(), "a message fits again, and the writer sleeps");
+    assert!(!fixture.session.interest().members);
+    fixture.ack(1);
     assert_eq!(fixture.names(), ["Members"]);
 }
 
@@ -1013,14 +1007,14 @@ fn a_new_epoch_in_the_middle_of_a_transfer_aborts_it() {
 #[test]
 fn unserved_agents_receive_an_explicit_reason() {
     let mut fixture = Fixture::new(put("a", "1"));
-    fixture.receive(Up::Hello(Hello { protocol_min: 2, protocol_max: 3, ..hello() }));
+    fixture.receive(Up::Hello(Hello { protocol_min: 3, protocol_max: 4, ..hello() }));
     let messages = fixture.poll_all();
     let [Down::Unsupported(unsupported)] = &messages[..] else { panic!("{messages:?}") };
     assert_eq!(unsupported.what, "protocol");
     let mut fixture = Fixture::new(put("a", "1"));
     fixture.receive(Up::Hello(Hello { protocol_min: 1, protocol_max: 9, ..hello() }));
     let Some(Down::Welcome(welcome)) = fixture.poll_all().into_iter().next() else { panic!("a newer agent is served") };
-    assert_eq!(welcome.protocol, 1, "the highest version that both speak");
+    assert_eq!(welcome.protocol, 2, "the highest version that both speak");
 
     let mut fixture = Fixture::new(put("a", "1"));
     fixture.input(Input::Role(Role::NotLeader { leader_address: Some("10.0.0.1:1".to_owned()), retry_ms: 70 }));

@@ -17,7 +17,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
-use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::transport::server::Connected;
 
 pub use super::signal::AbortHandle;
@@ -70,8 +69,6 @@ pub struct Peer {
     pub verified: Option<ClientCertificate>,
     /// Aborts the connection.
     pub abort: AbortHandle,
-    /// Canceled when either side closes the connection.
-    pub gone: CancellationToken,
     pub(super) entry: Entry,
 }
 
@@ -89,7 +86,6 @@ pub struct Connection {
     io: TlsStream<TcpStream>,
     peer: Peer,
     polls: u32,
-    _gone: DropGuard,
     _permit: Permit,
 }
 
@@ -275,7 +271,7 @@ impl Acceptor {
     async fn establish(&self, tcp: TcpStream, address: SocketAddr, slot: Slot) -> Option<Connection> {
         let io = slot.unless_evicted(self.handshake(tcp, address, &slot.entry)).await??;
         let verified = io.get_ref().1.peer_certificates().and_then(|chain| verified(chain));
-        let (gone, entry) = (CancellationToken::new(), slot.entry.clone());
+        let entry = slot.entry.clone();
         let (abort, permit) = if verified.is_some() {
             let total = Arc::clone(&self.permits).try_acquire_owned().ok()?;
             let source = self.sources.take(address.ip(), self.limits.per_source)?;
@@ -283,8 +279,8 @@ impl Acceptor {
         } else {
             (slot.abort.clone(), Permit::Unauthenticated { _slot: slot })
         };
-        let peer = Peer { address, verified, abort, gone: gone.clone(), entry };
-        Some(Connection { io, peer, polls: 0, _gone: gone.drop_guard(), _permit: permit })
+        let peer = Peer { address, verified, abort, entry };
+        Some(Connection { io, peer, polls: 0, _permit: permit })
     }
 
     async fn handshake(&self, tcp: TcpStream, address: SocketAddr, entry: &Entry) -> Option<TlsStream<TcpStream>> {

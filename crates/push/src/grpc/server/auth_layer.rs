@@ -26,7 +26,7 @@ impl Method {
     /// Returns the HTTP request path.
     pub fn path(self) -> &'static str {
         match self {
-            Method::Sync => "/scalws.push.v1.Push/Sync",
+            Method::Sync => crate::grpc::SYNC_PATH,
             Method::Enroll => "/scalws.push.v1.Enrollment/Enroll",
         }
     }
@@ -52,7 +52,7 @@ pub(super) struct Guarded<S> {
 }
 
 /// Errors are fixed strings so that they reveal nothing to unauthenticated clients.
-fn check(method: Method, request: &mut Request<Body>, now: SystemTime) -> Result<(), Status> {
+pub(super) fn check(method: Method, request: &mut Request<Body>, now: SystemTime) -> Result<(), Status> {
     let peer = request.extensions().get::<Peer>().ok_or_else(|| Status::unauthenticated("no credentials"))?;
     match method {
         Method::Enroll => {}

@@ -8,14 +8,17 @@ use arc_swap::ArcSwap;
 use proto::v1::enrollment_server::{Enrollment, EnrollmentServer};
 use proto::v1::{EnrollRequest, EnrollResponse};
 use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
-use super::accept::{Limits, Peer};
+use super::ServeError;
+use super::accept::{Limits, Peer, accept};
 use super::auth_layer::{AllowOnly, Method};
 use super::unauthenticated::{Entry, Stage};
-use super::{ServeError, serve_on};
 use crate::grpc::tls::TlsSlot;
+use crate::grpc::{CONNECTION_WINDOW, HEADERS, PING, PING_TIMEOUT, STREAM_WINDOW};
 use pki::{AgentIdentity, Ca, RequestError};
 
 /// Maximum token size in bytes. A bound ServiceAccount token is about 1.2 KiB.
@@ -25,6 +28,9 @@ const MAX_MESSAGE_LEN: usize = 32 * 1024;
 
 /// Maximum age of a connection, since clients are unauthenticated.
 const MAX_CONNECTION_AGE: Duration = Duration::from_secs(60);
+
+/// Maximum concurrent streams per connection. An agent needs one.
+const STREAMS: u32 = 2;
 
 /// Verifies enrollment tokens.
 pub trait Authenticator: Send + Sync + 'static {
@@ -46,8 +52,24 @@ pub async fn serve<R: Authenticator>(
 ) -> Result<(), ServeError> {
     let service = Service { ca, authenticator };
     let service = EnrollmentServer::new(service).max_decoding_message_size(MAX_MESSAGE_LEN);
-    let routes = tonic::service::Routes::new(service);
-    serve_on(listener, tls, limits, AllowOnly(Method::Enroll), Some(MAX_CONNECTION_AGE), routes, shutdown).await
+    let (ready, connections) = mpsc::channel(64);
+    let server = tonic::transport::Server::builder()
+        .max_connection_age(MAX_CONNECTION_AGE)
+        .max_connection_age_grace(MAX_CONNECTION_AGE)
+        .http2_keepalive_interval(Some(PING))
+        .http2_keepalive_timeout(Some(PING_TIMEOUT))
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_concurrent_streams(STREAMS)
+        .http2_max_header_list_size(HEADERS)
+        .layer(AllowOnly(Method::Enroll))
+        .add_routes(tonic::service::Routes::new(service))
+        .serve_with_incoming(ReceiverStream::new(connections));
+    tokio::select! {
+        served = server => Ok(served?),
+        () = accept(listener, tls, limits, ready) => Ok(()),
+        () = shutdown => Ok(()),
+    }
 }
 
 struct Service<R> {

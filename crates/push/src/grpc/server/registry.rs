@@ -1,4 +1,4 @@
-//! Tracks the active session of each agent and notifies its reader task.
+//! Tracks the active session of each agent and notifies its task.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,8 +7,8 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
-use super::SessionHandler;
-use super::signal::Signal;
+use super::handler::SessionHandler;
+use super::signal::{FLEET, REVOKED, SUPERSEDED, Signal};
 use crate::server_session::Role;
 use pki::AgentIdentity;
 
@@ -22,41 +22,30 @@ pub(super) struct Sessions {
     live: Mutex<Live>,
 }
 
-/// The number and the reader's signal of each session.
+/// The number and the signal of each session.
 #[derive(Default)]
 struct Live {
     newest: u64,
     sessions: HashMap<AgentIdentity, (u64, Arc<Signal>)>,
 }
 
-/// Reader signal: the session's deadline moved.
-pub(super) const DEADLINE: u8 = 1;
-/// Reader signal: a newer session of the same agent started.
-pub(super) const SUPERSEDED: u8 = 2;
-/// Reader signal: the controller's role changed.
-pub(super) const ROLE: u8 = 4;
-/// Reader signal: the outbound stream finished or was dropped.
-pub(super) const WRITTEN: u8 = 8;
-/// Reader signal: the agent is no longer authorized.
-pub(super) const REVOKED: u8 = 16;
-
 impl Sessions {
     /// Registers a session and supersedes any older session of the same agent.
     pub(super) fn begin(self: &Arc<Self>, agent: &AgentIdentity) -> Registered {
-        let reader = Arc::new(Signal::default());
+        let signal = Arc::new(Signal::default());
         let mut live = self.lock();
         live.newest += 1;
         let number = live.newest;
-        if let Some((_, older)) = live.sessions.insert(agent.clone(), (number, Arc::clone(&reader))) {
+        if let Some((_, older)) = live.sessions.insert(agent.clone(), (number, Arc::clone(&signal))) {
             older.notify(SUPERSEDED);
         }
-        Registered { sessions: Arc::clone(self), agent: agent.clone(), number, reader }
+        Registered { sessions: Arc::clone(self), agent: agent.clone(), number, signal }
     }
 
     /// Notifies every session when the role changes.
     pub(super) async fn watch_role(self: Arc<Self>, mut role: watch::Receiver<Role>) -> std::convert::Infallible {
         while role.changed().await.is_ok() {
-            self.lock().sessions.values().for_each(|(_, reader)| reader.notify(ROLE));
+            self.lock().sessions.values().for_each(|(_, signal)| signal.notify(FLEET));
         }
         std::future::pending().await
     }
@@ -67,10 +56,10 @@ impl Sessions {
             tokio::time::sleep(REAUTHORIZE).await;
             // Release the lock first so that the checks do not block new sessions.
             let live: Vec<(AgentIdentity, Arc<Signal>)> =
-                self.lock().sessions.iter().map(|(agent, (_, reader))| (agent.clone(), Arc::clone(reader))).collect();
+                self.lock().sessions.iter().map(|(agent, (_, signal))| (agent.clone(), Arc::clone(signal))).collect();
             live.iter()
                 .filter(|(agent, _)| !handler.is_authorized(agent))
-                .for_each(|(_, reader)| reader.notify(REVOKED));
+                .for_each(|(_, signal)| signal.notify(REVOKED));
         }
     }
 
@@ -84,7 +73,7 @@ pub(super) struct Registered {
     sessions: Arc<Sessions>,
     agent: AgentIdentity,
     pub(super) number: u64,
-    pub(super) reader: Arc<Signal>,
+    pub(super) signal: Arc<Signal>,
 }
 
 impl Drop for Registered {

@@ -1,12 +1,14 @@
 //! Shares a fleet between its publisher and its sessions.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 
-use super::signal::Signal;
+use super::signal::{FLEET, Signal};
 use crate::fleet::{Fleet, FleetChange, Published};
+use crate::server_session::Interest;
 
 /// A cloneable handle to a fleet. The lock is held only for short steps without I/O.
 ///
@@ -17,22 +19,37 @@ pub struct SharedFleet {
     subscribers: Arc<Mutex<Subscribers>>,
 }
 
-/// The signals to notify of a change, each with its bits.
 #[derive(Default)]
 struct Subscribers {
     newest: u64,
-    signals: HashMap<u64, (Arc<Signal>, u8)>,
+    all: BTreeMap<u64, Arc<Subscriber>>,
+}
+
+/// A session's signal and its [`Interest`].
+struct Subscriber {
+    signal: Arc<Signal>,
+    configuration: AtomicBool,
+    members: AtomicBool,
 }
 
 /// Unsubscribes when dropped.
 pub(super) struct Subscription {
     subscribers: Arc<Mutex<Subscribers>>,
+    subscriber: Arc<Subscriber>,
     number: u64,
+}
+
+impl Subscription {
+    /// Sets which changes wake the session. The fleet must be locked.
+    pub(super) fn set_interest(&self, interest: Interest) {
+        self.subscriber.configuration.store(interest.configuration, Ordering::Relaxed);
+        self.subscriber.members.store(interest.members, Ordering::Relaxed);
+    }
 }
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        self.subscribers.lock().signals.remove(&self.number);
+        self.subscribers.lock().all.remove(&self.number);
     }
 }
 
@@ -42,11 +59,21 @@ impl SharedFleet {
         SharedFleet { fleet: Arc::new(Mutex::new(fleet)), subscribers: Arc::default() }
     }
 
-    /// Publishes a change and wakes every session.
+    /// Publishes a change and wakes the sessions that can send it.
     pub fn publish(&self, change: FleetChange) -> Published {
-        let published = self.lock().publish(change);
-        self.wake();
-        published
+        self.change(|fleet| fleet.publish(change))
+    }
+
+    /// Runs a closure that publishes, then wakes the sessions that are not waiting for an ACK in a changed lane.
+    pub fn change<T>(&self, publish: impl FnOnce(&mut Fleet) -> T) -> T {
+        let lanes = |fleet: &Fleet| ((fleet.serial(), fleet.may_push()), fleet.members().version());
+        let (before, value, after) = self.with(|fleet| (lanes(fleet), publish(fleet), lanes(fleet)));
+        let (configuration, members) = (before.0 != after.0, before.1 != after.1);
+        self.wake_if(|subscriber| {
+            configuration && subscriber.configuration.load(Ordering::Relaxed)
+                || members && subscriber.members.load(Ordering::Relaxed)
+        });
+        value
     }
 
     /// Raises the epoch and wakes every session.
@@ -62,16 +89,23 @@ impl SharedFleet {
 
     /// Wakes every session.
     pub fn wake(&self) {
-        self.subscribers.lock().signals.values().for_each(|(signal, bits)| signal.notify(*bits));
+        self.wake_if(|_| true);
     }
 
-    /// Subscribes a signal to changes.
-    pub(super) fn subscribe(&self, signal: &Arc<Signal>, bits: u8) -> Subscription {
+    fn wake_if(&self, is_affected: impl Fn(&Subscriber) -> bool) {
+        let subscribers = self.subscribers.lock();
+        subscribers.all.values().filter(|each| is_affected(each)).for_each(|each| each.signal.notify(FLEET));
+    }
+
+    /// Subscribes a signal to all changes.
+    pub(super) fn subscribe(&self, signal: &Arc<Signal>) -> Subscription {
+        let subscriber =
+            Arc::new(Subscriber { signal: Arc::clone(signal), configuration: true.into(), members: true.into() });
         let mut subscribers = self.subscribers.lock();
         subscribers.newest += 1;
         let number = subscribers.newest;
-        subscribers.signals.insert(number, (Arc::clone(signal), bits));
-        Subscription { subscribers: Arc::clone(&self.subscribers), number }
+        subscribers.all.insert(number, Arc::clone(&subscriber));
+        Subscription { subscribers: Arc::clone(&self.subscribers), subscriber, number }
     }
 
     fn lock(&self) -> MutexGuard<'_, Fleet> {
@@ -82,5 +116,36 @@ impl SharedFleet {
 impl std::fmt::Debug for SharedFleet {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.with(|fleet| std::fmt::Debug::fmt(fleet, f))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Waker};
+
+    use proxy_api::Key;
+
+    use super::*;
+    use crate::fleet::Item;
+
+    #[test]
+    fn a_change_wakes_only_the_sessions_that_can_send_it() {
+        let fleet = SharedFleet::new(Fleet::new(1));
+        fleet.publish(FleetChange::default());
+        let sessions = [(false, false), (false, true), (true, false), (true, true)].map(|(configuration, members)| {
+            let signal = Arc::new(Signal::default());
+            let subscription = fleet.subscribe(&signal);
+            subscription.set_interest(Interest { configuration, members });
+            (signal, subscription)
+        });
+        let context = || Context::from_waker(Waker::noop());
+        let woken = || sessions.each_ref().map(|(signal, _)| signal.poll_take(&mut context()).is_ready());
+        fleet.publish(FleetChange { members: vec![("s".into(), Some([].into()))], ..FleetChange::default() });
+        assert_eq!(woken(), [false, true, false, true]);
+        let item = Item { key: Key::new("fragment", "a"), body: "1".into(), secrets: Vec::new() };
+        fleet.publish(FleetChange { puts: vec![item], ..FleetChange::default() });
+        assert_eq!(woken(), [false, false, true, true]);
+        fleet.raise_epoch(2);
+        assert_eq!(woken(), [true; 4]);
     }
 }

@@ -1,0 +1,260 @@
+//! Counts the messages and encodings that a burst of changes costs, with real sessions on both sides.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use proto::v1::agent_message::Message as Up;
+use proto::v1::controller_message::Message as Down;
+use proto::v1::{AgentMessage, ControllerMessage};
+use proxy_api::Key;
+use push::agent_session::{self, AgentSession, Effect};
+use push::fleet::{Fleet, FleetChange, Item};
+use push::limits;
+use push::server_session::{Agent, Input, Interest, Role, ServerSession};
+
+use crate::model::Volume;
+
+const SETS: u64 = 100;
+
+/// Both ends of a stream. The agent's messages wait in `replies` until they are delivered.
+struct Pair {
+    now: u64,
+    server: ServerSession,
+    agent: AgentSession,
+    volume: Volume,
+    replies: Vec<AgentMessage>,
+}
+
+impl Pair {
+    /// Connects an agent that supports protocols up to `protocol`, and brings it up to date.
+    fn connect(fleet: &mut Fleet, volume: Volume, protocol: u32) -> Pair {
+        let server = ServerSession::new(Agent { uid: "uid".into(), name: "agent".to_owned() }, Role::Leading, 0);
+        let mut pair = Pair { now: 0, server, agent: AgentSession::new(1 << 20), volume, replies: Vec::new() };
+        let facts = pair.volume.facts(1);
+        pair.step_agent(agent_session::Input::Connected(facts));
+        let Some(Up::Hello(hello)) = &mut pair.replies[0].message else { panic!("Hello comes first") };
+        hello.protocol_max = protocol;
+        pair.settle(fleet);
+        pair
+    }
+
+    fn new(fleet: &mut Fleet) -> Pair {
+        Pair::connect(fleet, Volume::default(), limits::PROTOCOL.1)
+    }
+
+    fn step_agent(&mut self, input: agent_session::Input) {
+        let mut effects = VecDeque::from(self.agent.step(self.now, input, &self.volume));
+        while let Some(effect) = effects.pop_front() {
+            let applied = |version, root| agent_session::Input::Applied {
+                version,
+                root,
+                timings: Default::default(),
+                not_live: Vec::new(),
+            };
+            let input = match effect {
+                Effect::Apply(transfer) => {
+                    self.volume.apply(&transfer);
+                    applied(transfer.version, transfer.root)
+                }
+                Effect::Adopt { version, root } => applied(version, root),
+                Effect::Members { seq, set, change, digest } => {
+                    self.volume.change_members(&set, &change, digest).expect("the update applies");
+                    agent_session::Input::MembersApplied { seq, root: self.volume.member_tree.root() }
+                }
+                Effect::Send(message) => {
+                    self.replies.push(message);
+                    continue;
+                }
+                Effect::Close(close) => panic!("the agent closed the stream: {close:?}"),
+                Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure => continue,
+            };
+            effects.extend(self.agent.step(self.now, input, &self.volume));
+        }
+    }
+
+    /// Passes every ready message to the agent and returns them.
+    fn send(&mut self, fleet: &mut Fleet) -> Vec<Down> {
+        let messages: Vec<ControllerMessage> = std::iter::from_fn(|| self.server.poll(self.now, fleet)).collect();
+        messages.iter().for_each(|message| self.step_agent(agent_session::Input::Received(message.clone())));
+        messages.into_iter().filter_map(|message| message.message).collect()
+    }
+
+    /// Passes the agent's messages to the controller and returns their number.
+    fn reply(&mut self, fleet: &mut Fleet) -> usize {
+        let count = self.replies.len();
+        self.replies.drain(..).for_each(|reply| drop(self.server.step(self.now, Input::Received(reply), fleet)));
+        count
+    }
+
+    /// Exchanges messages until the agent is current. Returns the number sent by the controller and by the agent.
+    fn settle(&mut self, fleet: &mut Fleet) -> (usize, usize) {
+        let (mut down, mut up) = (self.send(fleet).len(), 0);
+        while !self.replies.is_empty() {
+            up += self.reply(fleet);
+            down += self.send(fleet).len();
+        }
+        assert_eq!((self.volume.tree.root(), self.volume.member_tree.root()), (fleet.root(), fleet.members().root()));
+        (down, up)
+    }
+}
+
+fn endpoint(set: u64, serial: u64) -> FleetChange {
+    let members: Vec<Arc<str>> =
+        vec!["10.0.0.17:8080".into(), format!("11.0.{}.{}:8080", serial / 250, serial % 250).into()];
+    FleetChange {
+        members: vec![(format!("shop/app-{set}:80/tcp").into(), Some(members.into()))],
+        ..FleetChange::default()
+    }
+}
+
+fn route(number: u64) -> FleetChange {
+    let item = Item { key: Key::new("fragment", &number.to_string()), body: "1".into(), secrets: Vec::new() };
+    FleetChange { puts: vec![item], ..FleetChange::default() }
+}
+
+fn fleet() -> Fleet {
+    let mut fleet = Fleet::new(1);
+    fleet.publish(FleetChange { members: (0..SETS).flat_map(|set| endpoint(set, 0).members).collect(), ..route(0) });
+    fleet
+}
+
+#[test]
+fn the_first_change_of_a_burst_is_sent_at_once_and_all_others_in_one_message() {
+    for change in [|n| endpoint(n % SETS, n), route] as [fn(u64) -> FleetChange; 2] {
+        let mut fleet = fleet();
+        let mut pair = Pair::new(&mut fleet);
+        for n in 1..=200 {
+            fleet.publish(change(n));
+            assert_eq!(pair.send(&mut fleet).len(), usize::from(n == 1), "change {n}");
+        }
+        assert_eq!(pair.settle(&mut fleet), (1, 2), "one more message, and one ACK for each of the two");
+    }
+}
+
+#[test]
+fn a_session_that_awaits_an_ack_has_no_interest_in_that_lane() {
+    let mut fleet = fleet();
+    let mut pair = Pair::new(&mut fleet);
+    for (change, configuration, members) in [(endpoint(0, 1), true, false), (route(1), false, true)] {
+        assert_eq!(pair.server.interest(), Interest { configuration: true, members: true });
+        fleet.publish(change);
+        pair.send(&mut fleet);
+        assert_eq!(pair.server.interest(), Interest { configuration, members });
+        pair.settle(&mut fleet);
+    }
+}
+
+#[test]
+fn a_batch_is_encoded_once_for_all_agents_in_the_same_state() {
+    let mut fleet = fleet();
+    let mut pairs: Vec<Pair> = (0..20).map(|_| Pair::new(&mut fleet)).collect();
+    // These reconnected, so their streams have not announced the names of the sets.
+    let reconnected = pairs.split_off(10).into_iter().map(|pair| Pair::connect(&mut fleet, pair.volume, 2));
+    pairs.extend(reconnected);
+    for (serial, encodings) in [(1, 2), (2, 1)] {
+        (0..30).for_each(|set| drop(fleet.publish(endpoint(set, serial))));
+        let messages: Vec<Down> = pairs.iter_mut().flat_map(|pair| pair.send(&mut fleet)).collect();
+        let address = |message: &Down| match message {
+            Down::MembersBatch(batch) => batch.updates.as_ptr(),
+            other => panic!("{other:?}"),
+        };
+        assert_eq!((messages.len(), messages.iter().map(address).collect::<BTreeSet<_>>().len()), (20, encodings));
+        pairs.iter_mut().for_each(|pair| assert_eq!(pair.settle(&mut fleet), (0, 1)));
+    }
+}
+
+#[test]
+fn a_shared_batch_does_not_hide_a_deletion_from_an_agent_that_has_the_set() {
+    let mut fleet = fleet();
+    let (mut has_it, mut lacks_it) = (Pair::new(&mut fleet), Pair::new(&mut fleet));
+    fleet.publish(endpoint(SETS, 1));
+    has_it.settle(&mut fleet);
+    fleet.publish(FleetChange {
+        members: vec![(format!("shop/app-{SETS}:80/tcp").into(), None)],
+        ..FleetChange::default()
+    });
+    fleet.publish(endpoint(0, 1));
+    assert_eq!(lacks_it.settle(&mut fleet).0, 1);
+    assert_eq!(has_it.settle(&mut fleet).0, 2, "the batch and the Drop");
+}
+
+#[test]
+fn an_agent_that_does_not_acknowledge_delays_no_other() {
+    let mut fleet = fleet();
+    let (mut slow, mut fast, mut sent) = (Pair::new(&mut fleet), Pair::new(&mut fleet), 0);
+    for n in 1..=300 {
+        fleet.publish(endpoint(n % SETS, n));
+        sent += slow.send(&mut fleet).len();
+        assert_eq!(fast.settle(&mut fleet), (1, 1));
+    }
+    assert_eq!((sent, slow.settle(&mut fleet).0), (1, 1));
+}
+
+#[test]
+fn a_route_and_its_new_set_do_not_wait_for_a_member_ack() {
+    let mut fleet = fleet();
+    let mut pair = Pair::new(&mut fleet);
+    fleet.publish(endpoint(0, 1));
+    pair.send(&mut fleet);
+    fleet.publish(FleetChange { members: endpoint(SETS, 1).members, ..route(1) });
+    let messages = pair.send(&mut fleet);
+    assert!(matches!(messages[..], [Down::MembersBatch(_), Down::Begin(_)]), "{messages:?}");
+}
+
+#[test]
+fn a_heartbeat_waits_for_the_next_batch_but_only_for_a_fifth_of_its_interval() {
+    for acknowledges in [true, false] {
+        let mut fleet = fleet();
+        let mut pair = Pair::new(&mut fleet);
+        fleet.publish(endpoint(0, 1));
+        pair.send(&mut fleet);
+        fleet.publish(endpoint(1, 2));
+        pair.now = limits::HEARTBEAT_MS;
+        assert_eq!(pair.send(&mut fleet), []);
+        assert_eq!(pair.server.deadline(), Some(limits::HEARTBEAT_MS * 6 / 5));
+        if acknowledges {
+            pair.reply(&mut fleet);
+        } else {
+            pair.replies.clear();
+            pair.now = limits::HEARTBEAT_MS * 6 / 5;
+        }
+        let Some(Down::Heartbeat(heartbeat)) = pair.send(&mut fleet).pop() else { panic!("no heartbeat") };
+        assert_eq!(heartbeat.member_root.is_empty(), !acknowledges);
+        // The reply to the heartbeat replaces a lost ACK.
+        pair.settle(&mut fleet);
+    }
+}
+
+#[test]
+fn a_batch_is_limited_by_the_window_and_by_its_size() {
+    let mut fleet = fleet();
+    let mut pair = Pair::new(&mut fleet);
+    (0..=2 * limits::MEMBER_WINDOW).for_each(|set| drop(fleet.publish(endpoint(set, 1))));
+    assert_eq!(pair.settle(&mut fleet), (3, 3));
+    let large: Arc<[Arc<str>]> = (0..limits::MEMBER_BATCH / 16).map(|n| format!("member-{n:06}:80").into()).collect();
+    let members = ["a", "b", "c"].map(|name| (name.into(), Some(Arc::clone(&large)))).into();
+    fleet.publish(FleetChange { members, ..FleetChange::default() });
+    assert_eq!(pair.send(&mut fleet).len(), 3, "without waiting for an ACK");
+}
+
+#[test]
+fn an_endpoint_change_takes_at_most_90_bytes() {
+    let mut fleet = fleet();
+    let mut pair = Pair::new(&mut fleet);
+    fleet.publish(endpoint(1, 201 * 250));
+    let message = pair.server.poll(0, &mut fleet).expect("a batch");
+    // gRPC, HTTP/2 and a TLS record add 36 bytes.
+    let bytes = prost::Message::encoded_len(&message) + 36;
+    assert!(bytes <= 90, "{bytes} bytes");
+}
+
+#[test]
+fn an_agent_of_protocol_1_gets_one_message_per_set() {
+    let mut fleet = fleet();
+    let (mut old, mut new) = (Pair::connect(&mut fleet, Volume::default(), 1), Pair::new(&mut fleet));
+    (0..5).for_each(|set| drop(fleet.publish(endpoint(set, 1))));
+    assert_eq!(new.settle(&mut fleet), (1, 1));
+    let messages = old.send(&mut fleet);
+    assert!(messages.len() == 5 && messages.iter().all(|message| matches!(message, Down::Members(_))), "{messages:?}");
+    assert_eq!(old.settle(&mut fleet), (0, 5));
+}
