@@ -1,7 +1,5 @@
 //! A swarm agent runs the real session and gRPC client, with an in-memory volume and no proxy.
 
-use std::cell::RefCell;
-use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,36 +8,31 @@ use agent::connection::Ended;
 use agent::connection::backoff::Backoff;
 use anyhow::{Context, Result};
 use prost::Message;
+use proto::v1::ControllerMessage;
 use proto::v1::controller_message::Message as ToAgent;
-use proxy_api::{Digest, MemberTree, digest};
-use push::agent_session::{AgentSession, Effect, HelloFacts, Input, MembersChange, Timings, Transfer};
+use proxy_api::{Digest, MemberTree};
+use push::agent_session::{AgentSession, Effect, HelloFacts, Input, Timings, Transfer};
 use push::grpc::client::{self, Credentials, Link};
-use push::{Prefix, Version, limits};
+use push::{Version, limits};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::time::Instant;
 
 use super::controller::{Addresses, Supervisor};
+use super::members::SwarmMembers;
 use super::metered::{Meter, Metered};
+use super::naive;
 use super::progress::Progress;
 use super::volume::MemoryVolume;
-use super::{manifest_set, naive};
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Volume {
+    /// The configuration, and the digest tree of `members`.
     stored: MemoryVolume,
-    serials: HashMap<Arc<str>, u64>,
+    members: SwarmMembers,
     applied: Option<(Version, Digest)>,
     highest_epoch: u64,
 }
-
-thread_local! {
-    /// Caches member roots by previous root and changed set. All agents pass through the same states, and 5,000 of them
-    /// must fit on one machine.
-    static ROOTS: RefCell<HashMap<(Digest, Digest), Digest>> = RefCell::default();
-}
-
-const MOST_ROOTS: usize = 65_536;
 
 impl Volume {
     fn apply(&mut self, transfer: Transfer) {
@@ -47,27 +40,8 @@ impl Volume {
         self.stored.apply(transfer);
     }
 
-    /// Returns the set's old and new serial numbers, or `None` if the base or the digest does not match.
-    fn change(&mut self, name: &Arc<str>, change: &MembersChange, digest: Prefix) -> Option<(u64, u64)> {
-        if !self.stored.change(name, change, digest) {
-            return None;
-        }
-        let Some(set) = self.stored.sets.get(name) else {
-            self.serials.remove(name);
-            return Some((0, 0));
-        };
-        let now = set.members.iter().filter_map(|member| manifest_set::serial_of(member)).max().unwrap_or(0);
-        let was = self.serials.insert(Arc::clone(name), now).unwrap_or(0);
-        Some((was, now))
-    }
-
-    fn member_root(&mut self, before: Digest, set: Digest) -> Digest {
-        ROOTS.with_borrow_mut(|roots| {
-            if roots.len() >= MOST_ROOTS {
-                roots.clear();
-            }
-            *roots.entry((before, set)).or_insert_with(|| self.stored.members.root())
-        })
+    fn update_member_tree(&mut self) {
+        self.members.update_tree(&mut self.stored.members);
     }
 }
 
@@ -77,13 +51,12 @@ pub(crate) struct SwarmAgent {
     progress: Arc<Progress>,
     volume: Volume,
     member_root: Digest,
-    /// Progress to record once the acknowledgements are sent.
-    notes: Vec<Note>,
-}
-
-enum Note {
-    Applied(Version),
-    Members { was: u64, now: u64, sets: usize },
+    /// The version to record once its acknowledgement is sent.
+    newly_applied: Option<Version>,
+    /// Likewise, the old and new serial numbers of each changed member set.
+    changed_sets: Vec<(u64, u64)>,
+    /// The sequence number of the last member update that is not yet reported to the session.
+    member_seq: Option<u64>,
 }
 
 /// An enrolled agent that connects to whichever controller the supervisor runs.
@@ -168,7 +141,16 @@ impl StreamControl for NoControl {}
 impl SwarmAgent {
     pub(crate) fn new(number: usize, progress: Arc<Progress>) -> SwarmAgent {
         let member_root = MemberTree::default().root();
-        SwarmAgent { number, progress, volume: Volume::default(), member_root, notes: Vec::new() }
+        let (volume, changed_sets) = (Volume::default(), Vec::new());
+        SwarmAgent { number, progress, volume, member_root, newly_applied: None, changed_sets, member_seq: None }
+    }
+
+    /// Returns a new agent with a copy of this one's volume.
+    pub(crate) fn copy(&mut self, number: usize, progress: Arc<Progress>) -> SwarmAgent {
+        self.volume.stored.share();
+        self.volume.update_member_tree();
+        progress.member_batch(number, &[], self.volume.members.len());
+        SwarmAgent { volume: self.volume.clone(), member_root: self.member_root, ..SwarmAgent::new(number, progress) }
     }
 
     /// Runs until the stream closes or is replaced.
@@ -196,10 +178,13 @@ impl SwarmAgent {
             scalwsd_state: "ready".to_owned(),
             ..HelloFacts::default()
         };
-        let mut input = Input::Connected(hello);
+        self.member_seq = None;
+        self.volume.update_member_tree();
+        let mut inputs = vec![Input::Connected(hello)];
+        // sleep: the session's timer.
+        let mut timer = std::pin::pin!(tokio::time::sleep_until(begun));
         loop {
-            let mut inputs = vec![input];
-            while let Some(input) = inputs.pop() {
+            while let Some(input) = inputs.pop().or_else(|| self.members_applied()) {
                 for effect in session.step(now(), input, &self.volume.stored) {
                     match effect {
                         Effect::Send(message) => {
@@ -224,42 +209,61 @@ impl SwarmAgent {
                     }
                 }
             }
-            for note in std::mem::take(&mut self.notes) {
-                match note {
-                    Note::Applied(version) => self.progress.applied(self.number, version),
-                    Note::Members { was, now, sets } => self.progress.members(self.number, was, now, sets),
-                }
+            self.record_progress();
+            // An early tick is harmless, and cheaper than a reset for each message.
+            let due = begun + Duration::from_millis(session.deadline().unwrap_or(u64::MAX).min(now() + 60_000));
+            if timer.is_elapsed() || due < timer.deadline() {
+                timer.as_mut().reset(due);
             }
-            if let Some((_, root)) = self.volume.applied {
-                self.progress.holds(self.number, root, self.member_root);
-            }
-            let wait = Duration::from_millis(session.deadline().unwrap_or(u64::MAX).saturating_sub(now()).min(60_000));
-            let message = tokio::select! {
-                message = tokio::time::timeout(wait, link.receive.message()) => message,
+            inputs.push(tokio::select! {
+                biased;
                 () = control.replaced() => return,
-            };
-            input = match message {
-                Ok(Ok(Some(message))) => {
+                message = link.receive.message() => {
+                    let Ok(Some(message)) = message else { return };
                     ended.responded = true;
-                    match &message.message {
-                        Some(ToAgent::Begin(_) | ToAgent::Chunk(_) | ToAgent::Commit(_) | ToAgent::Members(_)) => {
-                            let length = message.encoded_len() as u64;
-                            self.progress.count(|counts| counts.payload += length);
-                        }
-                        // The session compares the root, so bring it up to date.
-                        Some(ToAgent::Heartbeat(_)) => drop(self.volume.stored.members.root()),
-                        _ => {}
-                    }
+                    self.prepare_for(&message);
                     Input::Received(message)
                 }
-                Ok(Ok(None) | Err(_)) => return,
-                Err(_) => Input::Tick,
-            };
+                () = &mut timer => Input::Tick,
+            });
         }
     }
 
-    /// Performs an effect and returns the resulting session inputs, in reverse order.
-    fn perform(&mut self, effect: Effect) -> Vec<Input> {
+    fn prepare_for(&mut self, message: &ControllerMessage) {
+        let is_members = match &message.message {
+            Some(ToAgent::Members(_) | ToAgent::MembersBatch(_)) => true,
+            Some(ToAgent::Begin(_) | ToAgent::Chunk(_) | ToAgent::Commit(_)) => false,
+            Some(ToAgent::Drop(_)) => return,
+            // The session may read the member tree.
+            _ => return self.volume.update_member_tree(),
+        };
+        self.progress.count(|counts| {
+            counts.payload += message.encoded_len() as u64;
+            counts.member_messages += u64::from(is_members);
+        });
+    }
+
+    fn members_applied(&mut self) -> Option<Input> {
+        let seq = self.member_seq.take()?;
+        self.member_root = self.volume.members.root(&mut self.volume.stored.members);
+        Some(Input::MembersApplied { seq, root: self.member_root })
+    }
+
+    fn record_progress(&mut self) {
+        if let Some(version) = self.newly_applied.take() {
+            self.progress.applied(self.number, version);
+        }
+        if !self.changed_sets.is_empty() {
+            self.progress.member_batch(self.number, &self.changed_sets, self.volume.members.len());
+            self.changed_sets.clear();
+        }
+        if let Some((_, root)) = self.volume.applied {
+            self.progress.holds(self.number, root, self.member_root);
+        }
+    }
+
+    /// Performs an effect and returns the resulting session input.
+    fn perform(&mut self, effect: Effect) -> Option<Input> {
         let applied =
             |version, root| Input::Applied { version, root, timings: Timings::default(), not_live: Vec::new() };
         match effect {
@@ -267,30 +271,27 @@ impl SwarmAgent {
                 let (version, root) = (transfer.version, transfer.root);
                 self.volume.apply(*transfer);
                 self.progress.count(|counts| counts.transfers += 1);
-                self.notes.push(Note::Applied(version));
-                vec![applied(version, root)]
+                self.newly_applied = Some(version);
+                Some(applied(version, root))
             }
             Effect::Adopt { version, root } => {
                 self.volume.applied = Some((version, root));
-                self.notes.push(Note::Applied(version));
-                vec![applied(version, root)]
+                self.newly_applied = Some(version);
+                Some(applied(version, root))
             }
             Effect::RecordEpoch(epoch) => {
                 self.volume.highest_epoch = epoch;
-                Vec::new()
+                None
             }
             Effect::Members { seq, set, change, digest } => {
-                let Some((was, now)) = self.volume.change(&set, &change, digest) else {
-                    let root = self.member_root;
-                    return vec![Input::MembersApplied { seq, root }, Input::MembersBaseUnknown { set }];
+                self.member_seq = Some(seq);
+                let Some(serials) = self.volume.members.change(&set, &change, digest) else {
+                    return Some(Input::MembersBaseUnknown { set });
                 };
-                let digest = self.volume.stored.members.get(&set).unwrap_or_else(|| digest::members(&set, []));
-                self.member_root = self.volume.member_root(self.member_root, digest);
-                self.progress.count(|counts| counts.members += 1);
-                self.notes.push(Note::Members { was, now, sets: self.volume.stored.sets.len() });
-                vec![Input::MembersApplied { seq, root: self.member_root }]
+                self.changed_sets.push(serials);
+                None
             }
-            Effect::Send(_) | Effect::Close(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure => Vec::new(),
+            Effect::Send(_) | Effect::Close(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure => None,
         }
     }
 }

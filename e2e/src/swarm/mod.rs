@@ -3,6 +3,7 @@
 pub mod agent;
 pub mod controller;
 pub mod manifest_set;
+mod members;
 pub mod metered;
 pub mod naive;
 pub mod progress;

@@ -36,6 +36,8 @@ struct State {
     /// The agents that passed the mark.
     passed: Vec<bool>,
     count: usize,
+    /// The count that [`Progress::wait_passed`] waits for.
+    awaited: usize,
     last: Option<Instant>,
     counts: Counts,
     staleness: Option<Staleness>,
@@ -47,6 +49,8 @@ struct State {
 pub struct Counts {
     /// Changes of member sets.
     pub members: u64,
+    /// Messages that carried those changes.
+    pub member_messages: u64,
     /// Configuration transfers.
     pub transfers: u64,
     /// Bytes of transfers and member updates.
@@ -59,7 +63,7 @@ pub struct Counts {
     pub back: u64,
 }
 
-/// A histogram of how stale an agent was when it acknowledged a member update.
+/// A histogram of the time from a change to its acknowledgement, with one sample per change and agent.
 #[derive(Debug)]
 struct Staleness {
     /// The serial number of `written[0]`. Updates go to `sets` member sets in turn.
@@ -69,6 +73,17 @@ struct Staleness {
     /// Each bucket covers 100 microseconds.
     buckets: Vec<u64>,
     samples: u64,
+    /// The samples of each element of `written`, after [`Progress::keep_lags`].
+    lags: Option<Vec<Vec<Duration>>>,
+}
+
+/// The staleness samples of one change.
+#[derive(Debug)]
+pub struct Lags {
+    /// When the change was written.
+    pub written: Instant,
+    /// The time until each agent acknowledged it.
+    pub lags: Vec<Duration>,
 }
 
 const BUCKET: Duration = Duration::from_micros(100);
@@ -96,7 +111,10 @@ impl Progress {
         if !std::mem::replace(&mut state.passed[agent], true) {
             state.count += 1;
             state.last = Some(Instant::now());
-            self.changed.notify_all();
+            // Waking the waiting thread for each agent would take CPU time from the others.
+            if state.count >= state.awaited {
+                self.changed.notify_all();
+            }
         }
     }
 
@@ -110,7 +128,6 @@ impl Progress {
             (entry.epoch, entry.target) = (target.epoch, target.generation);
             entry.generation = 0;
             state.counts.back += u64::from(back);
-            self.changed.notify_all();
         });
     }
 
@@ -135,23 +152,28 @@ impl Progress {
             if matches!(state.mark, Some(Mark::Above(above)) if version.generation > above) {
                 self.pass(state, agent);
             }
-            self.changed.notify_all();
         });
     }
 
     /// Records that the agent acknowledged a member set whose serial number changed from `was` to `now`.
     pub fn members(&self, agent: usize, was: u64, now: u64, sets: usize) {
+        self.member_batch(agent, &[(was, now)], sets);
+    }
+
+    /// Like [`Progress::members`], for the old and new serial numbers of several sets.
+    pub fn member_batch(&self, agent: usize, changed: &[(u64, u64)], sets: usize) {
         self.with_agent(agent, |state, agent| {
+            state.counts.members += changed.len() as u64;
             let grew = std::mem::replace(&mut state.agents[agent].sets, sets) != sets;
-            if matches!(state.mark, Some(Mark::Serial(serial)) if now >= serial) {
+            if matches!(state.mark, Some(Mark::Serial(serial)) if changed.iter().any(|(_, now)| *now >= serial)) {
                 self.pass(state, agent);
             }
             if let Some(staleness) = &mut state.staleness {
-                staleness.sample(was, now);
+                let at = Instant::now();
+                changed.iter().for_each(|(was, now)| staleness.sample(*was, *now, at));
             }
             if grew {
                 state.reached_at = Some(Instant::now());
-                self.changed.notify_all();
             }
         });
     }
@@ -202,6 +224,7 @@ impl Progress {
     /// Waits until `agents` agents pass the mark, and returns when the last one did.
     pub fn wait_passed(&self, agents: usize, limit: Duration) -> Option<Instant> {
         let mut state = self.state.lock();
+        state.awaited = agents;
         let timeout = self.changed.wait_while_for(&mut state, |state| state.count < agents, limit);
         if timeout.timed_out() { None } else { state.last }
     }
@@ -236,7 +259,22 @@ impl Progress {
     /// Starts measuring staleness from serial number `first`, with updates to `sets` member sets in turn.
     pub fn measure_staleness(&self, first: u64, sets: u64) {
         let (written, buckets) = (Vec::new(), vec![0; BUCKETS]);
-        self.state.lock().staleness = Some(Staleness { first, sets, written, buckets, samples: 0 });
+        self.state.lock().staleness = Some(Staleness { first, sets, written, buckets, samples: 0, lags: None });
+    }
+
+    /// Keeps every sample of the current staleness measurement for [`Progress::take_lags`].
+    pub fn keep_lags(&self) {
+        if let Some(staleness) = &mut self.state.lock().staleness {
+            staleness.lags = Some(Vec::new());
+        }
+    }
+
+    /// Ends the staleness measurement and returns its samples, in the order of the changes.
+    pub fn take_lags(&self) -> Vec<Lags> {
+        let Some(Staleness { written, lags: Some(lags), .. }) = self.state.lock().staleness.take() else {
+            return Vec::new();
+        };
+        written.into_iter().zip(lags).map(|(written, lags)| Lags { written, lags }).collect()
     }
 
     /// Records the write time of the next serial number.
@@ -244,6 +282,11 @@ impl Progress {
         if let Some(staleness) = &mut self.state.lock().staleness {
             staleness.written.push(Instant::now());
         }
+    }
+
+    /// Returns the number of acknowledged changes, summed over all agents, since [`Progress::measure_staleness`].
+    pub fn staleness_samples(&self) -> u64 {
+        self.state.lock().staleness.as_ref().map_or(0, |staleness| staleness.samples)
     }
 
     /// Returns staleness quantiles (0 to 1) at a resolution of 0.1 ms.
@@ -255,18 +298,21 @@ impl Progress {
 }
 
 impl Staleness {
-    /// Records the age of the oldest update that this acknowledgement covers.
-    fn sample(&mut self, was: u64, now: u64) {
-        if now <= was || now < self.first {
-            return;
+    /// Records the age of each change that an acknowledgement covers, including those that a later one replaced.
+    fn sample(&mut self, was: u64, now: u64, at: Instant) {
+        let mut serial = now;
+        while serial > was && serial >= self.first {
+            let index = usize::try_from(serial - self.first).unwrap_or(usize::MAX);
+            let Some(written) = self.written.get(index) else { return };
+            let bucket = at.saturating_duration_since(*written).as_secs_f64() / BUCKET.as_secs_f64();
+            self.buckets[(bucket as usize).min(BUCKETS - 1)] += 1;
+            self.samples += 1;
+            if let Some(lags) = &mut self.lags {
+                lags.resize_with(self.written.len(), Vec::new);
+                lags[index].push(at.saturating_duration_since(*written));
+            }
+            serial = serial.saturating_sub(self.sets.max(1));
         }
-        let oldest = if was >= self.first { was + self.sets } else { self.first + (now - self.first) % self.sets };
-        let index = usize::try_from(oldest - self.first).unwrap_or(usize::MAX);
-        let Some(written) = self.written.get(index) else { return };
-        let age = written.elapsed();
-        let bucket = usize::try_from(age.as_nanos() / BUCKET.as_nanos()).unwrap_or(BUCKETS).min(BUCKETS - 1);
-        self.buckets[bucket] += 1;
-        self.samples += 1;
     }
 
     fn percentile(&self, share: f64) -> Duration {
@@ -279,5 +325,21 @@ impl Staleness {
             }
         }
         Duration::ZERO
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_that_was_replaced_before_its_delivery_is_still_sampled() {
+        let progress = Progress::default();
+        progress.measure_staleness(11, 2);
+        (11..=16).for_each(|_| progress.written());
+        progress.member_batch(0, &[(9, 15), (0, 12)], 2);
+        assert_eq!(progress.staleness_samples(), 4, "11, 13, 15 and 12");
+        progress.members(0, 12, 16, 2);
+        assert_eq!(progress.staleness_samples(), 6);
     }
 }

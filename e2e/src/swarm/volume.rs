@@ -12,7 +12,7 @@ use push::Prefix;
 use push::agent_session::{LocalState, MembersChange, Transfer};
 
 /// An in-memory volume, which claims to have every secret.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct MemoryVolume {
     /// The digests of the configuration.
     pub tree: Tree,
@@ -22,11 +22,16 @@ pub struct MemoryVolume {
     pub sets: BTreeMap<Arc<str>, MemberSet>,
     /// The resource bodies.
     pub bodies: HashMap<Key, Bytes>,
+    /// Replaces `tree` and `bodies` between [`MemoryVolume::share`] and the next transfer.
+    shared: Option<Arc<(Tree, HashMap<Key, Bytes>)>>,
 }
 
 impl LocalState for MemoryVolume {
     fn tree(&self) -> &dyn Digests<Key> {
-        &self.tree
+        match &self.shared {
+            Some(shared) => &shared.0,
+            None => &self.tree,
+        }
     }
 
     fn members(&self) -> &dyn Digests<Arc<str>> {
@@ -38,7 +43,7 @@ impl LocalState for MemoryVolume {
     }
 
     fn body(&self, key: &Key) -> Option<Bytes> {
-        self.bodies.get(key).cloned()
+        self.shared.as_ref().map_or(&self.bodies, |shared| &shared.1).get(key).cloned()
     }
 }
 
@@ -59,8 +64,16 @@ fn shared(leaf: Digest, body: Bytes) -> Bytes {
 }
 
 impl MemoryVolume {
+    /// Makes clones share the configuration until it changes.
+    pub fn share(&mut self) {
+        self.shared.get_or_insert_with(|| Arc::new((std::mem::take(&mut self.tree), std::mem::take(&mut self.bodies))));
+    }
+
     /// Applies a transfer.
     pub fn apply(&mut self, transfer: Transfer) {
+        if let Some(shared) = self.shared.take() {
+            (self.tree, self.bodies) = Arc::unwrap_or_clone(shared);
+        }
         for key in &transfer.removes {
             self.tree.remove(key);
             self.bodies.remove(key);

@@ -1,4 +1,7 @@
 //! This part of `bench push` measures staleness under a fixed rate of member updates.
+//!
+//! Staleness is the time from writing a change until an agent acknowledges it, or a later state of the same set. Every
+//! change counts once for every agent, so an agent that falls behind does not contribute fewer samples.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -37,7 +40,7 @@ impl Options {
 }
 
 /// The highest p99 staleness at which a rate counts as sustained.
-const FRESH: Duration = Duration::from_millis(100);
+const FRESH: Duration = Duration::from_millis(150);
 
 pub(crate) fn run(options: &Options, pin: bool, plots: Option<&Path>) -> Result<()> {
     let mut rows = Vec::new();
@@ -54,16 +57,17 @@ pub(crate) fn run(options: &Options, pin: bool, plots: Option<&Path>) -> Result<
         series.push(Series::measured(format!("{agents} agents"), points));
     }
     println!(
-        "\n| agents | changes/s asked | made | messages/s | per change and agent | staleness p50 ms | p99 ms | controller cores | sustained |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- |"
+        "\n| agents | changes/s asked | made | messages/s | updates per message | staleness p50 ms | p99 ms | max ms | controller cores | sustained |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |"
     );
     for (agents, rate, row) in &rows {
-        let share = row.messages as f64 / (row.made.max(1) as f64 * *agents as f64);
+        let share = row.updates as f64 / row.messages.max(1) as f64;
         println!(
-            "| {agents} | {rate} | {:.0} | {:.0} | {share:.2} | {} | {} | {:.2} | {} |",
+            "| {agents} | {rate} | {:.0} | {:.0} | {share:.1} | {} | {} | {} | {:.2} | {} |",
             row.per_second(row.made),
             row.per_second(row.messages),
             millis(row.p50),
             millis(row.p99),
+            millis(row.max),
             row.cpu.as_secs_f64() / row.took.as_secs_f64(),
             if row.p99 <= FRESH && row.cpu <= row.took && row.kept_up(*rate) { "yes" } else { "no" }
         );
@@ -78,10 +82,12 @@ pub(crate) fn run(options: &Options, pin: bool, plots: Option<&Path>) -> Result<
 struct Row {
     made: u64,
     messages: u64,
+    updates: u64,
     took: Duration,
     cpu: Duration,
     p50: Duration,
     p99: Duration,
+    max: Duration,
 }
 
 impl Row {
@@ -99,7 +105,7 @@ fn churn(system: &mut System, rate: u32, seconds: u32) -> Result<Row> {
     let progress = std::sync::Arc::clone(system.swarm.progress());
     let sets = system.workload.routes();
     progress.measure_staleness(system.serial + 1, sets as u64);
-    let (messages, cpu, began) = (progress.counts().members, system.controller.cpu(), Instant::now());
+    let (before, cpu, began) = (progress.counts(), system.controller.cpu(), Instant::now());
     let end = began + Duration::from_secs(seconds.into());
     let mut made: u32 = 0;
     while Instant::now() < end {
@@ -117,11 +123,10 @@ fn churn(system: &mut System, rate: u32, seconds: u32) -> Result<Row> {
         made += 1;
     }
     let (took, cpu) = (began.elapsed(), system.controller.cpu().since(&cpu));
-    // Include the updates still in flight.
-    let newest = e2e::swarm::progress::Mark::Serial(system.serial);
-    progress.expect(newest);
-    let messages = progress.counts().members - messages;
-    system.swarm.drained(crate::push::LIMIT)?;
-    let [p50, p99] = progress.staleness(&[0.5, 0.99])[..] else { anyhow::bail!("no staleness was measured") };
-    Ok(Row { made: made.into(), messages, took, cpu, p50, p99 })
+    let after = progress.counts();
+    let (messages, updates) = (after.member_messages - before.member_messages, after.members - before.members);
+    let samples = u64::from(made) * system.swarm.len() as u64;
+    testkit::until(crate::push::LIMIT, "every agent has every change", || Ok(progress.staleness_samples() == samples))?;
+    let [p50, p99, max] = progress.staleness(&[0.5, 0.99, 1.0])[..] else { anyhow::bail!("no staleness was measured") };
+    Ok(Row { made: made.into(), messages, updates, took, cpu, p50, p99, max })
 }
