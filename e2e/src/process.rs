@@ -1,5 +1,6 @@
 //! This module runs `scalwsctl up` and controls its child processes.
 
+use std::cell::RefCell;
 use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -20,12 +21,25 @@ pub const TIMEOUT: Duration = Duration::from_secs(20);
 /// The time within which `up` must exit after SIGTERM.
 pub const STOP: Duration = Duration::from_secs(10);
 
+thread_local! {
+    static PROGRAMS: RefCell<Option<PathBuf>> = const { RefCell::new(None) };
+}
+
+/// Calls `run`, during which [`program`] prefers `directory` to `$SCALWS_BIN_DIR` on this thread.
+pub fn with_programs<T>(directory: Option<&Path>, run: impl FnOnce() -> T) -> T {
+    let previous = PROGRAMS.replace(directory.map(Path::to_owned));
+    let result = run();
+    PROGRAMS.set(previous);
+    result
+}
+
 /// Finds a workspace binary in `$SCALWS_BIN_DIR` or, if that is unset, in this test's `target/<profile>`.
 pub fn program(name: &str) -> Result<PathBuf> {
-    let this = match std::env::var_os("SCALWS_BIN_DIR") {
-        Some(directory) => PathBuf::from(directory).join(name),
-        None => std::env::current_exe()?,
-    };
+    let this =
+        match PROGRAMS.with_borrow(Clone::clone).or_else(|| std::env::var_os("SCALWS_BIN_DIR").map(PathBuf::from)) {
+            Some(directory) => directory.join(name),
+            None => std::env::current_exe()?,
+        };
     let dirs = this.ancestors().skip(1).take(2);
     let found = dirs.map(|dir| dir.join(name)).find(|path| path.is_file());
     found.with_context(|| format!("{name} not found next to {}; run the tests with `cargo xtask test`", this.display()))

@@ -9,6 +9,8 @@ use crate::command::{self, cargo};
 /// The available benchmarks.
 #[derive(Clone, Copy, ValueEnum)]
 enum Benchmark {
+    /// CPU time, latency and connection memory of the proxy, compared with nginx and HAProxy
+    Proxy,
     /// Latency from a manifest change to the first request that sees it
     Route,
     /// Cost of translating one change in a large cluster
@@ -21,6 +23,8 @@ enum Benchmark {
     Footprint,
     /// Startup time, memory, API requests and push lag against a real API server
     Cluster,
+    /// Push lag over time with a real API server, 20,000 routes, 1,000 agents, endpoint churn and a failover
+    Combined,
     /// Recovery times and failed requests after faults, with the charts on three nodes
     Outage,
     /// Instructions, allocations and CPU time of a single change, stage by stage
@@ -41,12 +45,14 @@ pub(crate) struct Options {
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     let name = match options.benchmark {
+        Benchmark::Proxy => "proxy",
         Benchmark::Route => "route",
         Benchmark::Translate => "translate",
         Benchmark::Push => "push",
         Benchmark::Fleet => "fleet",
         Benchmark::Footprint => "footprint",
         Benchmark::Cluster => "cluster",
+        Benchmark::Combined => "combined",
         Benchmark::Outage => {
             command::succeed(cargo(["build", "--release", "-p", "e2e", "--bin", "echo-server"]))?;
             "outage"

@@ -1,13 +1,14 @@
 //! An agent group runs the real connection and session code against several controller replicas, without proxies.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use agent::connection::replicas::{Options, Replicas};
 use agent::connection::{self, Opened};
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
 
 use super::controller::{ENROLL, PUSH, advertised_ip};
@@ -15,10 +16,10 @@ use crate::swarm::agent::{StreamControl, SwarmAgent};
 use crate::swarm::progress::Progress;
 
 /// In-process agents, stopped on drop.
-#[derive(Debug)]
 pub struct AgentGroup {
     progress: Arc<Progress>,
-    agents: usize,
+    /// Each agent is locked while its task runs.
+    agents: Vec<Arc<Mutex<SwarmAgent>>>,
     tasks: Vec<JoinHandle<()>>,
 }
 
@@ -48,14 +49,43 @@ impl StreamControl for Linked {
 
 impl AgentGroup {
     /// Starts one agent per join token file.
-    pub fn start(
+    pub fn start(runtime: &Handle, controllers: u8, ca_file: &Path, tokens: &[PathBuf]) -> Result<AgentGroup> {
+        AgentGroup::spawn(runtime, controllers, ca_file, tokens, SwarmAgent::new)
+    }
+
+    /// Like [`AgentGroup::start`], but waits until all agents are current with `sets` member sets. Only one downloads the
+    /// configuration, which they share until it changes, so that many agents with many routes fit on one machine.
+    pub fn start_current(
         runtime: &Handle,
         controllers: u8,
         ca_file: &Path,
-        tokens: &[std::path::PathBuf],
+        tokens: &[PathBuf],
+        sets: usize,
+        limit: Duration,
+    ) -> Result<AgentGroup> {
+        let current = |group: AgentGroup| {
+            let progress = &group.progress;
+            ensure!(progress.wait_current(1, sets, group.len(), limit), "not all are current: {}", progress.describe());
+            Ok(group)
+        };
+        let group = current(AgentGroup::start(runtime, controllers, ca_file, tokens.get(..1).context("no tokens")?)?)?;
+        let first = Arc::clone(&group.agents[0]);
+        drop(group);
+        let mut first = first.blocking_lock();
+        current(AgentGroup::spawn(runtime, controllers, ca_file, tokens, |number, progress| {
+            first.copy(number, progress)
+        })?)
+    }
+
+    fn spawn(
+        runtime: &Handle,
+        controllers: u8,
+        ca_file: &Path,
+        tokens: &[PathBuf],
+        mut create: impl FnMut(usize, Arc<Progress>) -> SwarmAgent,
     ) -> Result<AgentGroup> {
         let progress: Arc<Progress> = Arc::default();
-        let mut tasks = Vec::new();
+        let (mut agents, mut tasks) = (Vec::new(), Vec::new());
         for (number, token) in tokens.iter().enumerate() {
             let hosts: Vec<String> =
                 (1..=controllers).map(|controller| advertised_ip(controller).to_string()).collect();
@@ -67,12 +97,13 @@ impl AgentGroup {
                 token: token.clone(),
             });
             let (hand_over, mut opened) = mpsc::channel(1);
-            let member = SwarmAgent::new(number, Arc::clone(&progress));
+            let agent = Arc::new(Mutex::new(create(number, Arc::clone(&progress))));
+            let mut member = Arc::clone(&agent).try_lock_owned()?;
+            agents.push(agent);
             tasks.push(runtime.spawn(async move {
                 connection::run(bootstrap, hand_over, Arc::default()).await;
             }));
             tasks.push(runtime.spawn(async move {
-                let mut member = member;
                 let mut next = opened.recv().await;
                 let mut opened = opened;
                 while let Some(Opened { link, response_ms, ended, unsure }) = next {
@@ -88,13 +119,13 @@ impl AgentGroup {
                 }
             }));
         }
-        Ok(AgentGroup { progress, agents: tokens.len(), tasks })
+        Ok(AgentGroup { progress, agents, tasks })
     }
 
     /// Returns the number of agents.
     #[allow(clippy::len_without_is_empty, reason = "no caller needs it")]
     pub fn len(&self) -> usize {
-        self.agents
+        self.agents.len()
     }
 
     /// Returns the agents' progress.

@@ -42,6 +42,8 @@ pub struct ReplicaConfig {
     pub variables: Vec<(String, String)>,
     /// The `SCALWS_LOG` filter, or `None` to inherit it.
     pub log: Option<String>,
+    /// Whether agents connect through relays, which [`Replica::set_agents`] needs.
+    pub relay_agents: bool,
 }
 
 impl ReplicaConfig {
@@ -65,7 +67,7 @@ pub struct Replica {
     /// The relay to the API server.
     pub api: Relay,
     /// The relays for enrollment and push.
-    agents: [Relay; 2],
+    agents: Vec<Relay>,
 }
 
 /// Returns the address at which agents reach a controller replica.
@@ -94,7 +96,7 @@ impl Replica {
             config: config.clone(),
             child: None,
             api: Relay::start(runtime, to_api, config.api)?,
-            agents: [relay(ENROLL)?, relay(PUSH)?],
+            agents: if config.relay_agents { vec![relay(ENROLL)?, relay(PUSH)?] } else { Vec::new() },
         };
         fs::create_dir_all(replica.dir())?;
         config.kubeconfig_through(to_api, &replica.dir().join("kubeconfig"))?;
@@ -132,12 +134,8 @@ impl Replica {
             "--log",
             "json",
         ]);
-        command.args([
-            "--listen",
-            &listen_ip(self.number).to_string(),
-            "--advertise",
-            &advertised_ip(self.number).to_string(),
-        ]);
+        let listen = if self.config.relay_agents { listen_ip(self.number) } else { advertised_ip(self.number) };
+        command.args(["--listen", &listen.to_string(), "--advertise", &advertised_ip(self.number).to_string()]);
         command.args(["--enroll-port", &ENROLL.to_string(), "--push-port", &PUSH.to_string()]);
         command.args(["--lease-duration", lease, "--renew-deadline", deadline, "--retry-period", retry]);
         command.envs(self.config.log.iter().map(|filter| ("SCALWS_LOG", filter)));

@@ -78,6 +78,7 @@ impl Environment {
             more: Vec::new(),
             variables: Vec::new(),
             log: None,
+            relay_agents: true,
         };
         Ok(Some(Environment { runtime, client, config, ca_file, tokens, dir, plane }))
     }

@@ -105,6 +105,17 @@ impl Workload {
         Ok(workload)
     }
 
+    /// Creates more Ingresses, each with its own host, for the existing Services in turn.
+    pub async fn add_ingresses(&self, numbers: Range<u64>) -> Result<()> {
+        let paths = ["/".to_owned(), "/v0".to_owned()];
+        concurrently(numbers, async |number| {
+            let mut ingress = ingress(&format!("app-{}", number % self.routes), &host(number), &paths);
+            ingress["metadata"]["name"] = json!(format!("app-{number}"));
+            self.post(&format!("/apis/networking.k8s.io/v1/namespaces/{NAMESPACE}/ingresses"), &ingress).await
+        })
+        .await
+    }
+
     /// Creates unreferenced Secrets like those of Helm releases.
     pub async fn add_secrets(&self, count: u64, bytes: usize) -> Result<()> {
         concurrently(0..count, async |number| {

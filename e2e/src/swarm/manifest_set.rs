@@ -1,4 +1,4 @@
-//! This module generates a manifest directory with an Ingress, a Service and an EndpointSlice per route.
+//! This module generates a manifest directory with an Ingress or HTTPRoute, a Service and an EndpointSlice per route.
 
 use std::fmt::Write;
 use std::fs;
@@ -10,19 +10,50 @@ use anyhow::Result;
 const SERIALS: u8 = 11;
 const PORT: u16 = 8080;
 
+/// The Gateway of all generated HTTPRoutes.
+pub const GATEWAY: &str = "apiVersion: gateway.networking.k8s.io/v1\nkind: Gateway\nmetadata: {name: shared, namespace: default}\nspec:\n  gatewayClassName: scalws\n  listeners:\n  - {name: http, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}\n";
+
+/// The kind of object that defines a route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Api {
+    /// Ingresses
+    Ingress,
+    /// HTTPRoutes on one Gateway
+    HttpRoute,
+}
+
+impl Api {
+    /// Returns the plural of the kind.
+    pub fn plural(self) -> &'static str {
+        match self {
+            Api::Ingress => "Ingresses",
+            Api::HttpRoute => "HTTPRoutes",
+        }
+    }
+}
+
 /// A generated manifest directory.
 #[derive(Clone, Debug)]
 pub struct ManifestSet {
+    api: Api,
     dir: PathBuf,
     routes: usize,
     one_host: bool,
 }
 
 impl ManifestSet {
-    /// Writes `routes` routes with two endpoints each. With `one_host` they share a host and a namespace.
+    /// Writes `routes` Ingresses with two endpoints each. With `one_host` they share a host and a namespace.
     pub fn write(dir: &Path, routes: usize, one_host: bool) -> Result<ManifestSet> {
+        ManifestSet::write_with(Api::Ingress, dir, routes, one_host)
+    }
+
+    /// Like [`ManifestSet::write`], for either API.
+    pub fn write_with(api: Api, dir: &Path, routes: usize, one_host: bool) -> Result<ManifestSet> {
         fs::create_dir_all(dir)?;
-        let workload = ManifestSet { dir: dir.to_owned(), routes, one_host };
+        if api == Api::HttpRoute {
+            fs::write(dir.join("gateway.yaml"), GATEWAY)?;
+        }
+        let workload = ManifestSet { api, dir: dir.to_owned(), routes, one_host };
         for number in 0..routes {
             fs::write(workload.dir.join(format!("app-{number}.yaml")), workload.app(number))?;
             workload.put(number, workload.route(number, 0), "route")?;
@@ -79,6 +110,25 @@ impl ManifestSet {
     }
 
     fn route(&self, number: usize, serial: u64) -> String {
+        match self.api {
+            Api::Ingress => self.ingress(number, serial),
+            Api::HttpRoute => self.http_route(number, serial),
+        }
+    }
+
+    fn http_route(&self, number: usize, serial: u64) -> String {
+        let rule = |path| {
+            format!("  - matches: [{{path: {{value: {path}}}}}]\n    backendRefs: [{{name: app-{number}, port: 80}}]\n")
+        };
+        format!(
+            "apiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {{name: app-{number}, namespace: {}}}\nspec:\n  parentRefs: [{{name: shared, namespace: default}}]\n  hostnames: [{}]\n  rules:\n{}",
+            self.namespace(number),
+            self.host(number),
+            [format!("/{number}"), format!("/{number}/v{serial}")].map(rule).concat(),
+        )
+    }
+
+    fn ingress(&self, number: usize, serial: u64) -> String {
         let mut text = format!(
             "apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {{name: app-{number}, namespace: {}}}\nspec:\n  ingressClassName: nginx\n  rules:\n  - host: {}\n    http:\n      paths:\n",
             self.namespace(number),

@@ -2,6 +2,7 @@
 
 mod acme;
 mod api_script;
+mod benches;
 mod charts;
 mod clients;
 mod control_plane;

@@ -66,10 +66,32 @@ fn memory_and_processor_time_are_measured() -> Result<()> {
 }
 
 #[test]
+fn http_routes_are_compared_with_the_binaries_of_a_baseline() -> Result<()> {
+    let controller = e2e::process::program("scalws-controller")?;
+    let baseline = format!("--baseline={}", controller.parent().context("no parent directory")?.display());
+    let text = bench(&["fleet", "--short", "--parts=cold", "--api=http-route", "--pairs=1", &baseline])?;
+    let (_, merged) = text.split_once("baseline → current").context("no comparison")?;
+    ensure!(rows(merged, "HTTPRoutes")?[0][0] == "50", "{merged}");
+    Ok(())
+}
+
+#[test]
 fn the_counts_benchmark_measures_every_stage() -> Result<()> {
     let text = bench(&["counts", "--short"])?;
     for stage in ["read", "translate", "publish", "encode", "apply"] {
         ensure!(text.contains(&format!("| {stage} |")), "{stage} is missing");
     }
     Ok(())
+}
+
+mod nightly {
+    use super::*;
+
+    /// The benchmark fails unless the three proxies forward the same headers and complete every request.
+    #[test]
+    fn the_proxy_is_compared_with_nginx_and_haproxy_on_equal_terms() -> Result<()> {
+        let rows = rows(&bench(&["proxy", "--short", "--let-cpus-halt"])?, "row")?;
+        ensure!(rows.iter().filter(|row| row[1] == "scalwsd").count() == 11, "{rows:?}");
+        Ok(())
+    }
 }

@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 use e2e::http_client::Connection;
 use e2e::process;
 use e2e::swarm::controller::Supervisor;
-use e2e::swarm::manifest_set::ManifestSet;
+use e2e::swarm::manifest_set::{Api, ManifestSet};
 use e2e::swarm::{Swarm, usage};
 use rustix::process::Signal;
 
@@ -32,19 +32,22 @@ pub(crate) struct Options {
     /// Measurements to run
     #[arg(long, value_enum, value_delimiter = ',', default_value = "storm,cold,replay")]
     parts: Vec<Part>,
+    /// The kind of the routes
+    #[arg(long, value_enum, default_value = "ingress")]
+    api: Api,
     /// Numbers of agents that lose their controller
     #[arg(long, value_delimiter = ',', default_value = "1000,5000")]
     agents: Vec<usize>,
     /// Number of routes in the storm
     #[arg(long, default_value_t = 100)]
     workload: usize,
-    /// Numbers of Ingresses of a cold start
+    /// Numbers of routes of a cold start
     #[arg(long, value_delimiter = ',', default_value = "1000,10000,50000")]
     cold: Vec<usize>,
     /// Agents of a cold start
     #[arg(long, default_value_t = 2)]
     cold_agents: usize,
-    /// Numbers of Ingresses of the replay
+    /// Numbers of routes of the replay
     #[arg(long, value_delimiter = ',', default_value = "50000")]
     replay: Vec<usize>,
     /// Interleaved rounds
@@ -90,7 +93,7 @@ struct Storm {
 fn storm(options: &Options) -> Result<()> {
     let mut systems = Vec::new();
     for agents in &options.agents {
-        let system = System::start(options.workload, false, *agents, false)?;
+        let system = System::start_with(options.api, options.workload, false, *agents, false)?;
         let storm = Storm { agents: *agents, ..Storm::default() };
         systems.push((Some(system), storm, 1));
         println!("{agents} agents are connected (load {})", usage::load());
@@ -174,7 +177,7 @@ fn cold(options: &Options) -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut workloads = Vec::new();
     for size in &options.cold {
-        let workload = ManifestSet::write(&dir.path().join(size.to_string()), *size, false)?;
+        let workload = ManifestSet::write_with(options.api, &dir.path().join(size.to_string()), *size, false)?;
         workloads.push((workload, Samples::default(), Samples::default(), Vec::new()));
     }
     for round in 0..options.rounds {
@@ -193,7 +196,8 @@ fn cold(options: &Options) -> Result<()> {
         println!("cold start: round {} of {} done (load {})", round + 1, options.rounds, usage::load());
     }
     println!(
-        "\n| Ingresses | agents | every agent current after s | controller CPU s | controller peak MiB |\n| --- | --- | --- | --- | --- |"
+        "\n| {} | agents | every agent current after s | controller CPU s | controller peak MiB |\n| --- | --- | --- | --- | --- |",
+        options.api.plural()
     );
     let mut points = Vec::new();
     for (workload, took, cpu, peak) in &workloads {
@@ -212,7 +216,7 @@ fn cold(options: &Options) -> Result<()> {
         let aims = [(1_000, 0.2), (10_000, 0.7), (50_000, 3.0)].map(|(size, s)| point(size, s)).to_vec();
         let series = vec![Series::measured("every agent current", points), Series::aim("aim", aims)];
         let title = "From the start of a controller until every agent is current".to_owned();
-        Plot { title, x: "Ingresses".to_owned(), y: "s".to_owned(), series }.write(dir, "fleet-cold")?;
+        Plot { title, x: options.api.plural().to_owned(), y: "s".to_owned(), series }.write(dir, "fleet-cold")?;
     }
     Ok(())
 }
@@ -224,8 +228,8 @@ const PROBE_HOST: &str = "probe.example.com";
 const SERVED: &str = "connected to the leader";
 
 /// Starts `up` with one proxy, generated routes and the probe route, and waits until it is live.
-pub(crate) fn up(dir: &Path, routes: usize) -> Result<process::Up> {
-    let workload = ManifestSet::write(&dir.join("manifests"), routes, false)?;
+pub(crate) fn up(api: Api, dir: &Path, routes: usize) -> Result<process::Up> {
+    let workload = ManifestSet::write_with(api, &dir.join("manifests"), routes, false)?;
     std::fs::write(workload.dir().join("probe.yaml"), PROBE)?;
     let options = process::Options { replicas: 1, more: Vec::new(), ..process::Options::default() };
     let up = process::Up::start(workload.dir(), &dir.join("state"), &options)?;
@@ -238,10 +242,13 @@ pub(crate) fn up(dir: &Path, routes: usize) -> Result<process::Up> {
 
 fn replay(options: &Options) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    println!("\n| Ingresses | first correct response after s | agent served again after s |\n| --- | --- | --- |");
+    println!(
+        "\n| {} | first correct response after s | agent served again after s |\n| --- | --- | --- |",
+        options.api.plural()
+    );
     for size in &options.replay {
         let dir = tempfile::tempdir()?;
-        let up = up(dir.path(), *size)?;
+        let up = up(options.api, dir.path(), *size)?;
         let (mut responses, mut agents) = (Samples::default(), Samples::default());
         let right = runtime.block_on(response(&up))?;
         for _ in 0..options.rounds {

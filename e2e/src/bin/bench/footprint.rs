@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
+use e2e::swarm::manifest_set::Api;
 use e2e::swarm::usage::{self, Cpu};
 
 use crate::fleet;
@@ -29,6 +30,9 @@ pub(crate) struct Options {
     /// Measurements to run
     #[arg(long, value_enum, value_delimiter = ',', default_value = "controller,agents,proxy,idle")]
     parts: Vec<Part>,
+    /// The kind of the routes
+    #[arg(long, value_enum, default_value = "ingress")]
+    api: Api,
     /// Numbers of routes of the controller's part
     #[arg(long, value_delimiter = ',', default_value = "1000,5000,50000")]
     routes: Vec<usize>,
@@ -90,7 +94,7 @@ fn controller(options: &Options) -> Result<()> {
     for routes in &options.routes {
         let (mut resident, mut peak, mut later) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..options.rounds {
-            let mut system = System::start(*routes, false, 1, false)?;
+            let mut system = System::start_with(options.api, *routes, false, 1, false)?;
             rest();
             let memory = system.controller.memory()?;
             resident.push(memory.resident);
@@ -117,7 +121,7 @@ fn agents(options: &Options) -> Result<()> {
     for agents in &options.agents {
         let (mut resident, mut each) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds {
-            let mut system = System::start(100, false, 1, false)?;
+            let mut system = System::start_with(options.api, 100, false, 1, false)?;
             rest();
             let before = system.controller.memory()?.resident;
             system.swarm.grow(&system.supervisor, agents + 1)?;
@@ -134,14 +138,14 @@ fn agents(options: &Options) -> Result<()> {
 
 fn proxy(options: &Options) -> Result<()> {
     println!(
-        "\n| routes | scalwsd RSS MiB (peak) | agent RSS MiB (peak) | both MiB | controller RSS MiB |\n| --- | --- | --- | --- | --- |"
+        "\n| routes | scalwsd RSS MiB | peak | agent RSS MiB | peak | both MiB | controller RSS MiB |\n| --- | --- | --- | --- | --- | --- | --- |"
     );
     let mut points = Vec::new();
     for routes in &options.proxy {
         let mut columns = [const { Vec::new() }; 5];
         for _ in 0..options.rounds {
             let dir = tempfile::tempdir()?;
-            let up = fleet::up(dir.path(), *routes)?;
+            let up = fleet::up(options.api, dir.path(), *routes)?;
             rest();
             let memory = |program: &str| {
                 let pid = up.find(program, "")?.pid;
@@ -156,7 +160,7 @@ fn proxy(options: &Options) -> Result<()> {
         let [scalwsd, scalwsd_peak, agent, agent_peak, controller] = columns.map(|column| median(&column));
         points.push(point(*routes, (scalwsd + agent) as f64));
         println!(
-            "| {routes} | {scalwsd} ({scalwsd_peak}) | {agent} ({agent_peak}) | {} | {controller} |",
+            "| {routes} | {scalwsd} | {scalwsd_peak} | {agent} | {agent_peak} | {} | {controller} |",
             scalwsd + agent
         );
     }
@@ -173,7 +177,7 @@ fn proxy(options: &Options) -> Result<()> {
 const STEADY: f64 = 1.5;
 
 fn idle(options: &Options) -> Result<()> {
-    let mut system = System::start(options.idle, false, 1, false)?;
+    let mut system = System::start_with(options.api, options.idle, false, 1, false)?;
     rest();
     let (mut still, mut steady) = (Vec::new(), Vec::new());
     let look = Duration::from_secs(options.seconds);

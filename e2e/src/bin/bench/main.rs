@@ -1,6 +1,7 @@
 //! This binary takes the measurements in docs/performance.md; `cargo xtask bench` runs it.
 #![allow(clippy::print_stdout, reason = "a bench prints its table")]
 
+mod baseline;
 mod cluster;
 mod counts;
 mod fleet;
@@ -8,11 +9,15 @@ mod footprint;
 mod handshake;
 mod outage;
 mod plot;
+mod proxy;
 mod push;
 mod route;
 mod stats;
 mod translation;
 
+use std::path::PathBuf;
+
+use anyhow::bail;
 use clap::{Parser, Subcommand};
 
 #[derive(Parser)]
@@ -20,10 +25,21 @@ use clap::{Parser, Subcommand};
 struct Cli {
     #[command(subcommand)]
     what: What,
+    /// Compare with the release binaries of another commit in this directory. `proxy` also accepts the path of a scalwsd
+    #[arg(long, global = true, value_name = "DIR")]
+    baseline: Option<PathBuf>,
+    /// How often --baseline runs the whole benchmark with each set of binaries, in turn; use it with `--rounds 1`
+    #[arg(long, global = true, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..))]
+    pairs: u16,
+    /// Ignore --baseline, because this is one of its runs
+    #[arg(long, global = true, hide = true)]
+    measure_only: bool,
 }
 
 #[derive(Subcommand)]
 enum What {
+    /// Compare the cost of requests and idle connections with nginx and HAProxy
+    Proxy(proxy::Options),
     /// Measure the time from a manifest change to the first request that sees it
     Route(route::Options),
     /// Measure the incremental translation of one change
@@ -36,6 +52,8 @@ enum What {
     Footprint(footprint::Options),
     /// Measure startup, API load and write-to-ACK latency against a real API server
     Cluster(cluster::Options),
+    /// Measure push lag with a real API server, many routes and agents, endpoint churn and a failover
+    Combined(cluster::combined::Options),
     /// Measure recovery times and failed requests after faults, with the charts on three nodes
     Outage(outage::Options),
     /// Count the instructions, allocations and CPU time of one change per stage
@@ -47,21 +65,34 @@ enum What {
     #[command(hide = true, name = push::naive::VERB)]
     Naive {
         /// The manifest directory
-        manifests: std::path::PathBuf,
-        ca_dir: std::path::PathBuf,
+        manifests: PathBuf,
+        ca_dir: PathBuf,
         enroll: std::net::SocketAddr,
         push: std::net::SocketAddr,
     },
 }
 
 fn main() -> anyhow::Result<()> {
-    match Cli::parse().what {
+    let Cli { what, baseline, pairs, measure_only } = Cli::parse();
+    let baseline = baseline.filter(|_| !measure_only).map(std::path::absolute).transpose()?;
+    match (&what, &baseline) {
+        // These alternate between the binaries themselves.
+        (What::Proxy(_), _) | (_, None) => {}
+        (What::Cluster(options), _) if options.is_cold_start() => {}
+        (What::Translate(_) | What::Counts(_), _) => {
+            bail!("--baseline does not apply: this benchmark starts no binary")
+        }
+        (_, Some(dir)) => return baseline::compare(dir, pairs),
+    }
+    match what {
+        What::Proxy(mut options) => proxy::run(&mut options, baseline.as_deref()),
         What::Route(options) => route::run(&options),
         What::Translate(options) => translation::run(&options),
         What::Push(mut options) => push::run(&mut options),
         What::Fleet(mut options) => fleet::run(&mut options),
         What::Footprint(mut options) => footprint::run(&mut options),
-        What::Cluster(mut options) => cluster::run(&mut options),
+        What::Cluster(mut options) => cluster::run(&mut options, baseline.as_deref()),
+        What::Combined(options) => cluster::combined::run(&options),
         What::Outage(options) => outage::run(&options),
         What::Counts(mut options) => counts::run(&mut options),
         What::Single(options) => counts::single(&options),

@@ -1,4 +1,4 @@
-//! This module renders log-log line plots as SVG.
+//! This module renders line plots and bar charts as SVG.
 
 use std::fmt::Write;
 use std::fs;
@@ -31,7 +31,7 @@ impl Series {
     }
 }
 
-/// A plot with both axes logarithmic.
+/// A plot with logarithmic axes, except for the x axis of a timeline.
 #[derive(Clone, Debug)]
 pub(crate) struct Plot {
     pub(crate) title: String,
@@ -73,9 +73,55 @@ fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
+/// Returns the start of an SVG document, with its background and title.
+fn start(title: &str, height: f64) -> String {
+    format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" font-family=\"sans-serif\" font-size=\"12\">\n<rect width=\"{WIDTH}\" height=\"{height}\" fill=\"#ffffff\"/>\n<text x=\"{}\" y=\"26\" font-size=\"15\" font-weight=\"bold\">{}</text>\n",
+        MARGIN.0,
+        escape(title)
+    )
+}
+
+fn save(dir: &Path, name: &str, svg: &str) -> Result<()> {
+    fs::create_dir_all(dir)?;
+    Ok(fs::write(dir.join(format!("{name}.svg")), svg)?)
+}
+
+/// A chart of horizontal bars, labeled with their values. Each group is scaled so that its first bar has the same length.
+pub(crate) struct Bars<'a> {
+    pub(crate) title: String,
+    /// The name of each bar in a group.
+    pub(crate) names: &'a [&'a str],
+    pub(crate) groups: Vec<(String, Vec<f64>)>,
+}
+
+impl Bars<'_> {
+    /// Writes the chart as `NAME.svg`.
+    pub(crate) fn write(&self, dir: &Path, name: &str) -> Result<()> {
+        let (left, top, bar) = (MARGIN.0 + 20.0, MARGIN.2, 14.0);
+        let pitch = bar * (self.names.len() + 1) as f64;
+        let ratio = |values: &[f64], at: usize| values[at] / values[0].max(0.01);
+        let ratios = self.groups.iter().flat_map(|(_, values)| (0..values.len()).map(|at| ratio(values, at)));
+        let unit = (WIDTH - left - 120.0) / ratios.fold(1.0, f64::max);
+        let mut out = start(&self.title, top + pitch * self.groups.len() as f64);
+        for (index, (group, values)) in self.groups.iter().enumerate() {
+            let top = top + pitch * index as f64;
+            let (x, y) = (left - 8.0, top + pitch / 2.0 - 3.0);
+            writeln!(out, r#"<text x="{x}" y="{y}" text-anchor="end">{}</text>"#, escape(group))?;
+            for (at, (name, value)) in self.names.iter().zip(values).enumerate() {
+                let (y, width, colour) = (top + bar * at as f64, unit * ratio(values, at), COLOURS[at % COLOURS.len()]);
+                writeln!(out, r#"<rect x="{left}" y="{y}" width="{width:.1}" height="12" fill="{colour}"/>"#)?;
+                let (x, y) = (left + width + 5.0, y + 10.0);
+                writeln!(out, r#"<text x="{x:.1}" y="{y}">{} {value:.1}</text>"#, escape(name))?;
+            }
+        }
+        save(dir, name, &(out + "</svg>\n"))
+    }
+}
+
 impl Plot {
-    /// Renders the plot, omitting points that are not positive.
-    pub(crate) fn svg(&self) -> String {
+    /// Renders the plot, omitting points that are not positive. With `events` to mark, it is a timeline.
+    fn svg(&self, events: Option<&[(f64, &str)]>) -> String {
         let (left, right, top, bottom) = MARGIN;
         let shown = |series: &Series| -> Vec<(f64, f64)> {
             series.points.iter().copied().filter(|(x, y)| *x > 0.0 && *y > 0.0).collect()
@@ -86,25 +132,29 @@ impl Plot {
         let place = |value: f64, low: i32, high: i32, from: f64, to: f64| {
             from + (value.log10() - f64::from(low)) / f64::from(high - low) * (to - from)
         };
-        let at_x = |x: f64| place(x, x_low, x_high, left, WIDTH - right);
+        let step = (all.iter().map(|(x, _)| *x).fold(1.0, f64::max) / 6.0).ceil();
+        let at_x = |x: f64| match events {
+            Some(_) => left + x / (6.0 * step) * (WIDTH - right - left),
+            None => place(x, x_low, x_high, left, WIDTH - right),
+        };
+        let ticks: Vec<(f64, String)> = match events {
+            Some(_) => (0..=6).map(|tick| f64::from(tick) * step).map(|x| (x, x.to_string())).collect(),
+            None => (x_low..=x_high).map(|exponent| (10f64.powi(exponent), label(exponent))).collect(),
+        };
         let at_y = |y: f64| place(y, y_low, y_high, HEIGHT - bottom, top);
-        let mut out = format!(
-            "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" font-family=\"sans-serif\" font-size=\"12\">\n<rect width=\"{WIDTH}\" height=\"{HEIGHT}\" fill=\"#ffffff\"/>\n<text x=\"{left}\" y=\"26\" font-size=\"15\" font-weight=\"bold\">{}</text>\n",
-            escape(&self.title)
-        );
+        let mut out = start(&self.title, HEIGHT);
         let mut line = |text: String| {
             let _ = writeln!(out, "{text}");
         };
-        for exponent in x_low..=x_high {
-            let x = at_x(10f64.powi(exponent));
+        for (x, text) in ticks {
+            let x = at_x(x);
             line(format!(
                 "<line x1=\"{x:.1}\" y1=\"{top}\" x2=\"{x:.1}\" y2=\"{:.1}\" stroke=\"#dddddd\"/>",
                 HEIGHT - bottom
             ));
             line(format!(
-                "<text x=\"{x:.1}\" y=\"{:.1}\" text-anchor=\"middle\">{}</text>",
-                HEIGHT - bottom + 18.0,
-                label(exponent)
+                "<text x=\"{x:.1}\" y=\"{:.1}\" text-anchor=\"middle\">{text}</text>",
+                HEIGHT - bottom + 18.0
             ));
         }
         for exponent in y_low..=y_high {
@@ -119,6 +169,14 @@ impl Plot {
                 y + 4.0,
                 label(exponent)
             ));
+        }
+        for (index, (x, name)) in events.unwrap_or_default().iter().enumerate() {
+            let (x, end) = (at_x(*x), HEIGHT - bottom);
+            // Labels alternate sides, because events can be close together.
+            let (anchor, shift) = if index % 2 == 0 { ("end", -4) } else { ("start", 4) };
+            line(format!(r#"<path d="M{x:.1} {} V{end}" stroke="black" stroke-dasharray="3 3"/>"#, top - 14.0));
+            let (y, name) = (top - 4.0, escape(name));
+            line(format!(r#"<text x="{x:.1}" dx="{shift}" y="{y}" text-anchor="{anchor}">{name}</text>"#));
         }
         let middle = (left + WIDTH - right) / 2.0;
         line(format!(
@@ -140,7 +198,7 @@ impl Plot {
                 "<polyline fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\"{dashes} points=\"{}\"/>",
                 path.join(" ")
             ));
-            if !series.aim {
+            if !series.aim && events.is_none() {
                 for (x, y) in &points {
                     line(format!("<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"3.5\" fill=\"{colour}\"/>"));
                 }
@@ -159,9 +217,12 @@ impl Plot {
 
     /// Writes the plot as `NAME.svg`.
     pub(crate) fn write(&self, dir: &Path, name: &str) -> Result<()> {
-        fs::create_dir_all(dir)?;
-        fs::write(dir.join(format!("{name}.svg")), self.svg())?;
-        Ok(())
+        save(dir, name, &self.svg(None))
+    }
+
+    /// Like [`Plot::write`], with a linear x axis and a labeled vertical line at each event.
+    pub(crate) fn write_timeline(&self, dir: &Path, name: &str, events: &[(f64, &str)]) -> Result<()> {
+        save(dir, name, &self.svg(Some(events)))
     }
 }
 
@@ -180,7 +241,7 @@ mod tests {
                 Series::aim("aim", vec![(1.0, 0.3), (5_000.0, 60.0)]),
             ],
         };
-        let svg = plot.svg();
+        let svg = plot.svg(None);
         assert!(svg.contains("a &lt; b"), "{svg}");
         assert!(svg.contains("10,000"), "the axis ends at the power of ten above the largest value");
         assert_eq!(svg.matches("<circle").count(), 2, "a point at zero is left out, and an aim has no dots");

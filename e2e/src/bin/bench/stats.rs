@@ -8,9 +8,19 @@ use rustix::time::{ClockId, clock_gettime};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Samples(Vec<Duration>);
 
+impl FromIterator<Duration> for Samples {
+    fn from_iter<I: IntoIterator<Item = Duration>>(samples: I) -> Samples {
+        Samples(samples.into_iter().collect())
+    }
+}
+
 impl Samples {
     pub(crate) fn add(&mut self, sample: Duration) {
         self.0.push(sample);
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.0.len()
     }
 
     /// Returns a quantile (0 to 1) by nearest rank, or zero without samples.
@@ -50,6 +60,13 @@ pub(crate) fn median(values: &[u64]) -> u64 {
     let mut sorted = values.to_vec();
     sorted.sort_unstable();
     sorted.get(sorted.len() / 2).copied().unwrap_or(0)
+}
+
+/// Returns the upper median, or zero without values.
+pub(crate) fn median_of(values: impl Iterator<Item = f64>) -> f64 {
+    let mut sorted: Vec<f64> = values.collect();
+    sorted.sort_unstable_by(f64::total_cmp);
+    sorted.get(sorted.len() / 2).copied().unwrap_or_default()
 }
 
 pub(crate) fn ms(time: Duration) -> f64 {

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use clap::Args;
+use e2e::swarm::manifest_set::{Api, GATEWAY};
 use serde_json::json;
 use translate::{Change, Engine, Object, Served, Settings};
 
@@ -38,9 +39,15 @@ const ANNOTATIONS: [(&str, &str); 20] = [
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Numbers of Ingresses
+    /// The kind of the routes
+    #[arg(long, value_enum, default_value = "ingress")]
+    api: Api,
+    /// Numbers of routes
     #[arg(long, value_delimiter = ',', default_value = "100,1000,10000,50000")]
     sizes: Vec<usize>,
+    /// Routes on one host, and in one namespace with and without caps
+    #[arg(long, default_value_t = 1_000)]
+    together: usize,
     /// Interleaved rounds; the figure is the median of their medians
     #[arg(long, default_value_t = 7)]
     rounds: usize,
@@ -52,25 +59,37 @@ pub(crate) struct Options {
     annotated: bool,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Layout {
+    /// Ten routes share a namespace.
+    Spread,
+    /// A host belongs to one namespace, so all routes are in it. They share ten Services.
+    OneHost,
+    OneNamespace,
+    /// One namespace with caps that it does not reach.
+    Capped,
+}
+
 struct Workload {
     name: String,
     engine: Engine,
     size: usize,
-    one_host: bool,
+    api: Api,
+    layout: Layout,
     annotated: bool,
     serial: usize,
     results: [(Samples, Samples); 2],
 }
 
 /// The kinds of changes, in the order of `Workload::results`.
-const KINDS: [&str; 2] = ["Ingress path", "endpoint"];
+const KINDS: [&str; 2] = ["path", "endpoint"];
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let mut workloads = Vec::new();
-    for size in &options.sizes {
-        workloads.push(Workload::new(format!("{size} Ingresses"), *size, false, options.annotated)?);
-    }
-    workloads.push(Workload::new("1,000 Ingresses on one host".to_owned(), 1_000, true, options.annotated)?);
+    ensure!(!options.annotated || options.api == Api::Ingress, "--annotated requires --api ingress");
+    let spread = options.sizes.iter().map(|size| (*size, Layout::Spread));
+    let together = [Layout::OneHost, Layout::OneNamespace, Layout::Capped].map(|layout| (options.together, layout));
+    let workloads = spread.chain(together).map(|(size, layout)| Workload::new(options, size, layout));
+    let mut workloads = workloads.collect::<Result<Vec<_>>>()?;
     for round in 0..options.rounds {
         for workload in &mut workloads {
             workload.round(options.changes)?;
@@ -83,37 +102,84 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             println!("| {} | {kind} | {} | {} |", workload.name, micros(wall.median()), micros(cpu.median()));
         }
     }
-    let (first, last) = (&workloads[0], &workloads[options.sizes.len() - 1]);
-    for (index, kind) in KINDS.iter().enumerate() {
-        let cpu = |workload: &Workload| workload.results[index].1.median().as_secs_f64();
-        let growth = cpu(last) / cpu(first);
-        println!("{kind}: {} costs {growth:.2} x what {} cost (limit {GROWTH})", last.name, first.name);
-        if growth > GROWTH {
-            bail!("a point change grows with the number of objects");
-        }
+    let ratio = |index: usize, one: usize, other: usize| {
+        let cpu = |at: usize| workloads[at].results[index].1.median().as_secs_f64();
+        let ratio = cpu(one) / cpu(other);
+        println!("{}: {} cost {ratio:.2} x what {} cost", KINDS[index], workloads[one].name, workloads[other].name);
+        ratio
+    };
+    let mut growth: f64 = 0.0;
+    for index in 0..KINDS.len() {
+        ratio(index, workloads.len() - 1, workloads.len() - 2);
+        growth = growth.max(ratio(index, options.sizes.len() - 1, 0));
     }
+    ensure!(growth <= GROWTH, "a point change grows with the number of objects, by more than {GROWTH} x");
     Ok(())
 }
 
 impl Workload {
-    fn new(name: String, size: usize, one_host: bool, annotated: bool) -> Result<Workload> {
-        let mut engine = Engine::new(Settings::local(80, 443));
+    fn new(options: &Options, size: usize, layout: Layout) -> Result<Workload> {
+        let Options { api, annotated, .. } = *options;
+        let suffix = match layout {
+            Layout::Spread => "",
+            Layout::OneHost => " on one host",
+            Layout::OneNamespace => " in one namespace",
+            Layout::Capped => " in one namespace with caps",
+        };
+        let name = format!("{size} {}{suffix}", api.plural());
+        let (engine, results) = (Engine::new(Settings::local(80, 443)), Default::default());
+        let mut workload = Workload { name, engine, size, api, layout, annotated, serial: 0, results };
         let start = Instant::now();
         let mut changes = Vec::with_capacity(3 * size);
+        if api == Api::HttpRoute {
+            changes.push(put(serde_saphyr::from_str(GATEWAY)?)?);
+        }
+        if layout == Layout::Capped {
+            changes.push(fleet_with_caps(10 * size)?);
+        }
         for number in 0..size {
-            changes.push(service(number)?);
-            changes.push(slice(number, 0)?);
-            changes.push(ingress(number, 0, one_host, annotated)?);
+            changes.extend([service(number, layout)?, slice(number, 0, layout)?, workload.route(number, 0)?]);
             if annotated && number % 10 == 0 {
-                changes.push(users(number)?);
+                changes.push(users(number, layout)?);
             }
         }
-        if let Some(draft) = engine.apply(changes).drafts.values().flatten().find(|draft| draft.served != Served::Full)
-        {
-            bail!("{name}: an Ingress is not served: {:?}", draft.findings);
+        let delta = workload.engine.apply(changes);
+        if let Some(draft) = delta.drafts.values().flatten().find(|draft| draft.served != Served::Full) {
+            bail!("{}: an object is not served: {:?}", workload.name, draft.findings);
         }
-        println!("{name}: translated in {:.2} s", start.elapsed().as_secs_f64());
-        Ok(Workload { name, engine, size, one_host, annotated, serial: 0, results: Default::default() })
+        println!("{}: translated in {:.2} s", workload.name, start.elapsed().as_secs_f64());
+        Ok(workload)
+    }
+
+    /// Returns the number of a route's Service.
+    fn service_of(&self, number: usize) -> usize {
+        if self.layout == Layout::OneHost { number % 10 } else { number }
+    }
+
+    fn route(&self, number: usize, serial: usize) -> Result<Change> {
+        let host = if self.layout == Layout::OneHost {
+            "shop.example.com".to_owned()
+        } else {
+            format!("app-{number}.example.com")
+        };
+        let (service, paths) =
+            (format!("app-{}", self.service_of(number)), [format!("/{number}"), format!("/{number}/v{serial}")]);
+        let annotations = ANNOTATIONS.iter().filter(|_| self.annotated);
+        let annotations: serde_json::Map<_, _> =
+            annotations.map(|(name, text)| (format!("nginx.ingress.kubernetes.io/{name}"), json!(text))).collect();
+        let metadata = json!({"name": format!("i{number}"), "namespace": namespace(number, self.layout), "annotations": annotations});
+        if self.api == Api::HttpRoute {
+            let rule =
+                |path| json!({"matches": [{"path": {"value": path}}], "backendRefs": [{"name": service, "port": 80}]});
+            return put(
+                json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": metadata,
+                "spec": {"parentRefs": [{"name": "shared", "namespace": "default"}], "hostnames": [host], "rules": paths.map(rule)}}),
+            );
+        }
+        let backend = json!({"service": {"name": service, "port": {"number": 80}}});
+        let paths = paths.map(|path| json!({"path": path, "pathType": "Prefix", "backend": backend}));
+        put(json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata,
+            "spec": {"ingressClassName": "nginx", "rules": [{"host": host, "http": {"paths": paths}}]}}))
     }
 
     /// Applies single changes spread over all objects and records the medians.
@@ -122,9 +188,7 @@ impl Workload {
         for _ in 0..changes {
             self.serial += 1;
             let number = self.serial.wrapping_mul(7_919) % self.size;
-            // On one host the Ingresses share ten Services.
-            let moved = if self.one_host { number % 10 } else { number };
-            let changes = [ingress(number, self.serial, self.one_host, self.annotated)?, slice(moved, self.serial)?];
+            let changes = [self.route(number, self.serial)?, slice(self.service_of(number), self.serial, self.layout)?];
             for (change, (walls, cpus)) in changes.into_iter().zip(&mut samples) {
                 let (wall, cpu) = (Instant::now(), thread_cpu());
                 let delta = self.engine.apply(vec![change]);
@@ -148,49 +212,36 @@ fn put(object: serde_json::Value) -> Result<Change> {
     Ok(Change::Put(Arc::new(Object::from_value(object)?)))
 }
 
-/// Ten Ingresses share a namespace.
-fn namespace(number: usize) -> String {
-    format!("team-{}", number / 10)
+fn namespace(number: usize, layout: Layout) -> String {
+    format!("team-{}", if layout == Layout::Spread { number / 10 } else { 0 })
 }
 
-fn service(number: usize) -> Result<Change> {
+fn fleet_with_caps(cap: usize) -> Result<Change> {
+    put(
+        json!({"apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"name": "default", "namespace": "scalws"},
+        "spec": {"workload": {"kind": "Deployment", "name": "proxies"},
+            "ingress": {"tenancy": {"caps": {"hosts": cap, "routes": cap, "pools": cap}}}}}),
+    )
+}
+
+fn service(number: usize, layout: Layout) -> Result<Change> {
     put(json!({"apiVersion": "v1", "kind": "Service",
-        "metadata": {"name": format!("app-{number}"), "namespace": namespace(number)},
+        "metadata": {"name": format!("app-{number}"), "namespace": namespace(number, layout)},
         "spec": {"ports": [{"name": "http", "port": 80, "targetPort": 8080}]}}))
 }
 
-fn users(number: usize) -> Result<Change> {
-    put(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "users", "namespace": namespace(number)},
-        "stringData": {"auth": "ops:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g="}}))
+fn users(number: usize, layout: Layout) -> Result<Change> {
+    put(
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "users", "namespace": namespace(number, layout)},
+        "stringData": {"auth": "ops:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g="}}),
+    )
 }
 
-fn slice(number: usize, serial: usize) -> Result<Change> {
+fn slice(number: usize, serial: usize, layout: Layout) -> Result<Change> {
     let address = |n: usize| json!({"addresses": [format!("10.{}.{}.{}", n / 65_536 % 256, n / 256 % 256, n % 256)]});
     put(json!({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
-        "metadata": {"name": format!("app-{number}-1"), "namespace": namespace(number),
+        "metadata": {"name": format!("app-{number}-1"), "namespace": namespace(number, layout),
             "labels": {"kubernetes.io/service-name": format!("app-{number}")}},
         "endpoints": [address(number), address(number + 1), address(100_000 + serial)],
         "ports": [{"name": "http", "port": 8080, "protocol": "TCP"}]}))
-}
-
-fn ingress(number: usize, serial: usize, one_host: bool, annotated: bool) -> Result<Change> {
-    let host = if one_host { "shop.example.com".to_owned() } else { format!("app-{number}.example.com") };
-    // A host belongs to one namespace, so all its Ingresses must be in it.
-    let (name, namespace) = if one_host {
-        (format!("i-{number}"), namespace(0))
-    } else {
-        ("i".to_owned() + &number.to_string(), namespace(number))
-    };
-    let service = if one_host { format!("app-{}", number % 10) } else { format!("app-{number}") };
-    let annotations = ANNOTATIONS.iter().filter(|_| annotated);
-    let annotations: serde_json::Map<_, _> =
-        annotations.map(|(name, text)| (format!("nginx.ingress.kubernetes.io/{name}"), json!(text))).collect();
-    let path = |text: String| {
-        json!({"path": text, "pathType": "Prefix",
-        "backend": {"service": {"name": service, "port": {"number": 80}}}})
-    };
-    put(json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
-        "metadata": {"name": name, "namespace": namespace, "annotations": annotations},
-        "spec": {"ingressClassName": "nginx", "rules": [{"host": host, "http": {"paths":
-            [path(format!("/{number}")), path(format!("/{number}/v{serial}"))]}}]}}))
 }

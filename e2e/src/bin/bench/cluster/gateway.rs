@@ -38,16 +38,29 @@ fn route(name: &str, host: &str, rules: &Value) -> Value {
 }
 
 /// A cluster with one Gateway.
-struct Fixture<'a> {
-    environment: &'a Environment,
-    workload: Workload,
+pub(super) struct Fixture<'a> {
+    pub(super) environment: &'a Environment,
+    pub(super) workload: Workload,
 }
 
 impl Fixture<'_> {
+    pub(super) fn create_gateway(&self) -> Result<()> {
+        self.environment.plane.apply(&format!(
+            "{{apiVersion: {API_VERSION}, kind: GatewayClass, metadata: {{name: scalws}}, \
+             spec: {{controllerName: scalws.io/gateway-controller}}}}\n---\n\
+             {{apiVersion: {API_VERSION}, kind: Gateway, metadata: {{name: shared, namespace: team}}, \
+             spec: {{gatewayClassName: scalws, listeners: [{{name: http, port: {HTTP}, protocol: HTTP}}]}}}}"
+        ))
+    }
+
     /// Creates route `app-N`, for its own host and Service.
-    async fn create_route(&self, number: u64) -> Result<()> {
-        let name = format!("app-{number}");
-        self.workload.post(ROUTES, &route(&name, &host(number), &rules(&name))).await
+    pub(super) async fn create_route(&self, number: u64) -> Result<()> {
+        self.create_route_to(&format!("app-{number}"), &host(number)).await
+    }
+
+    /// Creates a route with the name of its Service.
+    pub(super) async fn create_route_to(&self, service: &str, host: &str) -> Result<()> {
+        self.workload.post(ROUTES, &route(service, host, &rules(service))).await
     }
 
     fn get(&self, path: &str) -> Result<Value> {
@@ -56,7 +69,7 @@ impl Fixture<'_> {
     }
 
     /// Waits until every route has a status, so that one measurement does not pay for the writes of the previous one.
-    fn wait_for_status(&self) -> Result<()> {
+    pub(super) fn wait_for_status(&self) -> Result<()> {
         until(LIMIT, "every route has a status", || {
             // sleep: a list of all routes is expensive.
             std::thread::sleep(Duration::from_secs(1));
@@ -137,12 +150,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
     let began = Instant::now();
     let workload = runtime.block_on(Workload::create_backends(environment.client.clone(), all, options.endpoints))?;
     let fixture = Fixture { environment, workload };
-    environment.plane.apply(&format!(
-        "{{apiVersion: {API_VERSION}, kind: GatewayClass, metadata: {{name: scalws}}, \
-         spec: {{controllerName: scalws.io/gateway-controller}}}}\n---\n\
-         {{apiVersion: {API_VERSION}, kind: Gateway, metadata: {{name: shared, namespace: team}}, \
-         spec: {{gatewayClassName: scalws, listeners: [{{name: http, port: {HTTP}, protocol: HTTP}}]}}}}"
-    ))?;
+    fixture.create_gateway()?;
     let create = async |number| fixture.create_route(number).await;
     runtime.block_on(concurrently(0..initial, create))?;
     let written = began.elapsed().as_secs_f64();

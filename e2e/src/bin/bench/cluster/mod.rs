@@ -1,5 +1,7 @@
 //! `bench cluster` measures startup, memory, API load and write-to-ACK latency against a real API server.
 
+mod cold_start;
+pub(crate) mod combined;
 mod gateway;
 mod latency;
 mod listener_sets;
@@ -7,6 +9,7 @@ mod load;
 mod plain;
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
@@ -31,6 +34,7 @@ enum Input {
     Ingress,
     Gateway,
     ListenerSets,
+    ColdStart,
 }
 
 #[derive(Args)]
@@ -47,6 +51,12 @@ pub(crate) struct Options {
     /// With `--only listener-sets`: HTTPRoutes per ListenerSet
     #[arg(long, default_value_t = 16)]
     routes_per_set: u64,
+    /// With `--only cold-start`: Ingresses, and as many HTTPRoutes
+    #[arg(long, default_value_t = 5_000)]
+    cold_routes: u64,
+    /// With `--only cold-start`: starts per API and set of binaries
+    #[arg(long, default_value_t = 5)]
+    rounds: usize,
     /// HTTPRoutes that are created in one burst, and edits under traffic
     #[arg(long, default_value_t = 1_000)]
     burst: u64,
@@ -82,11 +92,18 @@ pub(crate) struct Options {
     short: bool,
 }
 
-pub(crate) fn run(options: &mut Options) -> Result<()> {
+impl Options {
+    pub(crate) fn is_cold_start(&self) -> bool {
+        self.only == Some(Input::ColdStart)
+    }
+}
+
+pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> {
     if options.short {
         (options.routes, options.secrets, options.agents, options.changes, options.seconds) = (20, 5, 3, 5, 2);
         (options.http_routes, options.burst, options.rate) = (20, 20, 50);
         (options.listener_sets, options.routes_per_set) = (20, 10);
+        (options.cold_routes, options.rounds) = (20, 1);
     }
     println!("load {}, {} processors", usage::load(), usage::processors());
     for (input, measure) in [(Input::Ingress, ingresses as fn(&Options) -> _), (Input::Gateway, gateway::run)] {
@@ -98,6 +115,9 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     }
     if options.only == Some(Input::ListenerSets) {
         listener_sets::run(options)?;
+    }
+    if options.is_cold_start() {
+        cold_start::run(options, baseline)?;
     }
     println!("load {}", usage::load());
     Ok(())

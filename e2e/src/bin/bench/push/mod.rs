@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
 use e2e::swarm::Swarm;
 use e2e::swarm::controller::{Controller, Supervisor};
-use e2e::swarm::manifest_set::{Change, ManifestSet};
+use e2e::swarm::manifest_set::{Api, Change, ManifestSet};
 use e2e::swarm::progress::Mark;
 use e2e::swarm::usage;
 use tempfile::TempDir;
@@ -124,8 +124,12 @@ struct Cost {
 impl System {
     /// Starts it and waits until every agent is current.
     pub(crate) fn start(routes: usize, one_host: bool, agents: usize, pin: bool) -> Result<System> {
+        System::start_with(Api::Ingress, routes, one_host, agents, pin)
+    }
+
+    pub(crate) fn start_with(api: Api, routes: usize, one_host: bool, agents: usize, pin: bool) -> Result<System> {
         let dir = tempfile::tempdir()?;
-        let workload = ManifestSet::write(&dir.path().join("manifests"), routes, one_host)?;
+        let workload = ManifestSet::write_with(api, &dir.path().join("manifests"), routes, one_host)?;
         let supervisor = Supervisor::new(&dir.path().join("log"))?;
         let controller =
             supervisor.start(workload.dir(), &dir.path().join("state"), pin.then_some(0)).context("controller")?;

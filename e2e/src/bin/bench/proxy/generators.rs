@@ -1,0 +1,100 @@
+//! This module runs wrk and h2load, which send requests as fast as a proxy responds.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+
+use super::servers::{Server, TLS_HOST, installed};
+use crate::stats::Samples;
+
+const CIPHER: &str = "TLS_AES_128_GCM_SHA256";
+
+/// The result of one run, in which no request failed.
+pub(super) struct Run {
+    pub(super) requests: usize,
+    pub(super) elapsed: Duration,
+    pub(super) p99: Duration,
+}
+
+impl Run {
+    pub(super) fn of(latencies: &Samples, elapsed: Duration) -> Run {
+        Run { requests: latencies.count(), elapsed, p99: latencies.percentile(0.99) }
+    }
+}
+
+/// Requests the hosts in turn. Its arguments are the number of hosts and the size of the request body.
+const SCRIPT: &str = r#"
+local requests, last = {}, 0
+function init(args)
+  local body = args[2] ~= "0" and string.rep("x", args[2]) or nil
+  for host = 1, args[1] do
+    local headers = {Host = "app-" .. (host - 1) .. ".test", ["User-Agent"] = "bench", Accept = "*/*"}
+    requests[host] = wrk.format(body and "POST" or "GET", nil, headers, body)
+  end
+end
+function request()
+  last = last % #requests + 1
+  return requests[last]
+end
+function done(summary, latency)
+  local errors = summary.errors
+  local failed = errors.connect + errors.read + errors.write + errors.status + errors.timeout
+  print(string.format("%d %d %d %d", failed, summary.requests, summary.duration, latency:percentile(99)))
+end
+"#;
+
+/// A plain HTTP/1.1 load.
+#[derive(Clone, Copy)]
+pub(super) struct Wrk {
+    pub(super) connections: usize,
+    pub(super) path: &'static str,
+    /// The size of the request body in bytes.
+    pub(super) upload: usize,
+}
+
+fn output(command: &mut Command) -> Result<String> {
+    let output = command.output().with_context(|| format!("failed to run {command:?}"))?;
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    ensure!(output.status.success(), "{command:?}: {}\n{text}", output.status);
+    Ok(text)
+}
+
+impl Wrk {
+    pub(super) fn run(self, server: &Server, hosts: usize, seconds: u64, dir: &Path) -> Result<Run> {
+        let script = dir.join("wrk.lua");
+        fs::write(&script, SCRIPT)?;
+        let mut wrk = Command::new(installed("wrk", "wrk")?);
+        wrk.args(["-t1", "--timeout=20", &format!("-c{}", self.connections), &format!("-d{seconds}"), "-s"])
+            .arg(script);
+        wrk.arg(format!("http://127.0.0.1:{}{}", server.http, self.path));
+        let text = output(wrk.args([hosts.to_string(), self.upload.to_string()]))?;
+        let numbers: Vec<u64> = text.lines().last().unwrap_or_default().split(' ').flat_map(str::parse).collect();
+        let [0, requests @ (1..), elapsed, p99] = numbers[..] else { anyhow::bail!("requests failed:\n{text}") };
+        let (elapsed, p99) = (Duration::from_micros(elapsed), Duration::from_micros(p99));
+        Ok(Run { requests: usize::try_from(requests)?, elapsed, p99 })
+    }
+}
+
+/// Sends `requests` requests over TLS. `arguments` select the protocol and the concurrency.
+pub(super) fn h2load(server: &Server, arguments: &[&str], requests: u64, dir: &Path) -> Result<Run> {
+    let log = dir.join("h2load.log");
+    // h2load appends to its log.
+    fs::write(&log, "")?;
+    let mut h2load = Command::new(installed("h2load", "nghttp2-client")?);
+    h2load.args(arguments).args([&format!("-n{requests}"), "-N20s", "--groups=X25519", "--tls13-ciphers", CIPHER]);
+    h2load.arg(format!("--connect-to=127.0.0.1:{}", server.https)).arg("--log-file").arg(&log);
+    let began = Instant::now();
+    let text = output(h2load.arg(format!("https://{TLS_HOST}/")))?;
+    let elapsed = began.elapsed();
+    for expected in [format!("Cipher: {CIPHER}"), format!("status codes: {requests} 2xx")] {
+        ensure!(text.contains(&expected), "h2load did not report {expected:?}:\n{text}");
+    }
+    let mut latencies = Samples::default();
+    for line in fs::read_to_string(log)?.lines() {
+        latencies.add(Duration::from_micros(line.split('\t').nth(2).context("no latency in the log")?.parse()?));
+    }
+    Ok(Run::of(&latencies, elapsed))
+}
