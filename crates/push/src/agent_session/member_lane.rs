@@ -1,6 +1,6 @@
 //! Receives member updates: checks sequence numbers, resolves set IDs and tracks acknowledgments.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use prost::Message as _;
@@ -10,6 +10,7 @@ use proxy_api::Digest;
 use proxy_api::digest::members;
 
 use super::MembersChange;
+use super::set_names::SetNames;
 use crate::Prefix;
 use crate::limits;
 use crate::wire::{self, ProtocolError};
@@ -44,8 +45,7 @@ pub(super) struct MemberLane {
     applied: u64,
     /// The sequence number that ends the latest batch. Earlier ones are not acknowledged on their own.
     batch_end: u64,
-    /// The name and latest digest for each set ID.
-    names: BTreeMap<u32, (Arc<str>, Prefix)>,
+    names: SetNames,
     /// Sequence numbers above `applied` that completed without a call to `scalwsd`.
     settled: BTreeSet<u64>,
     /// The member root that the controller expects at a sequence number.
@@ -131,13 +131,12 @@ impl MemberLane {
     /// Returns the set's name and previous digest. Only the first message for a set carries the name.
     fn name(&mut self, id: u32, name: &str, digest: Prefix) -> Result<(Arc<str>, Option<Prefix>), ProtocolError> {
         if name.is_empty() {
-            let (name, last) = self.names.get_mut(&id).ok_or(ProtocolError("unknown member set ID"))?;
-            return Ok((Arc::clone(name), Some(std::mem::replace(last, digest))));
+            let (name, last) = self.names.update(id, digest).ok_or(ProtocolError("unknown member set ID"))?;
+            return Ok((name, Some(last)));
         }
         wire::name(name, limits::SET_NAME)?;
-        let name: Arc<str> = name.into();
-        self.names.insert(id, (Arc::clone(&name), digest));
-        Ok((name, None))
+        self.names.insert(id, name, digest);
+        Ok((name.into(), None))
     }
 
     /// Marks messages up to `seq` as complete. Returns the number to acknowledge if it advanced to the end

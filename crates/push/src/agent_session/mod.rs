@@ -5,6 +5,7 @@
 mod config_lane;
 mod freshness;
 mod member_lane;
+mod set_names;
 mod staging;
 mod types;
 

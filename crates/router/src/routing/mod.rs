@@ -218,7 +218,9 @@ impl<F, H> Router<F, H> {
             table.set_host(host);
         }
         if !edit.fragments.removed.is_empty() || !edit.fragments.added.is_empty() {
-            table.set_index(updates.apply(&name.domain, None, old.map(|table| table.index()), edit.fragments));
+            // Hosts without fragments have separate empty indexes, which must not prevent sharing.
+            let old = old.map(|table| table.index()).filter(|index| !index.is_empty());
+            table.set_index(updates.apply(&name.domain, None, old, edit.fragments));
         }
         hosts.tables.set(&name.domain, (!table.is_empty()).then(|| Arc::new(table)));
         if hosts.tables.is_empty() {
@@ -309,6 +311,18 @@ mod tests {
         let tables =
             [80, 443].map(|port| apart.find_host(ListenerName::tcp(port), "shop.example").unwrap().table.fragments());
         assert_eq!(tables, [1, 2]);
+    }
+
+    #[test]
+    fn hosts_that_were_added_before_their_routes_share_one_index_and_domain() {
+        let name = |port| HostName { listener: ListenerName::tcp(port), domain: "shop.example".parse().unwrap() };
+        let mut router = Router::default();
+        for change in [Change::Host(name(80), ()), Change::Host(name(443), ()), fragment("a", &[80, 443], "/a")] {
+            router.apply([change]);
+        }
+        assert!(Arc::ptr_eq(index(&router, 80), index(&router, 443)));
+        let domain = |port| router.host(&name(port)).unwrap().name().domain.shared();
+        assert!(Arc::ptr_eq(&domain(80), &domain(443)));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Holds the content of both journals in little memory, for the agent (decision 0094).
 //!
-//! A table has the buckets and digests of a [`crate::Tree`], but stores each bucket in one byte array.
+//! A table has the buckets and digests of a [`crate::Tree`], but stores its entries in pages of bytes.
 
 mod digests;
 mod member_sets;

@@ -1,4 +1,4 @@
-//! Stores keys, digests and values in one byte array per bucket, without an allocation per entry.
+//! Stores keys, digests and values in small pages of bytes, without an allocation per entry.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,6 +8,9 @@ use std::sync::{LazyLock, OnceLock};
 use super::digests::KeyRef;
 use crate::Digest;
 use crate::digest::root_of;
+
+/// A larger page is split. Pages have no spare capacity, and are small enough for the allocator to reuse their memory.
+const PAGE_BYTES: usize = 3 * 1024;
 
 /// The kinds that are stored as their index.
 const COMMON_KINDS: [&[u8]; 7] = [b"", b"fragment", b"host", b"pool", b"certificate", b"listener", b"policy"];
@@ -19,12 +22,11 @@ pub(super) struct Table {
     root: OnceLock<Digest>,
 }
 
-/// Entries in key order. Each consists of a digest, a kind, a name and a value.
+/// Entries in key order. Each consists of its length, a digest, a kind, a name and a value.
 #[derive(Clone, Default)]
 struct Bucket {
-    bytes: Vec<u8>,
-    /// The offset of each entry.
-    starts: Vec<usize>,
+    /// None is empty.
+    pages: Vec<Box<[u8]>>,
     digest: OnceLock<Digest>,
 }
 
@@ -74,10 +76,45 @@ fn take_key<'a>(bytes: &mut &'a [u8]) -> KeyRef<'a> {
     KeyRef { kind, name: take(bytes, len) }
 }
 
+/// Returns the range of each entry of a page, and its bytes after the length.
+fn entries_of(page: &[u8]) -> impl Iterator<Item = (Range<usize>, &[u8])> {
+    let mut rest = page;
+    std::iter::from_fn(move || {
+        let start = page.len() - rest.len();
+        let len = take_number(&mut rest);
+        let entry = take(&mut rest, len);
+        (len > 0).then(|| (start..page.len() - rest.len(), entry))
+    })
+}
+
+fn key_of(entry: &[u8]) -> KeyRef<'_> {
+    take_key(&mut &entry[size_of::<Digest>()..])
+}
+
+fn digest_of(entry: &[u8]) -> Digest {
+    let mut digest = Digest([0; 32]);
+    digest.0.copy_from_slice(&entry[..size_of::<Digest>()]);
+    digest
+}
+
+/// Halves `bytes` between entries until each part fits into a page or is a single entry.
+fn split(bytes: &[u8], pages: &mut Vec<Box<[u8]>>) {
+    let starts = entries_of(bytes).skip(1).map(|(range, _)| range.start);
+    match starts.min_by_key(|start| start.abs_diff(bytes.len() / 2)).filter(|_| bytes.len() > PAGE_BYTES) {
+        Some(middle) => [&bytes[..middle], &bytes[middle..]].into_iter().for_each(|half| split(half, pages)),
+        None => pages.push(bytes.into()),
+    }
+}
+
 impl Entry<'_> {
+    fn decode(bucket: u8, entry: &[u8]) -> Entry<'_> {
+        let mut value = &entry[size_of::<Digest>()..];
+        Entry { bucket, key: take_key(&mut value), digest: digest_of(entry), value }
+    }
+
     fn encode(&self) -> Vec<u8> {
         let KeyRef { kind, name } = self.key;
-        let mut out = Vec::with_capacity(size_of::<Digest>() + kind.len() + name.len() + self.value.len() + 4);
+        let mut out = Vec::with_capacity(size_of::<Digest>() + kind.len() + name.len() + self.value.len() + 8);
         out.extend_from_slice(&self.digest.0);
         match COMMON_KINDS.iter().position(|common| *common == kind) {
             Some(code) => put_number(code, &mut out),
@@ -89,77 +126,56 @@ impl Entry<'_> {
         put_number(name.len(), &mut out);
         out.extend_from_slice(name);
         out.extend_from_slice(self.value);
+        let len = out.len();
+        put_number(len, &mut out);
+        // Move the length to the front.
+        out.rotate_left(len);
         out
     }
 }
 
 impl Bucket {
-    fn start(&self, at: usize) -> usize {
-        self.starts.get(at).copied().unwrap_or(self.bytes.len())
+    fn entries(&self) -> impl Iterator<Item = &[u8]> {
+        self.pages.iter().flat_map(|page| entries_of(page)).map(|(_, entry)| entry)
     }
 
-    fn digest_at(&self, start: usize) -> Digest {
-        let mut digest = Digest([0; 32]);
-        digest.0.copy_from_slice(&self.bytes[start..start + size_of::<Digest>()]);
-        digest
+    /// Returns the page and the range of the entry with this key. An empty range is the position for a new entry.
+    fn search(&self, key: KeyRef<'_>) -> (usize, Range<usize>) {
+        let starts_after = |page: &[u8]| entries_of(page).next().is_some_and(|(_, first)| key_of(first) > key);
+        let number = self.pages.partition_point(|page| !starts_after(page)).saturating_sub(1);
+        let page = self.pages.get(number).map_or([].as_slice(), |page| page);
+        let range = match entries_of(page).find(|(_, entry)| key_of(entry) >= key) {
+            Some((range, entry)) if key_of(entry) == key => range,
+            Some((range, _)) => range.start..range.start,
+            None => page.len()..page.len(),
+        };
+        (number, range)
     }
 
-    fn entry(&self, bucket: u8, at: usize) -> Entry<'_> {
-        let start = self.start(at);
-        let mut value = &self.bytes[start + size_of::<Digest>()..self.start(at + 1)];
-        let key = take_key(&mut value);
-        Entry { bucket, key, digest: self.digest_at(start), value }
-    }
-
-    fn entries(&self, bucket: u8) -> impl Iterator<Item = Entry<'_>> {
-        (0..self.starts.len()).map(move |at| self.entry(bucket, at))
-    }
-
-    fn search(&self, key: KeyRef<'_>) -> Result<usize, usize> {
-        let key_at = |start: &usize| take_key(&mut &self.bytes[start + size_of::<Digest>()..]);
-        // Keys usually arrive sorted.
-        if self.starts.last().is_none_or(|last| key_at(last) < key) {
-            return Err(self.starts.len());
-        }
-        self.starts.binary_search_by(|start| key_at(start).cmp(&key))
-    }
-
-    /// Replaces a range of entries with one entry, or with none if `entry` is empty.
-    fn splice(&mut self, entries: Range<usize>, entry: &[u8]) {
-        let (from, to, old_len) = (self.start(entries.start), self.start(entries.end), self.bytes.len());
-        let new_len = old_len - (to - from) + entry.len();
-        self.starts[entries.end..].iter_mut().for_each(|start| *start = *start - (to - from) + entry.len());
-        reserve(&mut self.starts, 1);
-        self.starts.splice(entries, (!entry.is_empty()).then_some(from));
-        reserve(&mut self.bytes, new_len.saturating_sub(old_len));
-        self.bytes.resize(new_len.max(old_len), 0);
-        self.bytes.copy_within(to..old_len, from + entry.len());
-        self.bytes[from..from + entry.len()].copy_from_slice(entry);
-        self.bytes.truncate(new_len);
-        if self.bytes.capacity() > 2 * new_len {
-            self.bytes.shrink_to_fit();
-            self.starts.shrink_to_fit();
+    /// Replaces the entry with this key, or removes it if `entry` is empty.
+    fn set(&mut self, key: KeyRef<'_>, entry: &[u8]) {
+        let (number, range) = self.search(key);
+        let old = self.pages.get(number).map_or([].as_slice(), |page| page);
+        let new = [&old[..range.start], entry, &old[range.end..]].concat();
+        let replaced = number..self.pages.len().min(number + 1);
+        if new.len() > PAGE_BYTES {
+            let mut pages = Vec::new();
+            split(&new, &mut pages);
+            self.pages.splice(replaced, pages);
+        } else {
+            self.pages.splice(replaced, (!new.is_empty()).then(|| new.into()));
         }
         self.digest.take();
     }
 
     fn digest(&self) -> Digest {
-        *self
-            .digest
-            .get_or_init(|| root_of(&self.starts.iter().map(|start| self.digest_at(*start)).collect::<Vec<_>>()))
-    }
-}
-
-/// Grows by a sixteenth, because doubling would waste a third of the memory on average.
-fn reserve<T>(list: &mut Vec<T>, more: usize) {
-    if list.capacity() - list.len() < more {
-        list.reserve_exact(more + list.len() / 16);
+        *self.digest.get_or_init(|| root_of(&self.entries().map(digest_of).collect::<Vec<_>>()))
     }
 }
 
 impl Table {
     pub(super) fn len(&self) -> usize {
-        self.buckets.values().map(|bucket| bucket.starts.len()).sum()
+        self.buckets.values().flat_map(Bucket::entries).count()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -168,22 +184,20 @@ impl Table {
 
     pub(super) fn get(&self, number: u8, key: KeyRef<'_>) -> Option<Entry<'_>> {
         let bucket = self.buckets.get(&number)?;
-        Some(bucket.entry(number, bucket.search(key).ok()?))
+        let (page, range) = bucket.search(key);
+        entries_of(&bucket.pages[page][range]).next().map(|(_, entry)| Entry::decode(number, entry))
     }
 
     /// Adds or replaces an entry.
     pub(super) fn insert(&mut self, entry: Entry<'_>) {
-        let bucket = self.buckets.entry(entry.bucket).or_default();
-        let replaced = bucket.search(entry.key).map_or_else(|at| at..at, |at| at..at + 1);
-        bucket.splice(replaced, &entry.encode());
+        self.buckets.entry(entry.bucket).or_default().set(entry.key, &entry.encode());
         self.root.take();
     }
 
     pub(super) fn remove(&mut self, number: u8, key: KeyRef<'_>) {
         let Some(bucket) = self.buckets.get_mut(&number) else { return };
-        let Ok(at) = bucket.search(key) else { return };
-        bucket.splice(at..at + 1, &[]);
-        if bucket.starts.is_empty() {
+        bucket.set(key, &[]);
+        if bucket.pages.is_empty() {
             self.buckets.remove(&number);
         }
         self.root.take();
@@ -191,12 +205,14 @@ impl Table {
 
     pub(super) fn retain(&mut self, mut keep: impl FnMut(Entry<'_>) -> bool) {
         self.buckets.retain(|number, bucket| {
-            for at in (0..bucket.starts.len()).rev() {
-                if !keep(bucket.entry(*number, at)) {
-                    bucket.splice(at..at + 1, &[]);
-                }
-            }
-            !bucket.starts.is_empty()
+            bucket.pages.retain_mut(|page| {
+                let kept = entries_of(page).filter(|(_, entry)| keep(Entry::decode(*number, entry)));
+                let kept = kept.map(|(range, _)| &page[range]).collect::<Vec<_>>().concat();
+                *page = kept.into();
+                !page.is_empty()
+            });
+            bucket.digest.take();
+            !bucket.pages.is_empty()
         });
         self.root.take();
     }
@@ -205,7 +221,7 @@ impl Table {
     pub(super) fn append(&mut self, other: Table) {
         for (number, bucket) in other.buckets {
             if self.buckets.contains_key(&number) {
-                bucket.entries(number).for_each(|entry| self.insert(entry));
+                bucket.entries().for_each(|entry| self.insert(Entry::decode(number, entry)));
             } else {
                 self.buckets.insert(number, bucket);
             }
@@ -220,12 +236,12 @@ impl Table {
 
     /// Returns the entries of one bucket in key order.
     pub(super) fn bucket(&self, number: u8) -> impl Iterator<Item = Entry<'_>> {
-        self.buckets.get(&number).into_iter().flat_map(move |bucket| bucket.entries(number))
+        self.buckets.get(&number).into_iter().flat_map(Bucket::entries).map(move |entry| Entry::decode(number, entry))
     }
 
     /// Returns all entries in bucket order.
     pub(super) fn iter(&self) -> impl Iterator<Item = Entry<'_>> {
-        self.buckets.iter().flat_map(|(number, bucket)| bucket.entries(*number))
+        self.bucket_numbers().flat_map(|number| self.bucket(number))
     }
 
     pub(super) fn bucket_digests(&self) -> Vec<Digest> {
@@ -241,12 +257,9 @@ impl Table {
         *self.root.get_or_init(|| root_of(&self.bucket_digests()))
     }
 
-    /// Returns the size of the byte arrays and offsets, including spare capacity.
+    /// Returns the size of all pages in bytes.
     pub(super) fn allocated(&self) -> usize {
-        self.buckets
-            .values()
-            .map(|bucket| bucket.bytes.capacity() + bucket.starts.capacity() * size_of::<usize>())
-            .sum()
+        self.buckets.values().flat_map(|bucket| &bucket.pages).map(|page| page.len()).sum()
     }
 }
 

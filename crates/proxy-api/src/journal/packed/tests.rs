@@ -30,12 +30,12 @@ fn tree_of(all: &BTreeMap<Key, Resource>) -> Tree {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
     fn resources_match_a_map_and_its_tree(
         steps in prop::collection::vec(
-            prop::collection::btree_map(0..16usize, prop::option::of(prop::collection::vec(any::<u8>(), 0..300)), 0..10),
+            prop::collection::btree_map(0..16usize, prop::option::of(prop::collection::vec(any::<u8>(), 0..2_000)), 0..10),
             1..8,
         ),
     ) {
