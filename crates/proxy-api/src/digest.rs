@@ -172,20 +172,21 @@ impl Place {
     }
 }
 
-/// A leaf digest and, optionally, the location of its body.
+/// A leaf digest and where its body is.
 #[derive(Clone, Debug)]
-struct Leaf<K> {
+struct Leaf<K, V> {
     key: K,
     digest: Digest,
-    place: Place,
+    place: V,
 }
 
 /// A Merkle tree with 256 buckets. Changed buckets and the root are rehashed lazily.
 ///
-/// Buckets are sorted vectors, which use about half the memory of B-trees.
+/// Buckets are sorted vectors, which use about half the memory of B-trees. Each leaf has a value `V` that is not hashed:
+/// the location of its body, or the body itself.
 #[derive(Clone, Debug)]
-pub struct Buckets<K> {
-    leaves: Vec<Vec<Leaf<K>>>,
+pub struct Buckets<K, V = Place> {
+    leaves: Vec<Vec<Leaf<K, V>>>,
     digests: Vec<Digest>,
     root: Digest,
     stale: Vec<u8>,
@@ -216,7 +217,7 @@ pub type Tree = Buckets<Key>;
 /// The tree of all member sets, with [`members`] digests keyed by set name.
 pub type MemberTree = Buckets<Arc<str>>;
 
-impl<K: Bucketed> Default for Buckets<K> {
+impl<K: Bucketed, V: Clone> Default for Buckets<K, V> {
     fn default() -> Self {
         let empty = hash(&[]);
         let digests = vec![empty; 256];
@@ -241,14 +242,14 @@ fn hash_all<'a>(digests: impl IntoIterator<Item = &'a Digest>) -> Digest {
     Digest::of(&bytes)
 }
 
-impl<K: Bucketed> Buckets<K> {
+impl<K: Bucketed, V: Clone + Default> Buckets<K, V> {
     /// Inserts a leaf and returns the previous one.
     pub fn insert(&mut self, key: K, leaf: Digest) -> Option<Digest> {
-        self.insert_at(key, leaf, Place::default()).map(|(old, _)| old)
+        self.insert_at(key, leaf, V::default()).map(|(old, _)| old)
     }
 
     /// Inserts a leaf with its body location and returns the previous pair.
-    pub fn insert_at(&mut self, key: K, digest: Digest, place: Place) -> Option<(Digest, Place)> {
+    pub fn insert_at(&mut self, key: K, digest: Digest, place: V) -> Option<(Digest, V)> {
         let bucket = key.bucket_number();
         let leaves = &mut self.leaves[usize::from(bucket)];
         // Keys usually arrive sorted.
@@ -260,8 +261,7 @@ impl<K: Bucketed> Buckets<K> {
         match found {
             Ok(at) => {
                 let leaf = &mut leaves[at];
-                let old = (leaf.digest, leaf.place);
-                (leaf.digest, leaf.place) = (digest, place);
+                let old = (std::mem::replace(&mut leaf.digest, digest), std::mem::replace(&mut leaf.place, place));
                 if old.0 != digest {
                     self.stale.push(bucket);
                 }
@@ -292,14 +292,19 @@ impl<K: Bucketed> Buckets<K> {
 
     /// Returns the leaf for `key`.
     pub fn get(&self, key: &K) -> Option<Digest> {
-        self.get_at(key).map(|(digest, _)| digest)
+        self.entry(key).map(|(digest, _)| *digest)
     }
 
     /// Returns the leaf and the body location for `key`.
-    pub fn get_at(&self, key: &K) -> Option<(Digest, Place)> {
+    pub fn get_at(&self, key: &K) -> Option<(Digest, V)> {
+        self.entry(key).map(|(digest, place)| (*digest, place.clone()))
+    }
+
+    /// Like [`Buckets::get_at`], but by reference.
+    pub fn entry(&self, key: &K) -> Option<(&Digest, &V)> {
         let leaves = &self.leaves[usize::from(key.bucket_number())];
         let at = leaves.binary_search_by(|leaf| leaf.key.cmp(key)).ok()?;
-        leaves.get(at).map(|leaf| (leaf.digest, leaf.place))
+        leaves.get(at).map(|leaf| (&leaf.digest, &leaf.place))
     }
 
     /// Returns the stored key that equals `key`, so that its allocation can be shared.
@@ -328,9 +333,20 @@ impl<K: Bucketed> Buckets<K> {
         self.leaves.iter().flatten().map(|leaf| (&leaf.key, &leaf.digest))
     }
 
+    /// Returns the leaves of one bucket with their values, sorted by key, starting at `from` if it is given.
+    pub fn entries<'a>(
+        &'a self,
+        number: u8,
+        from: Option<&K>,
+    ) -> impl Iterator<Item = (&'a K, &'a Digest, &'a V)> + use<'a, K, V> {
+        let leaves = &self.leaves[usize::from(number)];
+        let first = from.map_or(0, |from| leaves.partition_point(|leaf| leaf.key < *from));
+        leaves[first..].iter().map(|leaf| (&leaf.key, &leaf.digest, &leaf.place))
+    }
+
     /// Returns all body locations in bucket order.
-    pub fn places(&self) -> impl Iterator<Item = (&K, Place)> {
-        self.leaves.iter().flatten().map(|leaf| (&leaf.key, leaf.place))
+    pub fn places(&self) -> impl Iterator<Item = (&K, V)> {
+        self.leaves.iter().flatten().map(|leaf| (&leaf.key, leaf.place.clone()))
     }
 
     /// Returns the root, rehashing only the changed buckets.
@@ -385,7 +401,7 @@ impl<K: Bucketed> Buckets<K> {
 }
 
 /// Merges a bucket's leaves with `changes`, which must be sorted by key.
-fn merged<'a, K: Ord>(leaves: &'a [Leaf<K>], changes: &[(&K, &'a Option<Digest>)]) -> Vec<&'a Digest> {
+fn merged<'a, K: Ord, V>(leaves: &'a [Leaf<K, V>], changes: &[(&K, &'a Option<Digest>)]) -> Vec<&'a Digest> {
     let mut out = Vec::with_capacity(leaves.len() + changes.len());
     let mut changes = changes.iter().peekable();
     for Leaf { key, digest: leaf, .. } in leaves {

@@ -8,19 +8,25 @@ use proto::v1::{Blob, Patch, Remove, change};
 use proxy_api::{Digest, Key};
 use zeroize::Zeroizing;
 
-use super::{Resource, encode_change};
+use super::Resource;
+use super::encoding::{Encoded, encode_change};
 use crate::limits;
 use crate::secret::Secret;
 
-/// The encoded delta from one root to another. Chunks are assembled on first use.
+/// The number of chunks that a delta keeps. Keeping all of a full transfer would store every body twice.
+const KEPT_CHUNKS: usize = 128;
+
+/// The encoded delta from one root to another. Chunks are assembled when they are sent.
 pub struct Frames {
     base: Digest,
     root: Digest,
     replaced: Vec<u8>,
-    items: Vec<Bytes>,
+    items: Vec<Encoded>,
     /// The end offset of each item.
     ends: Vec<u64>,
-    chunks: Vec<OnceLock<Bytes>>,
+    chunks: usize,
+    /// The first chunks, which sessions share.
+    kept: Vec<OnceLock<Bytes>>,
     holds_secrets: bool,
     /// The secrets referenced by the puts. An agent may request only these.
     secrets: BTreeMap<Digest, Secret>,
@@ -59,12 +65,12 @@ impl Frames {
 
     /// Returns the number of chunks.
     pub fn chunks(&self) -> usize {
-        self.chunks.len()
+        self.chunks
     }
 
     /// Returns the entire delta if it fits into one chunk and can be inlined in Begin.
     pub fn whole(&self) -> Option<Bytes> {
-        match self.chunks.len() {
+        match self.chunks {
             0 => Some(Bytes::new()),
             1 => self.chunk(0),
             _ => None,
@@ -73,7 +79,10 @@ impl Frames {
 
     /// Returns a chunk of at most [`limits::SENT_CHUNK`] bytes.
     pub fn chunk(&self, index: usize) -> Option<Bytes> {
-        Some(self.chunks.get(index)?.get_or_init(|| self.assemble(index)).clone())
+        match self.kept.get(index) {
+            Some(kept) => Some(kept.get_or_init(|| self.assemble(index)).clone()),
+            None => (index < self.chunks).then(|| self.assemble(index)),
+        }
     }
 
     fn assemble(&self, index: usize) -> Bytes {
@@ -83,14 +92,11 @@ impl Frames {
         let mut at = if first == 0 { 0 } else { self.ends[first - 1] };
         let mut buffer = Zeroizing::new(Vec::with_capacity((end - start) as usize));
         for item in self.items.iter().skip(first) {
-            let from = start.saturating_sub(at) as usize;
-            let to = (end.saturating_sub(at) as usize).min(item.len());
-            let part = item.slice(from..to);
-            if part.len() as u64 == end - start {
-                return part;
-            }
-            buffer.extend_from_slice(&part);
-            at += item.len() as u64;
+            item.write(|part| {
+                let [from, to] = [start, end].map(|offset| offset.saturating_sub(at).min(part.len() as u64) as usize);
+                buffer.extend_from_slice(&part[from..to]);
+                at += part.len() as u64;
+            });
             if at >= end {
                 break;
             }
@@ -127,8 +133,8 @@ impl AsRef<[u8]> for Shared {
     }
 }
 
-/// Encodes a body as a patch that keeps the common prefix and suffix, if that is shorter than a put.
-pub(super) fn patch(key: &Key, old: &[u8], now: &Resource) -> Option<Bytes> {
+/// Encodes a body as a patch that keeps the common prefix and suffix.
+fn patch(key: &Key, old: &[u8], now: &Resource) -> Option<Bytes> {
     let new = &now.body;
     let head = old.iter().zip(new).take_while(|(a, b)| a == b).count();
     let (old, rest) = (&old[head..], &new[head..]);
@@ -141,7 +147,7 @@ pub(super) fn patch(key: &Key, old: &[u8], now: &Resource) -> Option<Bytes> {
         middle: Bytes::copy_from_slice(&rest[..rest.len() - tail]),
         secrets: now.secrets.iter().map(|digest| Bytes::copy_from_slice(&digest.0)).collect(),
     };
-    Some(encode_change(change::Change::Patch(patch))).filter(|patch| patch.len() < now.encoded.len())
+    Some(encode_change(change::Change::Patch(patch)))
 }
 
 /// Builds a delta: blobs first, then puts, then removals.
@@ -149,7 +155,7 @@ pub(super) struct Builder {
     base: Digest,
     root: Digest,
     replaced: Vec<u8>,
-    puts: Vec<Bytes>,
+    puts: Vec<Encoded>,
     removes: Vec<Bytes>,
     sent: BTreeMap<Digest, Bytes>,
     secrets: BTreeMap<Digest, Secret>,
@@ -161,15 +167,26 @@ impl Builder {
         Builder { base, root, replaced, puts, removes, sent: BTreeMap::new(), secrets: BTreeMap::new() }
     }
 
-    /// Adds a put. Includes each secret for which `send` accepts the serial of its first reference.
-    pub(super) fn put(&mut self, encoded: &Bytes, secrets: Vec<(Digest, Secret, u64)>, send: impl Fn(u64) -> bool) {
+    /// Adds a put, or a patch of the `old` body if that is shorter. Includes each secret for which `send` accepts the serial
+    /// of its first reference.
+    pub(super) fn put(
+        &mut self,
+        key: &Key,
+        resource: &Resource,
+        old: Option<&Bytes>,
+        secrets: Vec<(Digest, Secret, u64)>,
+        send: impl Fn(u64) -> bool,
+    ) {
         for (digest, secret, since) in secrets {
             if send(since) {
                 self.sent.entry(digest).or_insert_with(|| blob(&digest, &secret));
             }
             self.secrets.insert(digest, secret);
         }
-        self.puts.push(encoded.clone());
+        let put =
+            Encoded::Put { key: key.clone(), body: resource.body.clone(), secrets: Arc::clone(&resource.secrets) };
+        let patch = old.and_then(|old| patch(key, old, resource)).filter(|patch| patch.len() < put.len());
+        self.puts.push(patch.map_or(put, Encoded::Bytes));
     }
 
     pub(super) fn remove(&mut self, key: &Key) {
@@ -183,7 +200,9 @@ impl Builder {
 
     pub(super) fn build(self) -> Frames {
         let holds_secrets = !self.sent.is_empty();
-        let items: Vec<Bytes> = self.sent.into_values().chain(self.puts).chain(self.removes).collect();
+        let mut items = self.puts;
+        items.splice(..0, self.sent.into_values().map(Encoded::Bytes));
+        items.extend(self.removes.into_iter().map(Encoded::Bytes));
         let mut end = 0;
         let ends: Vec<u64> = items
             .iter()
@@ -192,10 +211,10 @@ impl Builder {
                 end
             })
             .collect();
-        let chunks = end.div_ceil(limits::SENT_CHUNK as u64);
-        let chunks = (0..chunks).map(|_| OnceLock::new()).collect();
+        let chunks = end.div_ceil(limits::SENT_CHUNK as u64) as usize;
+        let kept = (0..chunks.min(KEPT_CHUNKS)).map(|_| OnceLock::new()).collect();
         let (base, root, replaced, secrets) = (self.base, self.root, self.replaced, self.secrets);
-        Frames { base, root, replaced, items, ends, chunks, holds_secrets, secrets }
+        Frames { base, root, replaced, items, ends, chunks, kept, holds_secrets, secrets }
     }
 }
 

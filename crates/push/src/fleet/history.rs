@@ -12,7 +12,7 @@ const KEYS: usize = 262_144;
 struct Step {
     serial: u64,
     before: Digest,
-    /// Each changed key with its previous leaf.
+    /// Each changed key with its previous leaf. The first entry of a key counts.
     changed: Vec<(Key, Option<Digest>)>,
 }
 

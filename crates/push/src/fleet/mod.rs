@@ -4,6 +4,7 @@
 
 mod admission;
 mod bodies;
+mod encoding;
 mod frames;
 mod history;
 mod member_batch;
@@ -16,9 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use prost::Message;
-use proto::v1::{Change, Put, change};
-use proxy_api::digest::leaf;
+use proxy_api::digest::{Buckets, leaf};
 use proxy_api::{Digest, Key, Tree};
 
 use crate::Version;
@@ -80,14 +79,12 @@ pub struct Published {
     pub missing_secrets: Vec<Digest>,
 }
 
-/// A resource, encoded once for all sessions.
-struct Resource {
-    /// The length-delimited `Change`.
-    encoded: Bytes,
-    /// A slice of `encoded`.
+/// What a fleet stores with each leaf of its tree.
+#[derive(Clone, Debug, Default)]
+pub struct Resource {
+    /// Shared with the publisher.
     body: Bytes,
     secrets: Arc<[Digest]>,
-    leaf: Digest,
     /// The serial that introduced this body.
     since: u64,
 }
@@ -105,8 +102,7 @@ pub struct Fleet {
     ended: bool,
     root: Digest,
     empty_root: Digest,
-    tree: Tree,
-    resources: BTreeMap<Key, Resource>,
+    tree: Buckets<Key, Resource>,
     secrets: Secrets,
     history: History,
     bodies: Bodies,
@@ -132,8 +128,7 @@ impl Fleet {
             ended: false,
             root: empty_root,
             empty_root,
-            tree: Tree::default(),
-            resources: BTreeMap::new(),
+            tree: Buckets::default(),
             secrets: Secrets::default(),
             history: History::new(empty_root),
             bodies: Bodies::default(),
@@ -170,22 +165,28 @@ impl Fleet {
     /// Applies a change to the desired state, in time proportional to the size of the change.
     pub fn publish(&mut self, change: FleetChange) -> Published {
         let serial = self.serial + 1;
-        let mut changed: BTreeMap<Key, Option<Digest>> = BTreeMap::new();
+        let mut changed = Vec::new();
         for (digest, secret) in change.secrets {
             self.secrets.provide(digest, secret);
         }
         // Remove first, so that a put of the same key wins.
         for key in change.removes {
-            if let Some(old) = self.resources.remove(&key) {
+            if let Some((leaf, old)) = self.tree.get_at(&key) {
                 self.tree.remove(&key);
                 self.secrets.release(&old.secrets);
                 self.quarantined.gone(&key);
-                changed.entry(key).or_insert(Some(old.leaf));
+                changed.push((key, Some(leaf)));
             }
         }
-        for item in change.puts {
-            self.put(item, serial, &mut changed);
+        // A bucket is a sorted vector, so it is cheapest to fill in order.
+        let mut puts: Vec<&Item> = change.puts.iter().collect();
+        puts.sort_by_key(|item| &item.key);
+        for item in puts {
+            // The first publication needs no history, because the delta from the empty root is the whole tree.
+            let old = self.put(item, serial).filter(|_| self.is_published());
+            changed.extend(old.map(|old| (item.key.clone(), old)));
         }
+        drop(change.puts);
         for digest in change.drop_secrets {
             self.secrets.drop_when_unused(&digest);
         }
@@ -194,7 +195,7 @@ impl Fleet {
             self.members.set(set, members, serial);
         }
         if root != self.root || self.serial == 0 {
-            self.history.push(serial, root, changed.into_iter().collect());
+            self.history.push(serial, root, changed);
             self.serial = serial;
             self.root = root;
             self.cache.clear();
@@ -204,29 +205,41 @@ impl Fleet {
         self.published()
     }
 
-    fn put(&mut self, item: Item, serial: u64, changed: &mut BTreeMap<Key, Option<Digest>>) {
+    /// Stores a resource and returns its previous leaf, or `None` if it is unchanged.
+    fn put(&mut self, item: &Item, serial: u64) -> Option<Option<Digest>> {
         let leaf = leaf(&item.key, &item.body);
-        let old = self.resources.get(&item.key);
-        let old_leaf = old.map(|old| old.leaf);
-        if old_leaf == Some(leaf) {
-            return;
+        if self.is_published() && self.tree.get(&item.key) == Some(leaf) {
+            return None;
         }
-        let mut secrets = item.secrets;
+        let mut secrets = item.secrets.clone();
         secrets.sort_unstable();
         secrets.dedup();
-        let secrets: Arc<[Digest]> = secrets.into();
+        // The default needs no allocation.
+        let secrets: Arc<[Digest]> = if secrets.is_empty() { Arc::default() } else { secrets.into() };
         self.secrets.acquire(&secrets, serial);
-        if let Some(old) = old {
-            let old = Arc::clone(&old.secrets);
-            self.secrets.release(&old);
-        }
-        let resource = encode(&item.key, item.body, secrets, leaf, serial);
-        self.tree.insert(item.key.clone(), leaf);
         self.quarantined.desired(&item.key, &leaf);
-        if let Some(old) = self.resources.insert(item.key.clone(), resource) {
-            self.bodies.insert(old.leaf, old.body);
-        }
-        changed.entry(item.key).or_insert(old_leaf);
+        let resource = Resource { body: item.body.clone(), secrets, since: serial };
+        Some(self.tree.insert_at(item.key.clone(), leaf, resource).map(|(leaf, old)| {
+            self.secrets.release(&old.secrets);
+            self.bodies.insert(leaf, old.body);
+            leaf
+        }))
+    }
+
+    fn resource(&self, key: &Key) -> Option<&Resource> {
+        self.tree.entry(key).map(|(_, resource)| resource)
+    }
+
+    /// Iterates over all resources in bucket order.
+    fn entries(&self) -> impl Iterator<Item = (&Key, &Digest, &Resource)> {
+        (0..=u8::MAX).flat_map(|number| self.tree.entries(number, None))
+    }
+
+    fn sorted(&self) -> Vec<(&Key, &Resource)> {
+        let mut all: Vec<_> = self.entries().map(|(key, _, resource)| (key, resource)).collect();
+        // The stable sort merges the sorted buckets.
+        all.sort_by_key(|(key, _)| *key);
+        all
     }
 
     /// Returns the current state, as [`Fleet::publish`] does.
@@ -311,32 +324,35 @@ impl Fleet {
 
     /// Returns the body of a resource.
     pub fn body(&self, key: &Key) -> Option<&Bytes> {
-        self.resources.get(key).map(|resource| &resource.body)
+        self.resource(key).map(|resource| &resource.body)
     }
 
-    /// Iterates over all resources in key order.
+    /// Iterates over all resources in key order. Sorts on every call.
     pub fn resources(&self) -> impl Iterator<Item = (&Key, &Bytes)> {
-        self.resources.iter().map(|(key, resource)| (key, &resource.body))
+        self.sorted().into_iter().map(|(key, resource)| (key, &resource.body))
     }
 
     /// Returns the names of the resources of one kind, without scanning other kinds.
     pub fn names_of(&self, kind: &str) -> Vec<Arc<str>> {
-        let keys = self.resources.range(Key { kind: kind.into(), name: "".into() }..).map(|(key, _)| key);
-        keys.take_while(|key| *key.kind == *kind).map(|key| Arc::clone(&key.name)).collect()
+        let first = Key::new(kind, "");
+        let of_bucket = |number| self.tree.entries(number, Some(&first)).take_while(|(key, ..)| *key.kind == *kind);
+        let mut names: Vec<_> = (0..=u8::MAX).flat_map(of_bucket).map(|(key, ..)| Arc::clone(&key.name)).collect();
+        names.sort();
+        names
     }
 
     /// Returns the secrets that a resource references.
     pub fn secrets_of(&self, key: &Key) -> &[Digest] {
-        self.resources.get(key).map_or(&[], |resource| &resource.secrets)
+        self.resource(key).map_or(&[], |resource| &resource.secrets)
     }
 
     /// Returns the generation that introduced a resource's current body, or 1 if that was in an earlier epoch.
     pub fn generation_of(&self, key: &Key) -> Option<u64> {
-        self.resources.get(key).map(|resource| self.generation(resource.since).max(1))
+        self.resource(key).map(|resource| self.generation(resource.since).max(1))
     }
 
     /// Returns the digest tree of the desired configuration.
-    pub fn tree(&self) -> &Tree {
+    pub fn tree(&self) -> &Buckets<Key, Resource> {
         &self.tree
     }
 
@@ -348,18 +364,17 @@ impl Fleet {
         }
         let mut builder = frames::Builder::new(*base, self.root);
         if *base == self.empty_root {
-            for resource in self.resources.values() {
-                builder.put(&resource.encoded, self.secrets.known(&resource.secrets), |_| true);
+            for (key, resource) in self.sorted() {
+                builder.put(key, resource, None, self.secrets.known(&resource.secrets), |_| true);
             }
         } else if *base != self.root {
             let from = self.history.serial_of(base)?;
             for (key, before) in self.history.changed_since(from) {
-                match self.resources.get(key) {
-                    Some(now) if Some(now.leaf) == before => {}
-                    Some(now) => {
+                match self.tree.entry(key) {
+                    Some((leaf, _)) if Some(*leaf) == before => {}
+                    Some((_, now)) => {
                         let old = before.and_then(|leaf| self.bodies.get(&leaf));
-                        let encoded = old.and_then(|old| frames::patch(key, old, now)).unwrap_or(now.encoded.clone());
-                        builder.put(&encoded, self.secrets.known(&now.secrets), |since| since > from);
+                        builder.put(key, now, old, self.secrets.known(&now.secrets), |since| since > from);
                     }
                     None if before.is_some() => builder.remove(key),
                     None => {}
@@ -384,10 +399,8 @@ impl Fleet {
         }
         let mut builder = frames::Builder::new(base, self.root);
         for number in &differing {
-            for (name, _) in self.tree.bucket(*number) {
-                if let Some(resource) = self.resources.get(name) {
-                    builder.put(&resource.encoded, self.secrets.known(&resource.secrets), |_| false);
-                }
+            for (key, _, resource) in self.tree.entries(*number, None) {
+                builder.put(key, resource, None, self.secrets.known(&resource.secrets), |_| false);
             }
         }
         builder.replace(differing);
@@ -420,31 +433,11 @@ impl Fleet {
 
 impl std::fmt::Debug for Fleet {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let count = self.resources.len();
+        let count = self.tree.len();
         f.debug_struct("Fleet")
             .field("version", &self.version())
             .field("root", &self.root)
             .field("resources", &count)
             .finish_non_exhaustive()
     }
-}
-
-/// Encodes a put. The body becomes a slice of the encoding so that it is stored only once.
-fn encode(key: &Key, body: Bytes, secrets: Arc<[Digest]>, leaf: Digest, since: u64) -> Resource {
-    let put = Put {
-        kind: key.kind.to_string(),
-        name: key.name.to_string(),
-        body: body.clone(),
-        secrets: secrets.iter().map(|digest| Bytes::copy_from_slice(&digest.0)).collect(),
-    };
-    let encoded = encode_change(change::Change::Put(put));
-    let body = match Change::decode_length_delimited(encoded.clone()) {
-        Ok(Change { change: Some(change::Change::Put(put)) }) => put.body,
-        _ => body,
-    };
-    Resource { encoded, body, secrets, leaf, since }
-}
-
-fn encode_change(change: change::Change) -> Bytes {
-    Bytes::from(Change { change: Some(change) }.encode_length_delimited_to_vec())
 }

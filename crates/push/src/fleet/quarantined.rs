@@ -120,8 +120,8 @@ impl Fleet {
             let name = key.to_string();
             others().any(|other| other.serial >= since && !other.not_live.contains(&name))
         };
-        let desired = self.resources.iter().filter(|(_, resource)| requested.contains(&resource.leaf));
-        desired.filter(|(key, resource)| live(key, resource.since)).map(|(_, resource)| resource.leaf).collect()
+        let desired = self.entries().filter(|(_, leaf, _)| requested.contains(leaf));
+        desired.filter(|(key, _, resource)| live(key, resource.since)).map(|(_, leaf, _)| *leaf).collect()
     }
 }
 

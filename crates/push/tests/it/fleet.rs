@@ -111,13 +111,23 @@ fn sessions_share_an_encoded_delta() {
     let (first, second) = (fleet.delta(&one).unwrap(), fleet.delta(&one).unwrap());
     assert!(Arc::ptr_eq(&first, &second));
     assert_eq!(first.chunk(0).unwrap().as_ptr(), second.chunk(0).unwrap().as_ptr());
-    // A chunk with a single resource shares its buffer.
-    fleet.publish(puts(vec![put("a", "3")]));
-    let two = fleet.root();
-    fleet.publish(puts(vec![put("a", "4")]));
-    let body = fleet.body(&key("a")).unwrap().clone();
-    let chunk = fleet.delta(&two).unwrap().chunk(0).unwrap();
-    assert!(chunk.as_ptr_range().contains(&body.as_ptr()), "no copy between a body and the wire");
+}
+
+#[test]
+fn a_body_is_stored_once_however_large_the_transfer() {
+    let mut fleet = Fleet::new(1);
+    let items: Vec<_> = (0..300).map(|n| put(&format!("{n:03}"), &"1".repeat(5_000 + n))).collect();
+    fleet.publish(puts(items.clone()));
+    assert_eq!(fleet.body(&items[0].key).unwrap().as_ptr(), items[0].body.as_ptr());
+    let frames = fleet.delta(&fleet.empty_root()).unwrap();
+    let last = [(); 2].map(|()| frames.chunk(frames.chunks() - 1).unwrap());
+    assert!(last[0] == last[1] && last[0].as_ptr() != last[1].as_ptr(), "the delta does not keep its last chunk");
+    let mut bytes = Bytes::from((0..).map_while(|index| frames.chunk(index)).flatten().collect::<Vec<u8>>());
+    for item in items {
+        let change = Change::decode_length_delimited(&mut bytes).unwrap().change;
+        assert!(matches!(change, Some(change::Change::Put(put)) if put.body == item.body));
+    }
+    assert!(bytes.is_empty());
 }
 
 #[test]
