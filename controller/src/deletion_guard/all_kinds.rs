@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use translate::{Change, ObjectId};
 
-use super::kind::{Baseline, KindGuard};
+use super::kind::{Baseline, KindGuard, buffer};
 use super::saved_counts::ObjectCounts;
 use crate::source::Listing;
 
@@ -152,13 +152,7 @@ impl DeletionGuard {
         if self.open {
             return passed;
         }
-        for change in passed {
-            let Some(object) = change.object_id() else { continue };
-            match change {
-                Change::Delete(_) => self.initial.remove(&object),
-                change => self.initial.insert(object, change),
-            };
-        }
+        buffer(&mut self.initial, passed);
         self.open = self.guards.values().all(KindGuard::is_open);
         if self.open { std::mem::take(&mut self.initial).into_values().collect() } else { Vec::new() }
     }

@@ -6,9 +6,10 @@
 //!   the cluster is verified to be the same, an identical list is enough.
 //! - An excluded namespace explains the absence of its own objects, so they never require a confirmation.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use translate::collections::Table;
 use translate::{Change, ObjectId};
 
 /// The delay after which an identical list releases paused deletions, in milliseconds.
@@ -41,6 +42,22 @@ struct PendingDeletion {
     total: usize,
 }
 
+/// Applies changes to the objects that wait for the first publication.
+pub(super) fn buffer(initial: &mut BTreeMap<ObjectId, Change>, changes: Vec<Change>) {
+    let is_list = changes.len() > initial.len() / 8 && changes.iter().all(|change| matches!(change, Change::Put(_)));
+    let changes = changes.into_iter().filter_map(|change| Some((change.object_id()?, change)));
+    if is_list {
+        // A list is sorted, so this takes linear time.
+        return initial.append(&mut changes.collect());
+    }
+    for (id, change) in changes {
+        match change {
+            Change::Delete(_) => initial.remove(&id),
+            change => initial.insert(id, change),
+        };
+    }
+}
+
 /// The guard for one part of the source. It does no I/O and reads no clock.
 #[derive(Debug)]
 pub struct KindGuard {
@@ -50,7 +67,7 @@ pub struct KindGuard {
     before: Baseline,
     open: bool,
     /// The active objects.
-    known: HashSet<ObjectId>,
+    known: Table<ObjectId, ()>,
     paused: Option<PendingDeletion>,
     /// Active objects that were missing from a list.
     removals: BTreeSet<ObjectId>,
@@ -68,7 +85,7 @@ impl KindGuard {
             allow_empty,
             before,
             open: false,
-            known: HashSet::new(),
+            known: Table::default(),
             paused: None,
             removals: BTreeSet::new(),
             initial: BTreeMap::new(),
@@ -93,7 +110,7 @@ impl KindGuard {
 
     /// Returns the active objects.
     pub fn active(&self) -> impl Iterator<Item = &ObjectId> {
-        self.known.iter()
+        self.known.sorted().into_iter().map(|(id, ())| id)
     }
 
     /// Sets the namespaces that the next list omits because they are excluded (decision 0086).
@@ -147,7 +164,7 @@ impl KindGuard {
     /// Handles watch events and returns the changes to apply.
     pub fn observed(&mut self, changes: Vec<Change>) -> Vec<Change> {
         if !self.open {
-            self.buffer(changes);
+            buffer(&mut self.initial, changes);
             return Vec::new();
         }
         let passed = self.pass(changes, false);
@@ -213,7 +230,7 @@ impl KindGuard {
         let excluded: usize = excluded.sum();
         // The copy is needed only while paused.
         let before = self.paused.as_ref().map(|_| self.initial.keys().cloned().collect::<BTreeSet<_>>());
-        self.buffer(changes);
+        buffer(&mut self.initial, changes);
         let same_objects = before.is_some_and(|before| before.iter().eq(self.initial.keys()));
         let total = self.before.objects.saturating_sub(excluded);
         let empty = objects == 0 && total > 0 && !self.allow_empty;
@@ -236,20 +253,6 @@ impl KindGuard {
         self.pass(initial.into_values().collect(), false)
     }
 
-    fn buffer(&mut self, changes: Vec<Change>) {
-        for change in changes {
-            match (&change, change.object_id()) {
-                (Change::Delete(_), Some(reference)) => {
-                    self.initial.remove(&reference);
-                }
-                (_, Some(reference)) => {
-                    self.initial.insert(reference, change);
-                }
-                (_, None) => {}
-            }
-        }
-    }
-
     /// Returns the changes to apply, diverting deletions found by a list to `removals`.
     fn pass(&mut self, changes: Vec<Change>, by_list: bool) -> Vec<Change> {
         let mut passed = Vec::with_capacity(changes.len());
@@ -260,7 +263,7 @@ impl KindGuard {
             };
             match &change {
                 Change::Delete(_) if by_list => {
-                    if self.known.contains(&reference) {
+                    if self.known.contains_key(&reference) {
                         self.removals.insert(reference);
                     }
                     continue;
@@ -271,7 +274,7 @@ impl KindGuard {
                 }
                 _ => {
                     self.removals.remove(&reference);
-                    self.known.insert(reference);
+                    self.known.insert(reference, ());
                 }
             }
             passed.push(change);

@@ -19,8 +19,11 @@ pub struct ObjectCounts(BTreeMap<String, BTreeMap<String, usize>>);
 impl ObjectCounts {
     /// Counts a new object.
     pub fn add(&mut self, object: &ObjectId) {
-        let namespaces = self.0.entry(object.kind().to_owned()).or_default();
-        *namespaces.entry(object.key().namespace.to_string()).or_default() += 1;
+        let (kind, namespace) = (object.kind(), &*object.key().namespace);
+        match self.0.get_mut(kind).and_then(|namespaces| namespaces.get_mut(namespace)) {
+            Some(count) => *count += 1,
+            None => drop(self.0.entry(kind.to_owned()).or_default().insert(namespace.to_owned(), 1)),
+        }
     }
 
     /// Stops counting an object. Its kind stays, even with no objects.

@@ -112,14 +112,23 @@ impl Publisher {
                     fleet
                 });
                 let puts = fleet_delta.puts.iter().map(|resource| resource.id.clone());
-                let ids: Vec<ResourceId> = puts.chain(fleet_delta.removes.iter().cloned()).collect();
+                // A first publication changes all objects, which are then not looked up by their resources.
+                let is_first = !fleet.with(|fleet| fleet.is_published());
+                let ids: Option<Vec<ResourceId>> =
+                    (!is_first).then(|| puts.chain(fleet_delta.removes.iter().cloned()).collect());
                 let moved = |to| timer.iter_mut().for_each(|timer| timer.published(&name, to));
                 let publication = self.publish_to(&fleet, convert::change(fleet_delta), moved);
                 publications.push((name, ids, publication));
             }
             let redrafted = report.translated(&delta);
+            let mut users = publications.iter().any(|(_, ids, _)| ids.is_none()).then(|| users_by_fleet(&delta));
             for (name, ids, publication) in publications {
-                let objects = report.objects_of(&name, &ids);
+                let objects = match ids {
+                    Some(ids) => report.objects_of(&name, &ids),
+                    None => {
+                        users.as_mut().and_then(|users| users.remove(&name)).into_iter().flatten().cloned().collect()
+                    }
+                };
                 record(report, &name, publication, objects);
             }
             report.redrafted(&delta, redrafted);
@@ -163,8 +172,10 @@ impl Publisher {
 
     /// Publishes to one fleet. Calls `moved` for each changed lane before any session can see it.
     fn publish_to(&self, fleet: &SharedFleet, mut change: FleetChange, moved: impl FnMut(Position)) -> Publication {
-        let touched = change.puts.iter().map(|item| &item.key).chain(&change.removes).cloned().collect();
-        let (published, quarantined) = fleet.change(|fleet| {
+        let (published, touched, quarantined) = fleet.change(|fleet| {
+            // Only quarantined resources are looked up by key, and a new fleet has none.
+            let keys = change.puts.iter().map(|item| &item.key).chain(&change.removes);
+            let touched = if fleet.is_published() { keys.cloned().collect() } else { Vec::new() };
             quarantine::disable_in(&mut change, fleet);
             // Avoid decoding bodies unless something is quarantined.
             let quarantined = if fleet.quarantines() { quarantine::origins(&change) } else { BTreeMap::new() };
@@ -174,7 +185,7 @@ impl Publisher {
             let before = lanes(fleet);
             let published = fleet.publish(change);
             lanes(fleet).into_iter().filter(|position| !before.contains(position)).for_each(moved);
-            (published, quarantined)
+            (published, touched, quarantined)
         });
         Publication { at_us: self.report.now_us(), published, touched, quarantined }
     }
@@ -202,6 +213,17 @@ impl Publisher {
             true
         })
     }
+}
+
+/// Returns the objects of a delta that use resources of each fleet.
+fn users_by_fleet(delta: &Delta) -> BTreeMap<&FleetName, Vec<&ObjectId>> {
+    let mut users: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (object, draft) in &delta.drafts {
+        for resources in draft.iter().flat_map(|draft| draft.resources.chunk_by(|one, other| one.0 == other.0)) {
+            users.entry(&resources[0].0).or_default().push(object);
+        }
+    }
+    users
 }
 
 /// A publication that is not yet recorded in the report.

@@ -415,10 +415,12 @@ impl Worker {
         self.announce_claim_dates();
         let mut timer = timed.then(|| self.publisher.timeline.translated(seen.at, seen.after_write, &outcome.applied));
         self.publisher.changed(&outcome.applied, &outcome.faults);
+        let changed: Vec<_> = outcome.applied.iter().filter_map(Change::object_id).collect();
+        // Publishing the initial sync needs the most memory.
+        drop(outcome.applied);
         for delta in outcome.deltas {
             self.publisher.publish_timed(delta, timer.as_mut());
         }
-        let changed: Vec<_> = outcome.applied.iter().filter_map(Change::object_id).collect();
         if !self.declared || changed.iter().any(Declared::depends_on_object) {
             self.declared = true;
             self.publisher.fleets.declare(Declared::of(self.translator.cluster()));

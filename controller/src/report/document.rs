@@ -112,7 +112,7 @@ impl Report {
         let listed = super::LISTED_KINDS.into_iter().flat_map(|kind| {
             let first = ObjectId::new(kind, NamespacedName::default());
             let from = Bound::Excluded(after.map_or(&first, |after| after.max(&first)).clone());
-            let objects = self.active.range((from, Bound::Unbounded)).map(|(object, _)| object);
+            let objects = self.objects.range((from, Bound::Unbounded)).map(|(object, _)| object);
             objects.take_while(move |object| object.kind() == kind).take(count)
         });
         let drafts = self.drafts.range::<ObjectId, _>(range).map(|(object, _)| object);

@@ -33,7 +33,7 @@ use std::sync::Arc;
 use config::{Kind, Name, ObjectRef, ResourceId};
 use manifests::{FileFinding, display_path};
 use push::server_session::Role;
-use translate::collections::SmallSet;
+use translate::collections::{SmallSet, Table};
 use translate::{BackendRef, Change, Delta, Draft, FleetName, GatewayStatus, Members, Object, ObjectId, Served};
 
 use crate::deletion_guard::ObjectCounts;
@@ -119,12 +119,12 @@ pub struct Report {
     /// Objects that have a warning or are not fully served.
     warned: BTreeSet<ObjectId>,
     /// All active objects, with the `metadata.generation` that their drafts describe.
-    active: BTreeMap<ObjectId, i64>,
+    active: Table<ObjectId, i64>,
     /// Generations of objects whose translation is not published yet.
     unpublished: Vec<(ObjectId, i64)>,
     object_counts: ObjectCounts,
     /// The active Ingresses and Gateway API objects, to search their hosts and to explain why one has no draft.
-    pub(crate) objects: HashMap<ObjectId, Arc<Object>>,
+    pub(crate) objects: BTreeMap<ObjectId, Arc<Object>>,
     /// The settings and the IngressClasses, without any other object.
     pub(crate) classes: Option<translate::ClusterState>,
     lag_history: lag_history::LagHistory,
@@ -140,8 +140,8 @@ pub struct Report {
     files: BTreeMap<String, Vec<FileFinding>>,
     /// Files with a finding about an object.
     files_about: BTreeMap<ObjectId, BTreeSet<String>>,
-    /// The objects that use each resource. Never iterated, so order does not matter.
-    users: HashMap<(FleetName, ResourceId), SmallSet<ObjectId>>,
+    /// The objects that use each resource.
+    users: Table<(FleetName, ResourceId), SmallSet<ObjectId>>,
     fleets: BTreeMap<FleetName, FleetReport>,
     proxy_fleets: BTreeSet<ObjectId>,
     /// `None` unless pods are watched.
@@ -266,10 +266,10 @@ impl Report {
                     self.objects.insert(id.clone(), Arc::clone(object));
                 }
                 self.unpublished.push((id.clone(), object.metadata().generation));
-                self.active.entry(id).or_insert_with_key(|id| {
-                    self.object_counts.add(id);
-                    0
-                });
+                if !self.active.contains_key(&id) {
+                    self.object_counts.add(&id);
+                    self.active.insert(id, 0);
+                }
             } else {
                 self.proxy_fleets.remove(&id);
                 self.objects.remove(&id);
@@ -286,7 +286,7 @@ impl Report {
     /// [`Report::redrafted`].
     pub fn translated(&mut self, delta: &Delta) -> Vec<ObjectId> {
         for (object, generation) in std::mem::take(&mut self.unpublished) {
-            self.active.entry(object).and_modify(|known| *known = generation);
+            self.active.get_mut(&object).into_iter().for_each(|known| *known = generation);
             self.revision += 1;
         }
         let is_few = delta.drafts.len() <= object_log::MAX_LOGGED_OBJECTS;
@@ -364,15 +364,10 @@ impl Report {
             return;
         }
         for key in old.iter().flat_map(|draft| &draft.resources) {
-            if let Some(users) = self.users.get_mut(key) {
-                users.remove(object);
-                if users.is_empty() {
-                    self.users.remove(key);
-                }
-            }
+            self.users.remove_nested(key, object);
         }
         for key in new.iter().flat_map(|draft| &draft.resources) {
-            self.users.entry(key.clone()).or_default().insert(object.clone(), ());
+            self.users.or_default(key).insert(object.clone(), ());
         }
     }
 

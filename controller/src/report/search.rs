@@ -76,7 +76,7 @@ impl Report {
         let mut hosts = BTreeSet::new();
         match self.objects.get(id).map(|object| &**object) {
             Some(Object::Ingress(ingress)) => {
-                hosts.extend(ingress.spec.rules.iter().filter_map(|rule| rule.host.clone()));
+                hosts.extend(ingress.spec.rules.iter().filter_map(|rule| rule.host.as_deref().map(str::to_owned)));
             }
             // The hostnames of a route narrow those of its listeners.
             Some(Object::Gateway(route)) => match route.hostnames() {

@@ -153,7 +153,7 @@ impl Queue {
         match entry.slot {
             Slot::InFlight => return,
             Slot::Ready(_) if is_stale => return,
-            Slot::Ready(ticket) => drop(self.ready.remove(&(namespace.clone(), ticket))),
+            Slot::Ready(ticket) => drop(self.ready.remove(&(namespace.as_str().into(), ticket))),
             Slot::Timer(at) => drop(self.timers.remove(&(at, key.clone()))),
             Slot::Checking => {}
         }
@@ -177,7 +177,7 @@ impl Queue {
         } else if is_stale {
             self.last_ticket += 1;
             entry.slot = Slot::Ready(self.last_ticket);
-            self.ready.insert((namespace.clone(), self.last_ticket), key.clone());
+            self.ready.insert((namespace.as_str().into(), self.last_ticket), key.clone());
         } else {
             self.entries.remove(key);
         }

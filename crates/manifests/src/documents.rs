@@ -77,7 +77,7 @@ pub fn documents(bytes: &[u8]) -> Vec<Document> {
     if chunks.len() > MAX_FILE_OBJECTS {
         return too_many(chunks.len());
     }
-    let mut documents = Vec::new();
+    let mut documents = Vec::with_capacity(chunks.len());
     for (index, (line, chunk)) in chunks.into_iter().enumerate() {
         let number = index + 1;
         // The closure shares no mutable state.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use config::ObjectRef;
-use translate::collections::{SmallMap, SmallSet};
+use translate::collections::{SmallMap, SmallSet, Table};
 use translate::{Change, Object, ObjectId};
 
 use crate::documents::{Document, Outcome};
@@ -59,11 +59,18 @@ pub enum Content {
 
 #[derive(Debug, Default)]
 struct FileState {
-    content: Vec<Document>,
-    unreadable: Option<Box<Unreadable>>,
-    findings: Vec<FileFinding>,
+    content: Box<[Document]>,
     /// The objects that this file owns.
     owns: SmallSet<ObjectId>,
+    /// Boxed, because most files have none.
+    problems: Option<Box<Problems>>,
+}
+
+#[derive(Debug, Default)]
+struct Problems {
+    unreadable: Option<Unreadable>,
+    /// Not empty, once the file is evaluated.
+    findings: Vec<FileFinding>,
     /// The objects that this file defines but another file owns.
     contends: SmallSet<ObjectId>,
 }
@@ -79,9 +86,11 @@ struct Owned {
 struct Claims {
     findings: Vec<FileFinding>,
     /// The document in which each object was first seen.
-    seen: BTreeMap<ObjectId, usize>,
+    seen: SmallMap<ObjectId, usize>,
     /// The objects that the file will own, with their document index.
     wins: SmallMap<ObjectId, usize>,
+    /// The objects that another file owns. Each has a finding.
+    contends: SmallSet<ObjectId>,
     /// Objects that keep their last valid version, if this file owned one.
     kept: BTreeSet<ObjectId>,
     /// Set if an invalid document is unidentified, since it could be any object that the file owned.
@@ -94,14 +103,16 @@ struct Claims {
 /// so that the owner is deterministic.
 #[derive(Debug, Default)]
 pub struct Index {
-    files: BTreeMap<FilePath, FileState>,
+    files: Table<FilePath, FileState>,
+    /// The keys of `files`.
+    paths: BTreeSet<FilePath>,
     /// Deleted files. Their objects remain until [`Index::sweep`], or until another file defines them.
     gone: BTreeSet<FilePath>,
-    objects: BTreeMap<ObjectId, Owned>,
+    objects: Table<ObjectId, Owned>,
     /// The files that define an object owned by another file.
     contenders: BTreeMap<ObjectId, BTreeSet<FilePath>>,
     /// Objects changed since [`Index::take_changes`], with their previous versions.
-    touched: BTreeMap<ObjectId, Option<Arc<Object>>>,
+    touched: Table<ObjectId, Option<Arc<Object>>>,
     /// Paths whose findings may have changed.
     dirty_findings: BTreeSet<FilePath>,
     /// Directories that could not be listed.
@@ -114,7 +125,7 @@ impl Index {
     /// Applies a full scan, given every file's content and the directories that could not be listed.
     pub fn replace_all(&mut self, files: BTreeMap<PathBuf, Content>, unreadable: BTreeMap<PathBuf, Unreadable>) {
         self.set_unreadable_directories(unreadable);
-        for path in self.missing_files(|path| files.contains_key(path)) {
+        for path in self.missing_files(|path| files.contains_key(&**path)) {
             self.mark_gone(&path);
         }
         for (path, content) in files {
@@ -127,14 +138,14 @@ impl Index {
     pub fn update(&mut self, path: impl Into<FilePath>, content: Content) {
         let path = path.into();
         self.gone.remove(&path);
-        let state = self.files.entry(path.clone()).or_default();
+        self.paths.insert(path.clone());
+        let state = self.files.or_default(&path);
         match content {
-            Content::Documents(mut documents) => {
-                documents.shrink_to_fit();
-                state.content = documents;
-                state.unreadable = None;
+            Content::Documents(documents) => {
+                state.content = documents.into();
+                state.problems.iter_mut().for_each(|problems| problems.unreadable = None);
             }
-            Content::Unreadable(cause) => state.unreadable = Some(Box::new(cause)),
+            Content::Unreadable(cause) => state.problems.get_or_insert_default().unreadable = Some(cause),
         }
         self.evaluate(&path);
         self.evaluate_waiting();
@@ -148,14 +159,14 @@ impl Index {
     }
 
     /// Returns the indexed files that no longer exist, excluding those below an unreadable directory.
-    pub fn missing_files(&self, exists: impl Fn(&Path) -> bool) -> Vec<FilePath> {
+    pub fn missing_files(&self, exists: impl Fn(&FilePath) -> bool) -> Vec<FilePath> {
         let hidden = |path: &Path| self.unreadable.keys().any(|directory| path.starts_with(directory));
-        self.files.keys().filter(|path| !exists(path) && !hidden(path)).cloned().collect()
+        self.paths.iter().filter(|path| !exists(path) && !hidden(path)).cloned().collect()
     }
 
     /// Marks a file as deleted.
     pub fn mark_gone(&mut self, path: &FilePath) {
-        if let Some((path, _)) = self.files.get_key_value(path) {
+        if let Some(path) = self.paths.get(path) {
             self.gone.insert(path.clone());
         }
     }
@@ -173,7 +184,8 @@ impl Index {
         for path in swept {
             self.forget_contender(&path);
             let Some(state) = self.files.remove(&path) else { continue };
-            if !state.findings.is_empty() {
+            self.paths.remove(&path);
+            if state.problems.is_some() {
                 self.dirty_findings.insert(path);
             }
             for object in state.owns.keys() {
@@ -185,12 +197,7 @@ impl Index {
 
     /// Returns all indexed files below a directory.
     pub fn files_below(&self, directory: &Path) -> Vec<FilePath> {
-        self.files
-            .range(FilePath::from(directory)..)
-            .map(|(path, _)| path)
-            .take_while(|path| path.starts_with(directory))
-            .cloned()
-            .collect()
+        self.paths.range(FilePath::from(directory)..).take_while(|path| path.starts_with(directory)).cloned().collect()
     }
 
     /// Returns the number of files, including unreadable ones.
@@ -210,13 +217,13 @@ impl Index {
 
     /// Returns the active objects, sorted by ID.
     pub fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
-        self.objects.values().map(|owned| &owned.object)
+        self.objects.sorted().into_iter().map(|(_, owned)| &owned.object)
     }
 
     /// Returns the ignored kinds and the files that contain them.
     pub fn ignored(&self) -> BTreeMap<String, BTreeSet<String>> {
         let mut out: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for (path, state) in &self.files {
+        for (path, state) in self.files.sorted() {
             for document in &state.content {
                 if let Outcome::Ignored { kind, .. } = &document.outcome {
                     out.entry(kind.clone()).or_default().insert(display_path(path));
@@ -230,9 +237,9 @@ impl Index {
     pub fn take_changes(&mut self) -> Vec<Change> {
         let touched = std::mem::take(&mut self.touched);
         let mut changes = Vec::with_capacity(touched.len());
-        for (reference, before) in touched {
-            match (before, self.objects.get(&reference)) {
-                (Some(before), Some(owned)) if before == owned.object => {}
+        for (reference, before) in touched.sorted() {
+            match (before, self.objects.get(reference)) {
+                (Some(before), Some(owned)) if *before == owned.object => {}
                 (_, Some(owned)) => changes.push(Change::Put(owned.object.clone())),
                 (Some(_), None) => changes.push(Change::Delete(reference.reference())),
                 (None, None) => {}
@@ -246,7 +253,8 @@ impl Index {
         std::mem::take(&mut self.dirty_findings)
             .into_iter()
             .map(|path| {
-                let mut findings = self.files.get(&path).map(|state| state.findings.clone()).unwrap_or_default();
+                let problems = self.files.get(&path).and_then(|state| state.problems.as_ref());
+                let mut findings = problems.map(|problems| problems.findings.clone()).unwrap_or_default();
                 let unlisted = self.unreadable.get(&*path);
                 findings.extend(unlisted.map(|cause| FileFinding::whole(UNREADABLE, cause.to_string())));
                 (path.to_path_buf(), findings)
@@ -265,9 +273,9 @@ impl Index {
     fn evaluate(&mut self, path: &FilePath) {
         self.forget_contender(path);
         let Some(state) = self.files.get_mut(path) else { return };
-        let had_findings = !state.findings.is_empty();
-        if let Some(cause) = &state.unreadable {
-            state.findings = vec![FileFinding::whole(UNREADABLE, cause.to_string())];
+        let had_findings = state.problems.is_some();
+        if let Some(Problems { unreadable: Some(cause), findings, .. }) = state.problems.as_deref_mut() {
+            *findings = vec![FileFinding::whole(UNREADABLE, cause.to_string())];
             self.dirty_findings.insert(path.clone());
             return;
         }
@@ -304,13 +312,16 @@ impl Index {
                 released.push(reference.clone());
             }
         }
-        if had_findings || !claims.findings.is_empty() {
+        let has_findings = !claims.findings.is_empty();
+        if had_findings || has_findings {
             self.dirty_findings.insert(path.clone());
         }
         if let Some(state) = self.files.get_mut(path) {
             state.content = content;
             state.owns = owns;
-            state.findings = claims.findings;
+            let problems =
+                || Box::new(Problems { unreadable: None, findings: claims.findings, contends: claims.contends });
+            state.problems = has_findings.then(problems);
         }
         for reference in released {
             self.release(&reference);
@@ -360,9 +371,7 @@ impl Index {
                 let message = format!("{reference} is already in the file {file}; remove one of the two");
                 claims.findings.push(finding(Some(reference.reference()), DUPLICATE, message));
                 self.contenders.entry(reference.clone()).or_default().insert(path.clone());
-                if let Some(state) = self.files.get_mut(path) {
-                    state.contends.insert(reference, ());
-                }
+                claims.contends.insert(reference, ());
             }
             _ => {
                 claims.wins.insert(reference, position);
@@ -404,8 +413,8 @@ impl Index {
     }
 
     fn forget_contender(&mut self, path: &FilePath) {
-        let Some(state) = self.files.get_mut(path) else { return };
-        for reference in std::mem::take(&mut state.contends).keys() {
+        let Some(problems) = self.files.get_mut(path).and_then(|state| state.problems.as_mut()) else { return };
+        for reference in std::mem::take(&mut problems.contends).keys() {
             if let Some(paths) = self.contenders.get_mut(reference) {
                 paths.remove(path);
                 if paths.is_empty() {

@@ -2,12 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, OpenOptions};
+use std::hash::BuildHasher;
 use std::io::{self, Read};
+use std::num::NonZeroU64;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use foldhash::quality::FixedState;
 use rustix::fs::OFlags;
+use rustix::io::Errno;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -23,7 +27,7 @@ use crate::rules::{Entry, Unreadable, check_size, entry, is_inside};
 /// Fails if `root` cannot be listed. Problems below it become findings.
 pub fn read(root: &Path) -> io::Result<Index> {
     let Walk { files, unreadable, .. } = walk_root(root)?;
-    let contents = files.iter().filter_map(|(path, _)| Some((path.to_path_buf(), parse_file(root, path)?.0)));
+    let contents = files.iter().filter_map(|path| Some((path.to_path_buf(), parse_file(root, path)?.0)));
     let mut index = Index::default();
     index.replace_all(contents.collect(), unreadable);
     Ok(index)
@@ -37,7 +41,7 @@ pub fn read_values(root: &Path) -> io::Result<Vec<(FilePath, Result<Value, Strin
     let Walk { files, unreadable, .. } = walk_root(root)?;
     let mut out: Vec<_> =
         unreadable.iter().map(|(path, error)| (path.as_path().into(), Err(error.to_string()))).collect();
-    for (path, _) in files {
+    for path in files {
         match read_file(root, &path) {
             Ok((bytes, _)) => {
                 out.extend(values(&bytes).into_iter().map(|value| (path.clone(), value.map_err(|e| e.to_string()))));
@@ -59,13 +63,16 @@ fn walk_root(root: &Path) -> io::Result<Walk> {
     Ok(walk(root, Path::new(""), |_| {}))
 }
 
+/// The content of a file, and [`Signature::digest`].
+pub(crate) type Parsed = (Content, Option<NonZeroU64>);
+
 /// Reads and parses one file. Returns `None` if it no longer exists.
 ///
-/// The signature is present only if any later write is certain to change it.
-pub(crate) fn parse_file(root: &Path, path: &Path) -> Option<(Content, Option<Signature>)> {
+/// The digest of its signature is present only if any later write is certain to change it.
+pub(crate) fn parse_file(root: &Path, path: &Path) -> Option<Parsed> {
     match read_file(root, path) {
         Ok((bytes, signature)) => {
-            let stable = Some(signature).filter(|signature| !signature.is_racy(SystemTime::now()));
+            let stable = signature.digest().filter(|_| !signature.is_racy(SystemTime::now()));
             Some((Content::Documents(documents(&bytes)), stable))
         }
         Err(ReadError::Gone) => None,
@@ -74,7 +81,7 @@ pub(crate) fn parse_file(root: &Path, path: &Path) -> Option<(Content, Option<Si
 }
 
 /// File metadata that detects a change without reading the file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Hash)]
 pub(crate) struct Signature {
     /// Whether this is a regular file.
     plain: bool,
@@ -99,6 +106,16 @@ impl Signature {
         }
     }
 
+    /// Reads the signature of a file, following symlinks.
+    pub(crate) fn read(path: &Path) -> Option<Signature> {
+        fs::metadata(path).ok().map(|metadata| Signature::of(&metadata))
+    }
+
+    /// Returns a hash that is kept in place of the signature.
+    pub(crate) fn digest(&self) -> Option<NonZeroU64> {
+        NonZeroU64::new(FixedState::default().hash_one(self))
+    }
+
     /// Returns whether the file was just truncated, which is how an in-place write begins.
     pub(crate) fn is_being_written(&self, now: SystemTime) -> bool {
         // A future modification time means that the clock was set back.
@@ -119,7 +136,7 @@ fn unix_nanos(time: SystemTime) -> i64 {
 #[derive(Debug, Default)]
 pub(crate) struct Walk {
     /// Manifest files, by path relative to the root, sorted.
-    pub(crate) files: Vec<(FilePath, Option<Signature>)>,
+    pub(crate) files: Vec<FilePath>,
     /// Directories, starting with the root.
     pub(crate) directories: Vec<PathBuf>,
     /// Directories that could not be listed.
@@ -164,15 +181,12 @@ pub(crate) fn walk(root: &Path, start: &Path, mut on_directory: impl FnMut(&Path
             let path = directory.join(&name);
             match entry(&name, kind.is_dir()) {
                 Entry::Directory => waiting.push(path),
-                Entry::File => {
-                    let signature = fs::metadata(root.join(&path)).ok().map(|m| Signature::of(&m));
-                    walk.files.push((path.as_path().into(), signature));
-                }
+                Entry::File => walk.files.push(path.as_path().into()),
                 Entry::Other => {}
             }
         }
     }
-    walk.files.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+    walk.files.sort_unstable();
     walk
 }
 
@@ -191,20 +205,20 @@ fn read_file(root: &Path, path: &Path) -> Result<(Zeroizing<Vec<u8>>, Signature)
         io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => ReadError::Gone,
         _ => ReadError::Unreadable(Unreadable::File(error.to_string())),
     };
-    let seen = fs::symlink_metadata(&whole).map_err(fail)?;
-    let target = if seen.file_type().is_symlink() {
-        let root = fs::canonicalize(root).map_err(fail)?;
-        let target = fs::canonicalize(&whole).map_err(|error| Unreadable::BrokenSymlink(error.to_string()))?;
-        if !is_inside(&root, &target) {
-            return Err(Unreadable::SymlinkEscapes.into());
-        }
-        target
-    } else {
-        whole
-    };
-    // `NONBLOCK` keeps a pipe from blocking the thread. `NOFOLLOW` keeps a swapped symlink from bypassing the check.
+    // `NONBLOCK` keeps a pipe from blocking the thread. `NOFOLLOW` keeps any symlink from bypassing the check.
     let flags = (OFlags::NONBLOCK | OFlags::NOFOLLOW | OFlags::CLOEXEC).bits();
-    let file: File = OpenOptions::new().read(true).custom_flags(flags.cast_signed()).open(&target).map_err(fail)?;
+    let open = |path: &Path| OpenOptions::new().read(true).custom_flags(flags.cast_signed()).open(path);
+    let file: File = match open(&whole) {
+        Err(error) if Errno::from_io_error(&error) == Some(Errno::LOOP) => {
+            let root = fs::canonicalize(root).map_err(fail)?;
+            let target = fs::canonicalize(&whole).map_err(|error| Unreadable::BrokenSymlink(error.to_string()))?;
+            if !is_inside(&root, &target) {
+                return Err(Unreadable::SymlinkEscapes.into());
+            }
+            open(&target).map_err(fail)?
+        }
+        other => other.map_err(fail)?,
+    };
     let metadata = file.metadata().map_err(fail)?;
     if !metadata.is_file() {
         return Err(Unreadable::NotRegular.into());

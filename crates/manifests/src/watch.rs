@@ -3,8 +3,9 @@
 //! Renames and closed writes apply immediately. Deletions are debounced, to distinguish a deleted file from a directory
 //! that is being removed file by file.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::num::NonZeroU64;
 use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,12 +14,13 @@ use std::time::{Duration, Instant, SystemTime};
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use translate::Change;
+use translate::collections::Table;
 
 use crate::index::{Content, FileFinding, Index, UNREADABLE};
 use crate::inotify::{Event, Watcher};
 use crate::path::{FilePath, display_path};
 use crate::rules::is_manifest;
-use crate::scan::{self, Signature, parse_file};
+use crate::scan::{self, Parsed, Signature, parse_file};
 
 /// Deletions apply after this long without another deletion.
 const SETTLE: Duration = Duration::from_millis(10);
@@ -63,7 +65,8 @@ pub struct Directory {
     root: PathBuf,
     watcher: Option<Watcher>,
     index: Index,
-    signatures: HashMap<FilePath, Option<Signature>>,
+    /// The [`Signature::digest`] of each file when it was read.
+    signatures: Table<FilePath, Option<NonZeroU64>>,
     kind: Option<&'static str>,
     settling: Option<Settling>,
     missing: bool,
@@ -90,7 +93,7 @@ impl Directory {
             root: root.to_owned(),
             watcher,
             index: Index::default(),
-            signatures: HashMap::new(),
+            signatures: Table::default(),
             kind: None,
             settling: None,
             missing: false,
@@ -164,7 +167,7 @@ impl Directory {
                 }
                 Event::Directory(path) => {
                     let walk = self.walk(&path);
-                    files.extend(walk.files.into_iter().map(|(path, _)| path));
+                    files.extend(walk.files);
                 }
                 Event::DirectoryRemoved(path) => {
                     if let Some(watcher) = self.watcher.as_mut() {
@@ -239,21 +242,21 @@ impl Directory {
             (false, Some(_)) => None,
         };
         let mut stale = Vec::new();
-        for (path, signature) in &walk.files {
+        for path in &walk.files {
             let known = self.signatures.get(path);
-            if known.is_some() && signature.is_some_and(|signature| signature.is_being_written(SystemTime::now())) {
+            let signature = known.and_then(|_| Signature::read(&self.root.join(&**path)));
+            if signature.is_some_and(|signature| signature.is_being_written(SystemTime::now())) {
                 // The close event will trigger the read.
                 continue;
             }
-            let same = signature.is_some() && known == Some(signature);
-            if !same || self.index.gone().contains(path) {
+            let digest = signature.and_then(|signature| signature.digest());
+            if digest.is_none() || known != Some(&digest) || self.index.gone().contains(path) {
                 stale.push(path.clone());
             }
         }
-        self.read(stale, now);
         self.index.set_unreadable_directories(walk.unreadable);
-        let present: HashSet<&Path> = walk.files.iter().map(|(path, _)| &**path).collect();
-        let missing_files = self.index.missing_files(|path| present.contains(path));
+        let missing_files = self.index.missing_files(|path| walk.files.binary_search(path).is_ok());
+        self.read(stale, now);
         for path in missing_files {
             self.gone(&path, now);
         }
@@ -324,7 +327,7 @@ const PARALLEL_THRESHOLD: usize = 64;
 const CHUNK_SIZE: usize = 32;
 
 /// Reads and parses files, in parallel if there are many. Results are in input order.
-fn read_all(root: &Path, paths: &[FilePath]) -> Vec<Option<(Content, Option<Signature>)>> {
+fn read_all(root: &Path, paths: &[FilePath]) -> Vec<Option<Parsed>> {
     let one_by_one = || paths.iter().map(|path| parse_file(root, path)).collect();
     if paths.len() < PARALLEL_THRESHOLD {
         return one_by_one();
@@ -362,7 +365,8 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         std::fs::write(root.path().join("a.yaml"), "kind: [").unwrap();
         let mut directory = Directory::open(root.path()).unwrap();
-        directory.signatures = directory.walk(Path::new("")).files.into_iter().collect();
+        let signature = Signature::read(&root.path().join("a.yaml")).unwrap();
+        directory.signatures.insert(Path::new("a.yaml").into(), signature.digest());
         assert!(directory.rescan(Instant::now()).findings.is_empty());
         std::fs::write(root.path().join("a.yaml"), "kind: [[").unwrap();
         assert_eq!(directory.rescan(Instant::now()).findings.len(), 1);

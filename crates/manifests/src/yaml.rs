@@ -3,7 +3,7 @@
 use serde_json::Value;
 use serde_saphyr::budget::BudgetBreach::{Nodes, RecordedAnchorEvents, ScalarBytes};
 
-use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError};
+use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError, simple_yaml};
 
 /// The number of nodes to which aliases may expand a file. Its scalars may expand to [`MAX_FILE_BYTES`].
 const MAX_EXPANDED_NODES: usize = 500_000;
@@ -19,6 +19,19 @@ const MIN_PER_BYTE: usize = 4;
 /// Fails on invalid YAML, a duplicate key, more than [`MAX_FILE_OBJECTS`] objects, or if aliases expand `text` beyond its
 /// share of the file's limits. Shares are proportional to length, so an alias bomb cannot spend that of another document.
 pub(crate) fn values(text: &str, file_len: usize) -> Result<Vec<Value>, ManifestError> {
+    let documents =
+        simple_yaml::parse(text).map_or_else(|| parse_fully(text, file_len), |document| Ok(vec![document]))?;
+    let mut out = Vec::with_capacity(documents.len());
+    for document in documents {
+        push_flat(document, &mut out);
+    }
+    if out.len() > MAX_FILE_OBJECTS {
+        return Err(ManifestError::TooManyObjects { objects: out.len() });
+    }
+    Ok(out)
+}
+
+pub(crate) fn parse_fully(text: &str, file_len: usize) -> Result<Vec<Value>, ManifestError> {
     let per_byte = |limit: usize| (limit / file_len.max(1)).max(MIN_PER_BYTE);
     let nodes = text.len().saturating_mul(per_byte(MAX_EXPANDED_NODES).min(MAX_NODES_PER_BYTE)).min(2_000_000);
     let options = serde_saphyr::options! {
@@ -37,16 +50,7 @@ pub(crate) fn values(text: &str, file_len: usize) -> Result<Vec<Value>, Manifest
         alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: usize::MAX },
         with_snippet: false,
     };
-    let documents: Vec<Value> =
-        serde_saphyr::from_multiple_with_options(text, options).map_err(|e| syntax_error(&e))?;
-    let mut out = Vec::with_capacity(documents.len());
-    for document in documents {
-        push_flat(document, &mut out);
-    }
-    if out.len() > MAX_FILE_OBJECTS {
-        return Err(ManifestError::TooManyObjects { objects: out.len() });
-    }
-    Ok(out)
+    serde_saphyr::from_multiple_with_options(text, options).map_err(|e| syntax_error(&e))
 }
 
 /// Flattens one level of `List`.

@@ -60,7 +60,7 @@ impl ClaimDates {
 
     /// Returns whether an object or Namespace has dates.
     pub(crate) fn mentions(&self, id: &ObjectId) -> bool {
-        self.objects.contains_key(id) || id.kind() == "Namespace" && self.namespaces.contains_key(&id.key().name)
+        self.objects.contains_key(id) || id.kind() == "Namespace" && self.namespaces.contains_key(&*id.key().name)
     }
 
     /// Dates a claim, unless it already has a later date.

@@ -32,17 +32,21 @@ impl HostDigest {
 /// A namespace, a host that it claims, and the date of its best claim in Unix seconds.
 pub(crate) type Recorded = (Box<str>, HostDigest, i64);
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Hosts {
-    dates: BTreeMap<HostDigest, u32>,
-    /// When the namespace lost its last object, in Unix seconds.
-    absent_since: Option<u32>,
-}
+/// The date of the best claim for each host.
+type Hosts = BTreeMap<HostDigest, u32>;
 
-/// The hosts that each namespace claims, each with the date of its best claim.
+/// Hosts with the namespaces that claim them.
+type Claimants = BTreeSet<(HostDigest, Arc<str>)>;
+
+/// The hosts that each namespace claims, each with the date of its best claim. Clones share what has not changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClaimRecord {
-    namespaces: BTreeMap<Box<str>, Arc<Hosts>>,
+    /// No namespace is without hosts.
+    namespaces: BTreeMap<Arc<str>, Arc<Hosts>>,
+    /// The same entries by host, grouped by the first byte of its digest.
+    claimants: BTreeMap<u8, Arc<Claimants>>,
+    /// When a namespace lost its last object, in Unix seconds.
+    absent_since: BTreeMap<Arc<str>, u32>,
     /// The newest date of a claim that stays recorded although a class, fleet or parent has withdrawn it. Not stored.
     withdrawn_until: Option<i64>,
 }
@@ -59,12 +63,41 @@ impl ClaimRecord {
 
     /// Returns the date of the best claim of `namespace` for a host.
     pub(crate) fn get(&self, namespace: &str, host: HostDigest) -> Option<i64> {
-        self.namespaces.get(namespace)?.dates.get(&host).copied().map(i64::from)
+        self.namespaces.get(namespace)?.get(&host).copied().map(i64::from)
     }
 
     /// Returns the namespaces that are recorded for a host, each with the date of its best claim.
     pub(crate) fn claimants(&self, host: HostDigest) -> impl Iterator<Item = (&str, i64)> {
-        self.namespaces.iter().filter_map(move |(name, hosts)| Some((&**name, i64::from(*hosts.dates.get(&host)?))))
+        let from = self.claimants.get(&host.0[0]).into_iter().flat_map(move |all| all.range((host, Arc::from(""))..));
+        let names = from.take_while(move |(known, _)| *known == host).map(|(_, name)| &**name);
+        names.filter_map(move |name| Some((name, self.get(name, host)?)))
+    }
+
+    fn insert(&mut self, namespace: &str, host: HostDigest, date: u32) {
+        let name =
+            self.namespaces.get_key_value(namespace).map_or_else(|| namespace.into(), |(name, _)| Arc::clone(name));
+        Arc::make_mut(self.namespaces.entry(Arc::clone(&name)).or_default()).insert(host, date);
+        Arc::make_mut(self.claimants.entry(host.0[0]).or_default()).insert((host, name));
+    }
+
+    fn remove(&mut self, namespace: &str, host: HostDigest) {
+        let Some(hosts) = self.namespaces.get_mut(namespace).map(Arc::make_mut) else { return };
+        hosts.remove(&host);
+        if hosts.is_empty() {
+            self.namespaces.remove(namespace);
+            self.absent_since.remove(namespace);
+        }
+        let group = Arc::make_mut(self.claimants.entry(host.0[0]).or_default());
+        group.remove(&(host, namespace.into()));
+        if group.is_empty() {
+            self.claimants.remove(&host.0[0]);
+        }
+    }
+
+    fn remove_namespace(&mut self, namespace: &str) {
+        let hosts: Vec<_> =
+            self.namespaces.get(namespace).into_iter().flat_map(|hosts| hosts.keys().copied()).collect();
+        hosts.into_iter().for_each(|host| self.remove(namespace, host));
     }
 
     /// Notes that a claim with this date was withdrawn, and stays recorded.
@@ -74,8 +107,8 @@ impl ClaimRecord {
 
     /// Returns the newest date of a withdrawn claim.
     pub(crate) fn newest_withdrawn(&self) -> Option<i64> {
-        let absent = self.namespaces.values().filter(|hosts| hosts.absent_since.is_some());
-        absent.flat_map(|hosts| hosts.dates.values()).max().copied().map(i64::from).max(self.withdrawn_until)
+        let absent = self.absent_since.keys().filter_map(|name| self.namespaces.get(name));
+        absent.flat_map(|hosts| hosts.values()).max().copied().map(i64::from).max(self.withdrawn_until)
     }
 
     /// Returns whether a namespace has entries.
@@ -97,38 +130,35 @@ impl ClaimRecord {
             removed.entry(namespace).or_default().insert(*host);
         }
         for (namespace, removed) in removed {
-            let Some(hosts) = self.namespaces.get_mut(namespace).map(Arc::make_mut) else { continue };
-            if removed.len() == hosts.dates.len() && !present.contains(namespace) && is_absent(namespace) {
-                hosts.absent_since.get_or_insert(seconds(now));
+            let loses_all = self.namespaces.get(namespace).is_some_and(|hosts| hosts.len() == removed.len());
+            if loses_all && !present.contains(namespace) && is_absent(namespace) {
+                self.absent_since.entry(namespace.into()).or_insert(seconds(now));
             } else {
-                for host in removed {
-                    hosts.dates.remove(&host);
-                }
+                removed.into_iter().for_each(|host| self.remove(namespace, host));
             }
         }
         for (namespace, host, date) in new {
-            let hosts = Arc::make_mut(self.namespaces.entry(namespace.clone()).or_default());
-            if hosts.absent_since.is_some() {
-                *hosts = Hosts::default();
+            if self.absent_since.contains_key(&**namespace) {
+                self.remove_namespace(namespace);
             }
-            hosts.dates.insert(*host, seconds(*date));
+            self.insert(namespace, *host, seconds(*date));
         }
-        self.expire(now);
+        let expired = self.absent_since.iter().filter(|(_, since)| seconds(now).saturating_sub(**since) > ABSENCE_MAX);
+        let expired: Vec<_> = expired.map(|(namespace, _)| Arc::clone(namespace)).collect();
+        expired.iter().for_each(|namespace| self.remove_namespace(namespace));
     }
 
     /// Marks the namespaces that are absent, and removes the entries of all others unless it `keeps_all`.
     pub(crate) fn reset(&mut self, is_absent: impl Fn(&str) -> bool, keeps_all: bool, now: i64) {
-        self.namespaces.retain(|namespace, _| keeps_all || is_absent(namespace));
-        for (_, hosts) in self.namespaces.iter_mut().filter(|(namespace, _)| is_absent(namespace)) {
-            Arc::make_mut(hosts).absent_since.get_or_insert(seconds(now));
+        for namespace in self.namespaces.keys().cloned().collect::<Vec<_>>() {
+            if is_absent(&namespace) {
+                self.absent_since.entry(namespace).or_insert(seconds(now));
+            } else if !keeps_all {
+                self.remove_namespace(&namespace);
+            }
         }
-        let dates = self.namespaces.values().flat_map(|hosts| hosts.dates.values());
+        let dates = self.namespaces.values().flat_map(|hosts| hosts.values());
         self.withdrawn_until = dates.max().filter(|_| keeps_all).copied().map(i64::from);
-    }
-
-    fn expire(&mut self, now: i64) {
-        let is_current = |since: u32| seconds(now).saturating_sub(since) <= ABSENCE_MAX;
-        self.namespaces.retain(|_, hosts| !hosts.dates.is_empty() && hosts.absent_since.is_none_or(is_current));
     }
 
     /// Returns at most `limit` bytes, and whether they hold the whole record.
@@ -136,20 +166,21 @@ impl ClaimRecord {
     /// The space is shared evenly between namespaces, so one with many hosts displaces none of a smaller one. Absent
     /// namespaces get what is left.
     pub fn encode(&self, limit: usize) -> (Vec<u8>, bool) {
-        let mut namespaces: Vec<_> = self.namespaces.iter().collect();
-        namespaces.sort_by_key(|(_, hosts)| (hosts.absent_since.is_some(), hosts.dates.len()));
-        let present = namespaces.partition_point(|(_, hosts)| hosts.absent_since.is_none());
+        let mut namespaces: Vec<_> =
+            self.namespaces.iter().map(|(name, hosts)| (name, hosts, self.absent_since.get(name).copied())).collect();
+        namespaces.sort_by_key(|(_, hosts, absent_since)| (absent_since.is_some(), hosts.len()));
+        let present = namespaces.partition_point(|(.., absent_since)| absent_since.is_none());
         let (mut bytes, mut is_whole) = (Vec::new(), true);
-        for (at, (name, hosts)) in namespaces.into_iter().enumerate() {
+        for (at, (name, hosts, absent_since)) in namespaces.into_iter().enumerate() {
             let share = (limit - bytes.len()) / present.saturating_sub(at).max(1);
-            let count = hosts.dates.len().min(share.saturating_sub(HEADER_BYTES + name.len()) / ENTRY_BYTES);
-            is_whole &= count == hosts.dates.len();
+            let count = hosts.len().min(share.saturating_sub(HEADER_BYTES + name.len()) / ENTRY_BYTES);
+            is_whole &= count == hosts.len();
             let (Ok(length), Ok(entries @ 1..)) = (u8::try_from(name.len()), u32::try_from(count)) else { continue };
             bytes.push(length);
             bytes.extend(name.as_bytes());
-            bytes.extend(hosts.absent_since.unwrap_or(0).to_be_bytes());
+            bytes.extend(absent_since.unwrap_or(0).to_be_bytes());
             bytes.extend(entries.to_be_bytes());
-            for (host, date) in hosts.dates.iter().take(count) {
+            for (host, date) in hosts.iter().take(count) {
                 bytes.extend(host.0);
                 bytes.extend(date.to_be_bytes());
             }
@@ -159,11 +190,19 @@ impl ClaimRecord {
 
     /// Reads the bytes of [`ClaimRecord::encode`], up to the first namespace that is invalid.
     pub fn decode(mut bytes: &[u8]) -> ClaimRecord {
-        ClaimRecord { namespaces: std::iter::from_fn(|| decode_namespace(&mut bytes)).collect(), withdrawn_until: None }
+        let mut record = ClaimRecord::default();
+        while let Some((namespace, hosts, absent_since)) = decode_namespace(&mut bytes) {
+            record.remove_namespace(namespace);
+            record
+                .absent_since
+                .extend(absent_since.filter(|_| !hosts.is_empty()).map(|since| (namespace.into(), since)));
+            hosts.into_iter().for_each(|(host, date)| record.insert(namespace, host, date));
+        }
+        record
     }
 }
 
-fn decode_namespace(bytes: &mut &[u8]) -> Option<(Box<str>, Arc<Hosts>)> {
+fn decode_namespace<'a>(bytes: &mut &'a [u8]) -> Option<(&'a str, Hosts, Option<u32>)> {
     fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
         bytes.split_off(..N)?.try_into().ok()
     }
@@ -172,5 +211,5 @@ fn decode_namespace(bytes: &mut &[u8]) -> Option<(Box<str>, Arc<Hosts>)> {
     let absent_since = Some(u32::from_be_bytes(take(bytes)?)).filter(|since| *since > 0);
     let entries = 0..u32::from_be_bytes(take(bytes)?);
     let dates = entries.map(|_| Some((HostDigest(take(bytes)?), u32::from_be_bytes(take(bytes)?))));
-    Some((name.into(), Arc::new(Hosts { dates: dates.collect::<Option<_>>()?, absent_since })))
+    Some((name, dates.collect::<Option<_>>()?, absent_since))
 }

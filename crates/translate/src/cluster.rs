@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use compact_str::CompactString;
 use config::ObjectRef;
 
 use crate::claim_dates::{ClaimDates, ObjectDates};
@@ -125,7 +126,9 @@ pub struct ClusterState {
     /// The ReferenceGrants, by [`grant_pairs`].
     grants: Table<NamespacedName, SmallSet<ObjectId>>,
     /// The RoutePolicies, by namespace.
-    route_policies: Table<Box<str>, SmallSet<ObjectId>>,
+    route_policies: Table<CompactString, SmallSet<ObjectId>>,
+    /// The number of objects in each namespace that count for [`ClusterState::has_objects_in`].
+    object_counts: Table<CompactString, u32>,
 }
 
 impl ClusterState {
@@ -150,6 +153,7 @@ impl ClusterState {
             gateways: BTreeSet::new(),
             grants: Table::default(),
             route_policies: Table::default(),
+            object_counts: Table::default(),
         }
     }
 
@@ -160,19 +164,31 @@ impl ClusterState {
             Change::Put(object) => {
                 self.unlink(object.kind(), object.key());
                 self.link(object);
-                match self.table(object.kind()) {
+                let old = match self.table(object.kind()) {
                     Some(table) => table.insert(object.key().clone(), Arc::clone(object)),
                     None => self.gateway.insert(object.id(), Arc::clone(object)),
                 };
+                if old.is_none() {
+                    self.count(object, true);
+                }
             }
             Change::Delete(reference) => {
                 let id = ObjectId::from(reference);
                 self.unlink(id.kind(), id.key());
-                match self.table(id.kind()) {
+                let old = match self.table(id.kind()) {
                     Some(table) => table.remove(id.key()),
                     None => self.gateway.remove(&id),
                 };
+                old.iter().for_each(|old| self.count(old, false));
             }
+        }
+    }
+
+    fn count(&mut self, object: &Object, add: bool) {
+        if matches!(object, Object::Ingress(_) | Object::Gateway(_)) && !object.kind().ends_with("Policy") {
+            let namespace = &object.key().namespace;
+            let count = self.object_counts.get(namespace).copied().unwrap_or(0);
+            self.object_counts.set(namespace, Some(if add { count + 1 } else { count - 1 }).filter(|count| *count > 0));
         }
     }
 
@@ -262,15 +278,9 @@ impl ClusterState {
         self.claim_dates.of(self.ingresses.get(key)?)
     }
 
-    /// Returns whether a namespace has Ingresses or Gateway API objects. Sorts them on every call.
+    /// Returns whether a namespace has Ingresses or Gateway API objects, except policies, which a forbidden namespace keeps.
     pub(crate) fn has_objects_in(&self, namespace: &str) -> bool {
-        self.namespaces_with_objects().any(|one| one == namespace)
-    }
-
-    /// Returns the namespace of each Ingress and Gateway API object, except policies, which a forbidden namespace keeps.
-    pub(crate) fn namespaces_with_objects(&self) -> impl Iterator<Item = &str> {
-        let others = self.gateway_objects().filter(|object| !object.kind().ends_with("Policy"));
-        self.ingress_keys().chain(others.map(|object| object.key())).map(|key| &*key.namespace)
+        self.object_counts.contains_key(&namespace.into())
     }
 
     fn tables(&self) -> [&Objects; 9] {

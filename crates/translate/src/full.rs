@@ -9,7 +9,7 @@ use crate::cluster::{ClusterState, FleetName};
 use crate::gateway::{class, placement};
 use crate::ingress::claims::Registration;
 use crate::ingress::{admission, canary, hosts, output};
-use crate::model::{BackendRef, Draft, FleetConfig, HostKey, Served, SharedResources, Translation};
+use crate::model::{BackendRef, Draft, FleetConfig, HostKey, Served, ServicePool, SharedResources, Translation};
 use crate::objects::{NamespacedName, ObjectId};
 use crate::references::certificate::{self, CertificateState};
 use crate::references::files::Files;
@@ -79,26 +79,22 @@ fn read_references(cluster: &ClusterState, stages: &mut Stages, keys: impl IntoI
 }
 
 fn add_backend(translation: &mut Translation, stages: &Stages, backend: &BackendRef) {
-    let service = NamespacedName::new(&backend.namespace, &backend.service);
-    translation.backends.insert(backend.clone(), stages.members(&service, backend.transport, backend.port));
+    translation.backends.insert(backend.clone(), stages.members(backend));
 }
 
 fn add_shared(fleet: &mut FleetConfig, stages: &Stages, shared: &SharedResources) {
-    for pool in shared.pools.keys() {
-        let service = NamespacedName::new(&pool.namespace, &pool.service);
-        let Some(info) = stages.backends.get(&service).and_then(|state| state.info.as_ref()) else { continue };
-        if pool.variant.is_empty() {
-            let resource = pool::plain(pool, info);
+    for ServicePool { backend, is_plain } in shared.pools.keys() {
+        let Some(info) = stages.backends.get(&backend.service).and_then(|state| state.info.as_ref()) else { continue };
+        if *is_plain {
+            let resource = pool::plain(backend, info);
             fleet.resources.insert(resource.id.clone(), resource);
         }
         if info.external.is_none() {
-            let name = pool::set_name(pool);
-            for (set, members) in
-                stages.derived(&service, name.transport, name.port).into_iter().flat_map(|sets| sets.iter())
-            {
+            let name = backend.set_name();
+            for (set, members) in stages.derived(backend).into_iter().flat_map(|sets| sets.iter()) {
                 fleet.members.insert(set.name(&name), members.clone());
             }
-            fleet.members.insert(name, stages.members(&service, pool::transport(pool), pool.port));
+            fleet.members.insert(name, stages.members(backend));
         }
     }
     let Some(extras) = &shared.extras else { return };
@@ -140,19 +136,14 @@ fn parse_all(cluster: &ClusterState, stages: &mut Stages) {
         let view = View::new(cluster, stages, &unit);
         let Some(parsed) = view.parse_ingress(key) else { continue };
         match admission::capped_tenant(&view, &parsed) {
-            Some(tenant) => drop(stages.admission.or_default(&tenant).insert(parsed.age(), parsed)),
+            Some(tenant) => stages.request_admission(&tenant, parsed),
             None => stages.ingresses.or_default(key).parsed = Some(parsed),
         }
     }
-    let of_ingresses = stages.admission.sorted().into_iter().map(|(tenant, _)| tenant);
-    let of_routes = stages.gateway.admission.sorted().into_iter().map(|(tenant, _)| tenant);
-    for tenant in of_ingresses.chain(of_routes).cloned().collect::<BTreeSet<_>>() {
-        let admitted = View::new(cluster, stages, &Unit::Caps(tenant.clone())).admit(&tenant);
-        for parsed in admitted.ingresses {
+    let tenants: Vec<_> = stages.admission.sorted().into_iter().map(|(tenant, _)| tenant.clone()).collect();
+    for tenant in tenants {
+        for parsed in stages.admit(cluster, &tenant).ingresses {
             stages.ingresses.or_default(&parsed.key).parsed = Some(Arc::clone(&parsed));
-        }
-        for (route, why) in admitted.routes.into_iter().filter_map(|(route, why)| Some((route, why?))) {
-            stages.gateway.exceeded_caps.or_default(&route).insert(tenant.fleet.clone(), why);
         }
     }
     let reads = stages.ours().flat_map(|(_, parsed)| {
@@ -244,7 +235,7 @@ fn attach_all(cluster: &ClusterState, stages: &mut Stages) {
     for id in gateway_ids(cluster, |kind| kind.ends_with("Route")) {
         let Some(route) = View::new(cluster, stages, &Unit::Route(id.clone())).attach_route(&id) else { continue };
         route.entries().iter().for_each(|entry| stages.gateway.claims.add(entry));
-        stages.gateway.index_admission(&route, true);
+        stages.index_admission(&route, true);
         route.policy_references().iter().for_each(|key| stages.filter_policies.count(&key.namespace, key, true));
         stages.gateway.routes.insert(id, route);
     }

@@ -239,7 +239,8 @@ impl<T: Watched> Cache<T> {
         for (key, cached) in &new {
             changes.extend(self.diff(key, old.get(key), Some(cached)));
         }
-        self.entries = new;
+        // Collecting fills the nodes of the tree, which inserting leaves half empty.
+        self.entries = new.into_iter().collect();
         self.floor = version.clone();
         self.tombstones.clear();
         changes
@@ -264,6 +265,13 @@ impl<T: Watched> Cache<T> {
         if let Some(stored) = stored.as_mut().filter(|_| error.is_none()) {
             Arc::make_mut(stored).object = object.as_ref().and_then(T::translation_input);
         }
+        // The object has the same name, and one copy is enough.
+        let key = object
+            .as_ref()
+            .and_then(T::translation_input)
+            .map(|object| object.key().clone())
+            .filter(|own| *own == key)
+            .unwrap_or(key);
         (key, Cached { uid, version, written, object, error, stored })
     }
 

@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde::de::{DeserializeSeed, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
+use translate::objects::LAST_APPLIED;
 use translate::{NamespacedName, Object};
 
 use super::cache::{Item, ObjectVersion, Watched};
@@ -17,9 +18,6 @@ use super::failure::{Failure, FailureKind};
 use super::types::Event;
 use crate::source::stored::Stored;
 use crate::source::version::{Uid, Version};
-
-/// `kubectl apply` stores a copy of the whole object here, including Secret data.
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 #[derive(Deserialize)]
 struct Metadata<'a> {
@@ -194,6 +192,9 @@ pub(crate) trait Decode: Watched + Send + Sync + 'static {
 
 impl Decode for Object {
     fn decode(kind: &str, api_version: &str, json: &str) -> Result<Result<Arc<Object>, String>, Failure> {
+        if let Ok(Some(object)) = catch_unwind(|| Object::from_json(kind, json)) {
+            return Ok(Ok(Arc::new(object)));
+        }
         let mut json = serde_json::Deserializer::from_str(json);
         let Value::Object(mut fields) =
             Trimmed::Object.deserialize(&mut json).map_err(|error| broken("an object", &error))?
@@ -317,7 +318,7 @@ mod tests {
         assert!(matches!(bookmark(marks), Event::Bookmark { initial_end: true, .. }));
         let gone =
             read(r#"{"type":"DELETED","object":{"metadata":{"name":"a","uid":"u","resourceVersion":"3"},"data":7}}"#);
-        assert!(matches!(gone.unwrap(), Event::Deleted(end) if end.key.name.as_ref() == "a"));
+        assert!(matches!(gone.unwrap(), Event::Deleted(end) if end.key.name == "a"));
         let error = read(r#"{"type":"ERROR","object":{"kind":"Status","code":410,"message":"too old"}}"#).unwrap_err();
         assert_eq!((error.class, error.message.as_str()), (FailureKind::Expired, "HTTP 410: too old"));
         assert_eq!(read(r#"{"type":"ADDED","object":{"meta"#).unwrap_err().class, FailureKind::Broken);

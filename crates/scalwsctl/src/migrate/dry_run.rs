@@ -155,7 +155,7 @@ pub(super) fn cluster_state(
     let mut needs: BTreeMap<ObjectId, BTreeSet<Need>> = BTreeMap::new();
     for ingress in ingresses {
         let mut moved = ingress.object.clone();
-        moved.spec.ingress_class_name = Some(BUILTIN_CLASS.to_owned());
+        moved.spec.ingress_class_name = Some(BUILTIN_CLASS.into());
         if !plan.replaced.contains_key(ingress.key()) {
             put(Object::Ingress(moved));
         }
@@ -171,7 +171,7 @@ pub(super) fn cluster_state(
         needs
             .entry(id)
             .or_default()
-            .insert(Need::Port(PortRef { name: String::new(), number: backend.port.unwrap_or(80) }));
+            .insert(Need::Port(PortRef { name: "".into(), number: backend.port.unwrap_or(80) }));
     }
     let mut assumed = BTreeSet::new();
     for (id, needs) in needs.into_iter().filter(|(id, _)| !inventory.absent.contains(id)) {

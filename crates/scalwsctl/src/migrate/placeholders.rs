@@ -33,7 +33,7 @@ pub(super) fn references(ingress: &NginxIngress) -> Vec<(ObjectId, Need)> {
         ("Secret", ingress.value("proxy-ssl-secret"), Need::CaBundle),
         ("ConfigMap", ingress.value("custom-headers"), Need::Headers),
         ("ConfigMap", ingress.value("auth-proxy-set-headers"), Need::Headers),
-        ("Service", ingress.value("default-backend"), Need::Port(PortRef { name: String::new(), number: 80 })),
+        ("Service", ingress.value("default-backend"), Need::Port(PortRef { name: "".into(), number: 80 })),
     ];
     all.extend(ingress.services().map(|service| ("Service", &*service.name, Need::Port(service.port.clone()))));
     for tls in &ingress.object.spec.tls {

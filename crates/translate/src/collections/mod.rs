@@ -4,4 +4,4 @@ mod small;
 mod table;
 
 pub use small::{SmallMap, SmallSet};
-pub(crate) use table::Table;
+pub use table::Table;

@@ -6,15 +6,19 @@ use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The length at which the vector becomes a tree, because inserting into a vector takes linear time.
-const VEC_LEN_MAX: usize = 16;
+/// The length above which the slice becomes a tree, because inserting into a slice takes linear time.
+const SLICE_LEN_MAX: usize = 16;
 
-/// An ordered map that is a sorted vector while it is small.
+/// An ordered map that stores a single entry inline, and is a sorted slice while it is small.
 #[derive(Clone)]
-pub enum SmallMap<K, V> {
-    /// Entries sorted by key, without spare capacity.
-    Vec(Vec<(K, V)>),
-    /// A tree, which is kept until the map is empty.
+pub struct SmallMap<K, V>(Entries<K, V>);
+
+#[derive(Clone)]
+enum Entries<K, V> {
+    One((K, V)),
+    /// Sorted by key.
+    Few(Box<[(K, V)]>),
+    /// Kept until the map is empty.
     Tree(Box<BTreeMap<K, V>>),
 }
 
@@ -23,7 +27,7 @@ pub type SmallSet<T> = SmallMap<T, ()>;
 
 impl<K, V> Default for SmallMap<K, V> {
     fn default() -> SmallMap<K, V> {
-        SmallMap::Vec(Vec::new())
+        SmallMap(Entries::Few(Box::default()))
     }
 }
 
@@ -35,14 +39,47 @@ impl<K: Ord, V> SmallMap<K, V> {
         entries.binary_search_by(|(known, _)| known.borrow().cmp(key))
     }
 
+    /// Returns the entries as a slice, or else as a tree.
+    fn entries(&self) -> Result<&[(K, V)], &BTreeMap<K, V>> {
+        match &self.0 {
+            Entries::One(entry) => Ok(std::slice::from_ref(entry)),
+            Entries::Few(entries) => Ok(entries),
+            Entries::Tree(tree) => Err(tree),
+        }
+    }
+
+    fn entries_mut(&mut self) -> Result<&mut [(K, V)], &mut BTreeMap<K, V>> {
+        match &mut self.0 {
+            Entries::One(entry) => Ok(std::slice::from_mut(entry)),
+            Entries::Few(entries) => Ok(entries),
+            Entries::Tree(tree) => Err(tree),
+        }
+    }
+
+    /// Changes the entries as a sorted vector, and stores them in the form that suits their number.
+    fn edit<T>(&mut self, change: impl FnOnce(&mut Vec<(K, V)>) -> T) -> T {
+        let mut entries = match std::mem::take(self).0 {
+            Entries::One(entry) => vec![entry],
+            Entries::Few(entries) => entries.into_vec(),
+            Entries::Tree(tree) => tree.into_iter().collect(),
+        };
+        let result = change(&mut entries);
+        self.0 = match <[_; 1]>::try_from(entries) {
+            Ok([entry]) => Entries::One(entry),
+            Err(entries) if entries.len() <= SLICE_LEN_MAX => Entries::Few(entries.into()),
+            Err(entries) => Entries::Tree(Box::new(entries.into_iter().collect())),
+        };
+        result
+    }
+
     /// Returns the value of `key`.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
-        match self {
-            SmallMap::Vec(entries) => Self::search(entries, key).ok().map(|at| &entries[at].1),
-            SmallMap::Tree(tree) => tree.get(key),
+        match self.entries() {
+            Ok(entries) => Self::search(entries, key).ok().map(|at| &entries[at].1),
+            Err(tree) => tree.get(key),
         }
     }
 
@@ -51,9 +88,9 @@ impl<K: Ord, V> SmallMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        match self {
-            SmallMap::Vec(entries) => Self::search(entries, key).ok().map(|at| &mut entries[at].1),
-            SmallMap::Tree(tree) => tree.get_mut(key),
+        match self.entries_mut() {
+            Ok(entries) => Self::search(entries, key).ok().map(|at| &mut entries[at].1),
+            Err(tree) => tree.get_mut(key),
         }
     }
 
@@ -67,22 +104,23 @@ impl<K: Ord, V> SmallMap<K, V> {
 
     /// Returns the value of `key`, inserting the result of `make` if it is absent.
     pub fn or_insert_with(&mut self, key: K, make: impl FnOnce() -> V) -> &mut V {
-        self.grow();
-        match self {
-            SmallMap::Vec(entries) => {
-                let at = match Self::search(entries, &key) {
-                    Ok(at) => at,
-                    Err(at) => {
-                        // Most maps keep one entry, so amortized growth would waste memory.
-                        entries.reserve_exact(1);
-                        entries.insert(at, (key, make()));
-                        at
-                    }
-                };
-                &mut entries[at].1
+        let found = self.entries().ok().map(|entries| Self::search(entries, &key));
+        let at = match found {
+            None => return self.entries_mut().err().expect("it is a tree").entry(key).or_insert_with(make),
+            Some(Ok(at)) => at,
+            Some(Err(at)) if self.is_empty() => {
+                self.0 = Entries::One((key, make()));
+                at
             }
-            SmallMap::Tree(tree) => tree.entry(key).or_insert_with(make),
-        }
+            Some(Err(at)) => {
+                self.edit(|entries| {
+                    entries.reserve_exact(1);
+                    entries.insert(at, (key, make()));
+                });
+                at
+            }
+        };
+        self.iter_mut().nth(at).expect("it was found or inserted there").1
     }
 
     /// Returns the value of `key`, inserting the default if it is absent.
@@ -105,13 +143,12 @@ impl<K: Ord, V> SmallMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        match self {
-            SmallMap::Vec(entries) => {
-                let removed = Self::search(entries, key).ok().map(|at| entries.remove(at).1);
-                entries.shrink_to_fit();
-                removed
+        match self.entries_mut() {
+            Ok(entries) => {
+                let at = Self::search(entries, key).ok()?;
+                Some(self.edit(|entries| entries.remove(at).1))
             }
-            SmallMap::Tree(tree) => {
+            Err(tree) => {
                 let removed = tree.remove(key);
                 if tree.is_empty() {
                     *self = SmallMap::default();
@@ -121,33 +158,22 @@ impl<K: Ord, V> SmallMap<K, V> {
         }
     }
 
-    fn grow(&mut self) {
-        if let SmallMap::Vec(entries) = self
-            && entries.len() >= VEC_LEN_MAX
-        {
-            *self = SmallMap::Tree(Box::new(std::mem::take(entries).into_iter().collect()));
-        }
-    }
-
     /// Returns whether the map has no entries.
     pub fn is_empty(&self) -> bool {
-        self.iter().next().is_none()
+        self.entries().is_ok_and(<[_]>::is_empty)
     }
 
     /// Iterates over the entries in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
-        let (few, many) = match self {
-            SmallMap::Vec(entries) => (Some(entries.iter()), None),
-            SmallMap::Tree(tree) => (None, Some(tree.iter())),
-        };
+        let (few, many) = (self.entries().ok(), self.entries().err());
         few.into_iter().flatten().map(|(key, value)| (key, value)).chain(many.into_iter().flatten())
     }
 
     /// Iterates over the entries in key order, with mutable values.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (&K, &mut V)> {
-        let (few, many) = match self {
-            SmallMap::Vec(entries) => (Some(entries.iter_mut()), None),
-            SmallMap::Tree(tree) => (None, Some(tree.iter_mut())),
+        let (few, many) = match self.entries_mut() {
+            Ok(entries) => (Some(entries), None),
+            Err(tree) => (None, Some(tree)),
         };
         few.into_iter().flatten().map(|(key, value)| (&*key, value)).chain(many.into_iter().flatten())
     }
@@ -164,9 +190,9 @@ impl<K: Ord, V> SmallMap<K, V> {
 
     /// Returns the entry with the smallest key.
     pub fn first(&self) -> Option<(&K, &V)> {
-        match self {
-            SmallMap::Vec(entries) => entries.first().map(|(key, value)| (key, value)),
-            SmallMap::Tree(tree) => tree.first_key_value(),
+        match self.entries() {
+            Ok(entries) => entries.first().map(|(key, value)| (key, value)),
+            Err(tree) => tree.first_key_value(),
         }
     }
 }

@@ -92,9 +92,7 @@ impl Engine {
         let mut has_changed = false;
         for host in self.claimed_hosts() {
             let entries: Vec<_> = self.entries(&host).collect();
-            let mut withdrawn = self.dates_for_withdrawn(&host, entries.iter());
-            withdrawn.extend(self.dates_for_wildcard(&host, entries.iter()));
-            for (entry, date) in self.dates_for_unrecorded(&host, entries.iter()).into_iter().chain(withdrawn) {
+            for (entry, date) in self.dates_from_record(&host, &entries, None) {
                 has_changed = true;
                 self.set_date(&host, entry, date);
             }
@@ -127,11 +125,8 @@ impl Engine {
             }
         }
         for (host, added) in &edits.added {
-            let unexplained = self.dates_for_unrecorded(host, added.iter().filter(|entry| !edits.explain(entry)));
-            let mut withdrawn = self.dates_for_withdrawn(host, added.iter());
-            let edited = added.iter().filter(|entry| edits.objects.contains(&entry.claim.source));
-            withdrawn.extend(self.dates_for_wildcard(host, edited));
-            for (entry, date) in self.dates_for(edits, host, added).into_iter().chain(unexplained).chain(withdrawn) {
+            let recorded = self.dates_from_record(host, added, Some(edits));
+            for (entry, date) in self.dates_for(edits, host, added).into_iter().chain(recorded) {
                 self.set_date(host, entry, date);
                 changed.insert(&entry.claim.source);
             }

@@ -4,15 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
 use std::sync::Arc;
 
-use config::{MemberSetName, Resource, ResourceId, SecretDigest};
+use bytes::Bytes;
+use config::{Resource, ResourceId, SecretDigest};
 
 use crate::cluster::FleetName;
 use crate::collections::Table;
 use crate::model::{BackendRef, Delta, Draft, FleetConfig, FleetDelta, Members, Translation};
 use crate::objects::{ObjectId, SecretBytes};
-
-/// The values of the written keys before the step; `None` if a key was absent.
-type Before<K, V> = BTreeMap<K, Option<V>>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
@@ -21,55 +19,89 @@ pub(crate) struct Ledger {
     ended: BTreeSet<FleetName>,
     /// Fleets that were written to in this step.
     written: BTreeSet<FleetName>,
-    drafts: Table<ObjectId, Arc<Draft>>,
-    backends: Table<BackendRef, Members>,
-    drafts_before: Before<ObjectId, Arc<Draft>>,
-    backends_before: Before<BackendRef, Members>,
+    drafts: Tracked<ObjectId, Arc<Draft>>,
+    backends: Tracked<BackendRef, Members>,
 }
 
 #[derive(Debug, Default)]
 struct FleetLedger {
-    resources: Table<ResourceId, Resource>,
-    secrets: Table<SecretDigest, SecretBytes>,
-    members: Table<MemberSetName, Members>,
-    resources_before: Before<ResourceId, Resource>,
-    secrets_before: Before<SecretDigest, SecretBytes>,
-    members_before: Before<MemberSetName, Members>,
+    resources: Tracked<ResourceId, Contents>,
+    secrets: Tracked<SecretDigest, SecretBytes>,
+    /// A [`BackendRef`] has the parts of a set's name, and shares them with the other tables.
+    members: Tracked<BackendRef, Members>,
 }
 
-/// Sets or removes a value, and remembers the value from before the step.
-fn write<K: Ord + Hash + Clone, V: PartialEq>(
-    now: &mut Table<K, V>,
-    before: &mut Before<K, V>,
-    key: &K,
-    value: Option<V>,
-) {
-    if now.get(key) == value.as_ref() {
-        return;
+/// A [`Resource`] without its ID.
+#[derive(Debug, PartialEq)]
+struct Contents {
+    bytes: Bytes,
+    secrets: Box<[SecretDigest]>,
+}
+
+impl Contents {
+    fn resource(&self, id: &ResourceId) -> Resource {
+        Resource { id: id.clone(), bytes: self.bytes.clone(), secrets: self.secrets.to_vec() }
     }
-    let old = match value {
-        Some(value) => now.insert(key.clone(), value),
-        None => now.remove(key),
-    };
-    before.entry(key.clone()).or_insert(old);
 }
 
-/// Returns the keys that changed in this step with their new values; `None` if removed.
-fn changed<K: Ord + Hash, V: Clone + PartialEq>(before: &mut Before<K, V>, now: &Table<K, V>) -> Vec<(K, Option<V>)> {
-    let before = std::mem::take(before).into_iter();
-    before
-        .filter_map(|(key, old)| {
-            let new = now.get(&key);
-            (new != old.as_ref()).then(|| {
-                let new = new.cloned();
-                (key, new)
-            })
-        })
-        .collect()
+/// A table that reports what a step has changed.
+#[derive(Debug)]
+struct Tracked<K: Ord + Hash, V> {
+    now: Table<K, V>,
+    /// The replaced value of each write, in order. `None` during the first step, in which everything is new.
+    replaced: Option<Vec<(K, Option<V>)>>,
 }
 
-fn copy<K: Ord + Hash + Clone, V: Clone>(table: &Table<K, V>) -> BTreeMap<K, V> {
-    table.sorted().into_iter().map(|(key, value)| (key.clone(), value.clone())).collect()
+impl<K: Ord + Hash, V> Default for Tracked<K, V> {
+    fn default() -> Tracked<K, V> {
+        Tracked { now: Table::default(), replaced: None }
+    }
+}
+
+impl<K: Ord + Hash + Clone, V: PartialEq> Tracked<K, V> {
+    /// Sets or removes a value.
+    fn write(&mut self, key: &K, value: Option<V>) {
+        if self.now.get(key) != value.as_ref() {
+            let old = self.now.set(key, value);
+            if let Some(replaced) = &mut self.replaced {
+                replaced.push((key.clone(), old));
+            }
+        }
+    }
+
+    /// Finishes the step, and passes each changed key with its new value to `report`, in key order.
+    fn finish(&mut self, mut report: impl FnMut(&K, Option<&V>)) {
+        let Some(mut replaced) = self.replaced.replace(Vec::new()) else {
+            return self.now.sorted().into_iter().for_each(|(key, value)| report(key, Some(value)));
+        };
+        // The sort is stable, so the first entry of a key has its value from before the step.
+        replaced.sort_by(|(one, _), (other, _)| one.cmp(other));
+        replaced.dedup_by(|(later, _), (first, _)| later == first);
+        for (key, old) in replaced {
+            let new = self.now.get(&key);
+            if new != old.as_ref() {
+                report(&key, new);
+            }
+        }
+    }
+
+    /// Finishes the step and returns its changes, with each key converted by `name`.
+    fn changes<N: Ord>(&mut self, name: fn(&K) -> N) -> BTreeMap<N, Option<V>>
+    where
+        V: Clone,
+    {
+        let mut changes = Vec::new();
+        self.finish(|key, value| changes.push((name(key), value.cloned())));
+        changes.into_iter().collect()
+    }
+
+    fn copy<N: Ord, T>(&self, entry: fn(&K, &V) -> (N, T)) -> BTreeMap<N, T> {
+        self.now.sorted().into_iter().map(|(key, value)| entry(key, value)).collect()
+    }
+}
+
+fn cloned<K: Clone, V: Clone>(key: &K, value: &V) -> (K, V) {
+    (key.clone(), value.clone())
 }
 
 impl Ledger {
@@ -92,40 +124,41 @@ impl Ledger {
 
     pub(crate) fn resource(&mut self, fleet: &FleetName, id: &ResourceId, value: Option<Resource>) {
         if let Some(fleet) = self.for_writing(fleet) {
-            write(&mut fleet.resources, &mut fleet.resources_before, id, value);
+            let contents = value.map(|Resource { bytes, secrets, .. }| Contents { bytes, secrets: secrets.into() });
+            fleet.resources.write(id, contents);
         }
     }
 
     pub(crate) fn secret(&mut self, fleet: &FleetName, digest: &SecretDigest, value: Option<SecretBytes>) {
         if let Some(fleet) = self.for_writing(fleet) {
-            write(&mut fleet.secrets, &mut fleet.secrets_before, digest, value);
+            fleet.secrets.write(digest, value);
         }
     }
 
-    pub(crate) fn members(&mut self, fleet: &FleetName, set: &MemberSetName, value: Option<Members>) {
+    pub(crate) fn members(&mut self, fleet: &FleetName, set: &BackendRef, value: Option<Members>) {
         if let Some(fleet) = self.for_writing(fleet) {
-            write(&mut fleet.members, &mut fleet.members_before, set, value);
+            fleet.members.write(set, value);
         }
     }
 
     pub(crate) fn draft(&mut self, object: &ObjectId, value: Option<Arc<Draft>>) {
-        write(&mut self.drafts, &mut self.drafts_before, object, value);
+        self.drafts.write(object, value);
     }
 
     pub(crate) fn backend(&mut self, backend: &BackendRef, value: Option<Members>) {
-        write(&mut self.backends, &mut self.backends_before, backend, value);
+        self.backends.write(backend, value);
     }
 
     pub(crate) fn translation(&self) -> Translation {
         let fleets = self.fleets.iter().map(|(name, fleet)| {
             let config = FleetConfig {
-                resources: copy(&fleet.resources),
-                members: copy(&fleet.members),
-                secrets: copy(&fleet.secrets),
+                resources: fleet.resources.copy(|id, contents| (id.clone(), contents.resource(id))),
+                members: fleet.members.copy(|set, members| (set.set_name(), members.clone())),
+                secrets: fleet.secrets.copy(cloned),
             };
             (name.clone(), config)
         });
-        Translation { fleets: fleets.collect(), drafts: copy(&self.drafts), backends: copy(&self.backends) }
+        Translation { fleets: fleets.collect(), drafts: self.drafts.copy(cloned), backends: self.backends.copy(cloned) }
     }
 
     /// Finishes the step and returns its net changes.
@@ -135,28 +168,23 @@ impl Ledger {
         let fleets = written.filter_map(|name| self.fleets.get_mut(&name).map(|fleet| (name, fleet.finish())));
         Delta {
             fleets: fleets.filter(|(_, delta)| !delta.is_empty()).chain(ended).collect(),
-            drafts: changed(&mut self.drafts_before, &self.drafts).into_iter().collect(),
-            backends: changed(&mut self.backends_before, &self.backends).into_iter().collect(),
+            drafts: self.drafts.changes(ObjectId::clone),
+            backends: self.backends.changes(BackendRef::clone),
         }
     }
 }
 
 impl FleetLedger {
     fn finish(&mut self) -> FleetDelta {
-        let sets = changed(&mut self.members_before, &self.members).into_iter().collect();
-        let mut delta = FleetDelta { sets, ..FleetDelta::default() };
-        for (id, resource) in changed(&mut self.resources_before, &self.resources) {
-            match resource {
-                Some(resource) => delta.puts.push(resource),
-                None => delta.removes.push(id),
-            }
-        }
-        for (digest, bytes) in changed(&mut self.secrets_before, &self.secrets) {
-            match bytes {
-                Some(bytes) => drop(delta.secrets_added.insert(digest, bytes)),
-                None => delta.secrets_removed.push(digest),
-            }
-        }
+        let mut delta = FleetDelta { sets: self.members.changes(BackendRef::set_name), ..FleetDelta::default() };
+        self.resources.finish(|id, contents| match contents {
+            Some(contents) => delta.puts.push(contents.resource(id)),
+            None => delta.removes.push(id.clone()),
+        });
+        self.secrets.finish(|digest, bytes| match bytes {
+            Some(bytes) => drop(delta.secrets_added.insert(digest.clone(), bytes.clone())),
+            None => delta.secrets_removed.push(digest.clone()),
+        });
         delta
     }
 }

@@ -10,6 +10,7 @@ mod subdomains;
 mod units;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::claim_record::ClaimRecord;
 use crate::cluster::{Change, ClusterState, Settings};
@@ -32,7 +33,7 @@ pub struct Engine {
     ledger: Ledger,
     refcounts: RefCounts,
     readers: Table<Key, SmallSet<Unit>>,
-    unit_reads: Table<Unit, Box<[Key]>>,
+    unit_reads: Table<Unit, Arc<[Key]>>,
     subdomains: Subdomains,
     queue: BTreeSet<Unit>,
     /// Set during a step that dates claims, until they are dated.
@@ -75,7 +76,7 @@ impl Engine {
         let rebuild = !self.started
             || changes.iter().any(|change| matches!(change, Change::Settings(new) if new != self.cluster.settings()));
         if rebuild {
-            changes.iter().for_each(|change| self.cluster.apply(change));
+            changes.into_iter().for_each(|change| self.cluster.apply(&change));
             return self.rebuild();
         }
         for change in &changes {
@@ -99,7 +100,8 @@ impl Engine {
         &self.stages
     }
 
-    /// Returns the number of units that the last step ran, as a measure of its cost.
+    /// Returns the number of units that the last step ran, as a measure of its cost. Each object that is checked against
+    /// the caps of its namespace counts as a unit.
     pub fn units_run(&self) -> usize {
         self.units_run
     }

@@ -1,5 +1,7 @@
 //! The engine indexes which units read each key.
 
+use std::sync::Arc;
+
 use super::Engine;
 use crate::stages::{Key, Unit};
 
@@ -16,11 +18,14 @@ impl Engine {
     /// Replaces the reads of a unit. An on-demand unit is queued when it gains its first reader or loses its last.
     pub(super) fn declare(&mut self, unit: &Unit, mut keys: Vec<Key>) {
         keys.retain(|key| key.is_indexed_for(unit));
-        let reads = self.reads(unit);
-        if **reads == *keys {
+        if **self.reads(unit) == *keys {
             return;
         }
-        let old = std::mem::replace(reads, keys.as_slice().into());
+        // Most units of a kind read the same class, Gateway or wildcard, and then share one list.
+        let other = keys.first().and_then(|key| self.readers.get(key)?.first()).map(|(other, ())| other.clone());
+        let shared = other.map(|other| Arc::clone(self.reads(&other))).filter(|reads| **reads == *keys);
+        let keys = shared.unwrap_or_else(|| keys.into());
+        let old = std::mem::replace(self.reads(unit), Arc::clone(&keys));
         for key in old.iter().filter(|key| keys.binary_search(key).is_err()) {
             if let Some(units) = self.readers.get_mut(key) {
                 units.remove(unit);

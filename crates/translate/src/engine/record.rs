@@ -44,60 +44,41 @@ impl Engine {
         self.record_version += 1;
     }
 
-    /// Returns the dates for those of `entries` that are not recorded and rank ahead of a recorded claim.
-    pub(super) fn dates_for_unrecorded<'a>(
+    /// Returns the dates that keep the added `entries` of a host from displacing a recorded claim, whether that is
+    /// present or withdrawn. `edits` is `None` in the first step.
+    pub(super) fn dates_from_record<'a>(
         &self,
         host: &HostKey,
-        entries: impl Iterator<Item = &'a Entry>,
+        entries: impl IntoIterator<Item = &'a Entry>,
+        edits: Option<&Edits>,
     ) -> Vec<(&'a Entry, i64)> {
-        let mut rivals = None;
-        let mut dates = Vec::new();
-        for entry in entries.filter(|entry| entry.claim.since() < self.now.saturating_sub(NEW_FOR)) {
-            let (claim, namespace) = (&entry.claim, entry.claim.namespace());
-            for port in self.ports(host, entry) {
-                let rank = self.recorded(claim, host, port);
-                if rank.is_some_and(|rank| rank <= claim.since()) {
-                    continue;
-                }
-                let [same, related] = &*rivals.get_or_insert_with(|| self.recorded_rivals(host));
-                // The oldest claim on any port gets the ACME certificate, but the catch-all has none.
-                let own = same.iter().filter(|rival| rival.claim.namespace() == namespace);
-                let elsewhere = own.map(|own| own.date).min();
-                let is_displaced = |rival: &&Rival| {
-                    let rank = if rival.port == port { rank } else { elsewhere };
-                    (rival.port == port || !host.domain.is_any())
-                        && rival.claim.namespace() != namespace
-                        && rival.claim.is_weak() == claim.is_weak()
-                        && (*claim < rival.claim || claim.since() < rival.date)
-                        && rank.is_none_or(|rank| claim.since() < rank && rival.date <= rank)
-                };
-                let displaced = same.iter().chain(related).filter(is_displaced);
-                let newest = displaced.map(|rival| rival.date).max();
-                dates.extend(newest.map(|date| (entry, self.date_after(date, elsewhere.is_some()))));
+        let is_wildcard = host.domain.is_wildcard() && !host.domain.is_any();
+        // The record has only digests, so any withdrawn claim may be for a name below a wildcard.
+        let newest_withdrawn = is_wildcard.then(|| self.record.newest_withdrawn()).flatten();
+        let (mut rivals, mut withdrawn, mut dates) = (None, BTreeMap::new(), Vec::new());
+        for entry @ Entry { claim, listener, .. } in entries {
+            let is_new = claim.since() >= self.now.saturating_sub(NEW_FOR);
+            // A route that has the hostname of its listener covers nothing by itself.
+            let inherits = claim.kind == ClaimKind::Route && listener.as_ref().is_some_and(|it| it.2 == host.domain);
+            let may_cover = !inherits && edits.is_none_or(|edits| edits.objects.contains(&claim.source));
+            let covered = newest_withdrawn.filter(|newest| may_cover && claim.since() <= *newest);
+            if is_new && covered.is_none() {
+                continue;
             }
-        }
-        dates
-    }
-
-    /// Returns the dates for those of `entries` that are not recorded and would rank ahead of a withdrawn claim when it
-    /// returns.
-    pub(super) fn dates_for_withdrawn<'a>(
-        &self,
-        host: &HostKey,
-        entries: impl Iterator<Item = &'a Entry>,
-    ) -> Vec<(&'a Entry, i64)> {
-        let mut withdrawn = BTreeMap::new();
-        let mut dates = Vec::new();
-        for entry in entries.filter(|entry| entry.claim.since() < self.now.saturating_sub(NEW_FOR)) {
-            let claim = &entry.claim;
             for port in self.ports(host, entry) {
                 let rank = self.recorded(claim, host, port);
-                if rank.is_some_and(|rank| rank <= claim.since()) {
+                dates.extend(covered.filter(|_| rank.is_none()).map(|date| (entry, date.saturating_add(1))));
+                if is_new || rank.is_some_and(|rank| rank <= claim.since()) {
                     continue;
                 }
-                let rivals =
+                // An edit that was seen is dated against the present claims by `dates_for`.
+                if edits.is_none_or(|edits| !edits.explain(entry)) {
+                    let rivals = rivals.get_or_insert_with(|| self.recorded_rivals(host));
+                    dates.extend(self.date_after_rivals(host, port, claim, rank, rivals).map(|date| (entry, date)));
+                }
+                let absent =
                     withdrawn.entry((port, claim.is_weak())).or_insert_with(|| self.withdrawn(host, port, claim));
-                let displaced = rivals.iter().filter(|(namespace, date)| {
+                let displaced = absent.iter().filter(|(namespace, date)| {
                     *namespace != claim.namespace() && claim.since() <= *date && rank.is_none_or(|rank| *date <= rank)
                 });
                 dates.extend(displaced.map(|(_, date)| *date).max().map(|date| (entry, date.saturating_add(1))));
@@ -106,23 +87,28 @@ impl Engine {
         dates
     }
 
-    /// Returns the dates for those of `entries` that add a wildcard. The record has only digests, so any withdrawn claim
-    /// may be for a name below it.
-    pub(super) fn dates_for_wildcard<'a>(
+    /// Returns the date for a claim that ranks ahead of a recorded one. `rank` is the recorded date of its own namespace.
+    fn date_after_rivals(
         &self,
         host: &HostKey,
-        entries: impl Iterator<Item = &'a Entry>,
-    ) -> Vec<(&'a Entry, i64)> {
-        let is_wildcard = host.domain.is_wildcard() && !host.domain.is_any();
-        let Some(newest) = is_wildcard.then(|| self.record.newest_withdrawn()).flatten() else { return Vec::new() };
-        let is_added = |entry: &&Entry| {
-            let Entry { claim, listener, .. } = entry;
-            // A route that has the hostname of its listener covers nothing by itself.
-            let inherits = claim.kind == ClaimKind::Route && listener.as_ref().is_some_and(|it| it.2 == host.domain);
-            let is_recorded = |port| self.recorded(claim, host, port).is_some();
-            claim.since() <= newest && !inherits && !self.ports(host, entry).into_iter().all(is_recorded)
+        port: ListenerName,
+        claim: &Claim,
+        rank: Option<i64>,
+        [same, related]: &[Vec<Rival>; 2],
+    ) -> Option<i64> {
+        // The oldest claim on any port gets the ACME certificate, but the catch-all has none.
+        let own = same.iter().filter(|rival| rival.claim.namespace() == claim.namespace());
+        let elsewhere = own.map(|own| own.date).min();
+        let is_displaced = |rival: &&Rival| {
+            let rank = if rival.port == port { rank } else { elsewhere };
+            (rival.port == port || !host.domain.is_any())
+                && rival.claim.namespace() != claim.namespace()
+                && rival.claim.is_weak() == claim.is_weak()
+                && (*claim < rival.claim || claim.since() < rival.date)
+                && rank.is_none_or(|rank| claim.since() < rank && rival.date <= rank)
         };
-        entries.filter(is_added).map(|entry| (entry, newest.saturating_add(1))).collect()
+        let newest = same.iter().chain(related).filter(is_displaced).map(|rival| rival.date).max();
+        newest.map(|date| self.date_after(date, elsewhere.is_some()))
     }
 
     /// Returns the date for a claim that must rank after `rival`. Unless its namespace already claimed the host, the claim
@@ -188,12 +174,10 @@ impl Engine {
     /// Records the claims that a step added and removed.
     pub(super) fn record_claims(&mut self, edits: &Edits) {
         let removed = edits.removed.iter().map(|changed| (changed, false));
-        let mut absent = BTreeMap::new();
         let (mut old, mut hosts) = (Vec::new(), BTreeSet::new());
         for ((host, entries), is_added) in edits.added.iter().map(|changed| (changed, true)).chain(removed) {
-            let (withdrawn, changed): (Vec<_>, Vec<_>) = entries
-                .iter()
-                .partition(|entry| !is_added && (edits.keeps_dates || self.has_absent_parent(entry, &mut absent)));
+            let (withdrawn, changed): (Vec<_>, Vec<_>) =
+                entries.iter().partition(|entry| !is_added && (edits.keeps_dates || self.has_absent_parent(entry)));
             withdrawn.into_iter().for_each(|entry| self.record.withdraw(entry.claim.since()));
             for (port, claim) in self.with_ports(host, changed.into_iter().cloned()) {
                 // Only the best claim of a namespace is recorded, so a host with many routes is rarely read again.
@@ -214,18 +198,14 @@ impl Engine {
     }
 
     /// Returns whether a claim attaches to an object of another namespace that has lost all its objects.
-    fn has_absent_parent<'a>(&self, entry: &'a Entry, absent: &mut BTreeMap<&'a str, bool>) -> bool {
-        // Searching a namespace reads all objects, which the deletion of one route must not.
-        if !self.has_lost_parent(entry) {
-            return false;
-        }
+    fn has_absent_parent(&self, entry: &Entry) -> bool {
         let parents = entry.listener.iter().flat_map(|(parent, gateway, _)| [parent.key(), gateway]);
         let mut namespaces = parents.map(|key| &*key.namespace).filter(|name| *name != entry.claim.namespace());
-        namespaces.any(|name| *absent.entry(name).or_insert_with(|| !self.cluster.has_objects_in(name)))
+        self.has_lost_parent(entry) && namespaces.any(|name| !self.cluster.has_objects_in(name))
     }
 
-    /// Returns whether a route or ListenerSet names a parent in a namespace that is recorded, but not `present`.
-    fn awaits_parent(&self, present: &BTreeSet<&str>) -> bool {
+    /// Returns whether a route or ListenerSet names a parent in a namespace that is recorded, but has no objects.
+    fn awaits_parent(&self) -> bool {
         self.cluster.gateway_objects().any(|object| {
             let Object::Gateway(object) = &**object else { return false };
             let of_set = match &object.spec {
@@ -233,19 +213,18 @@ impl Engine {
                 _ => None,
             };
             let of_route = object.parents().into_iter().flatten().filter_map(|parent| parent.namespace.as_deref());
-            of_route.chain(of_set).any(|name| !present.contains(name) && self.record.has(name))
+            of_route.chain(of_set).any(|name| !self.cluster.has_objects_in(name) && self.record.has(name))
         })
     }
 
     /// Replaces the record after a full translation.
     pub(super) fn record_all_claims(&mut self) {
         let current: Vec<_> = self.claimed_hosts().iter().flat_map(|host| self.current(host)).collect();
-        let present: BTreeSet<_> = self.cluster.namespaces_with_objects().collect();
         // The claims that a rejected fleet or an absent Gateway has withdrawn cannot be told from deleted ones.
         let fleets = self.stages.fleets.sorted();
         let is_rejected = fleets.iter().any(|(name, fleet)| !name.is_of_gateway() && fleet.settings().is_none());
-        let keeps_all = is_rejected || self.awaits_parent(&present);
-        self.record.reset(|namespace| !present.contains(namespace), keeps_all, self.now);
+        let keeps_all = is_rejected || self.awaits_parent();
+        self.record.reset(|namespace| !self.cluster.has_objects_in(namespace), keeps_all, self.now);
         self.record.update(&[], &current, |_| false, self.now);
         self.record_version += 1;
     }

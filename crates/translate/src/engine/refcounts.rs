@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::hash::Hash;
 
-use config::{CertificateName, MemberSetName, PoolName, Resource, ResourceId, SecretDigest};
+use config::{CertificateName, MemberSetName, Resource, ResourceId, SecretDigest};
 
 use super::ledger::Ledger;
 use crate::cluster::FleetName;
 use crate::collections::{SmallMap, Table};
-use crate::model::{BackendRef, Members, SharedResources};
+use crate::model::{BackendRef, Members, ServicePool, SharedResources};
 use crate::objects::{NamespacedName, SecretBytes};
 use crate::references::certificate::{self, CertificateState};
 use crate::references::derived::DerivedSets;
@@ -21,7 +21,7 @@ type Counts<K> = Table<NamespacedName, SmallMap<K, usize>>;
 #[derive(Debug, Default)]
 pub(crate) struct RefCounts {
     /// By Service.
-    pools: Counts<(PoolName, FleetName)>,
+    pools: Counts<(ServicePool, FleetName)>,
     /// By Secret.
     certificates: Counts<(CertificateName, FleetName)>,
     /// By Service.
@@ -29,11 +29,11 @@ pub(crate) struct RefCounts {
     /// The private key that each certificate was last emitted with.
     keys: Table<(CertificateName, FleetName), SecretDigest>,
     /// The derived sets that each member set was last emitted with.
-    derived: Table<(MemberSetName, FleetName), DerivedSets>,
+    derived: Table<(BackendRef, FleetName), DerivedSets>,
     secrets: Counted<SecretDigest, SecretBytes>,
     resources: Counted<ResourceId, Resource>,
     sets: Counted<MemberSetName, Members>,
-    stale_pools: BTreeSet<(PoolName, FleetName)>,
+    stale_pools: BTreeSet<(ServicePool, FleetName)>,
     stale_certificates: BTreeSet<(CertificateName, FleetName)>,
     stale_backends: BTreeSet<BackendRef>,
 }
@@ -109,9 +109,8 @@ impl RefCounts {
         extras.sets.iter().for_each(|(name, members)| self.sets.count(fleet, name, add.then_some(members)));
     }
 
-    fn pool(&mut self, fleet: &FleetName, pool: &PoolName, add: bool) {
-        let service = NamespacedName::new(&pool.namespace, &pool.service);
-        count(&mut self.pools, &mut self.stale_pools, &service, (pool.clone(), fleet.clone()), add);
+    fn pool(&mut self, fleet: &FleetName, pool: &ServicePool, add: bool) {
+        count(&mut self.pools, &mut self.stale_pools, &pool.backend.service, (pool.clone(), fleet.clone()), add);
     }
 
     pub(crate) fn certificate(&mut self, fleet: &FleetName, certificate: &CertificateName, add: bool) {
@@ -121,8 +120,7 @@ impl RefCounts {
     }
 
     pub(crate) fn backend(&mut self, backend: &BackendRef, add: bool) {
-        let service = NamespacedName::new(&backend.namespace, &backend.service);
-        count(&mut self.backends, &mut self.stale_backends, &service, backend.clone(), add);
+        count(&mut self.backends, &mut self.stale_backends, &backend.service, backend.clone(), add);
     }
 
     pub(crate) fn service_changed(&mut self, service: &NamespacedName) {
@@ -144,37 +142,34 @@ impl RefCounts {
         }
         self.secrets.flush(ledger, Ledger::secret);
         self.resources.flush(ledger, Ledger::resource);
-        self.sets.flush(ledger, Ledger::members);
+        self.sets.flush(ledger, |ledger, fleet, set, members| ledger.members(fleet, &set.into(), members));
         for backend in std::mem::take(&mut self.stale_backends) {
-            let service = NamespacedName::new(&backend.namespace, &backend.service);
-            let wanted = is_referenced(&self.backends, &service, &backend);
-            ledger.backend(&backend, wanted.then(|| stages.members(&service, backend.transport, backend.port)));
+            let wanted = is_referenced(&self.backends, &backend.service, &backend);
+            ledger.backend(&backend, wanted.then(|| stages.members(&backend)));
         }
     }
 
-    fn flush_pool(&mut self, key: &(PoolName, FleetName), stages: &Stages, ledger: &mut Ledger) {
-        let (pool, fleet) = key;
-        let service = NamespacedName::new(&pool.namespace, &pool.service);
-        let info = stages.backends.get(&service).and_then(|state| state.info.as_ref());
-        let named = is_referenced(&self.pools, &service, key);
-        if pool.variant.is_empty() {
-            let id = ResourceId { kind: config::Kind::Pool, name: pool.to_name() };
-            ledger.resource(fleet, &id, info.filter(|_| named).map(|info| pool::plain(pool, info)));
+    fn flush_pool(&mut self, key: &(ServicePool, FleetName), stages: &Stages, ledger: &mut Ledger) {
+        let (ServicePool { backend, is_plain }, fleet) = key;
+        let info = stages.backends.get(&backend.service).and_then(|state| state.info.as_ref());
+        let named = is_referenced(&self.pools, &backend.service, key);
+        if *is_plain {
+            let pool = info.filter(|_| named).map(|info| pool::plain(backend, info));
+            let removed = || ResourceId { kind: config::Kind::Pool, name: backend.plain_pool().to_name() };
+            ledger.resource(fleet, &pool.as_ref().map_or_else(removed, |pool| pool.id.clone()), pool);
         }
         // All pool variants of a port share one member set.
-        let has_port = |other: &PoolName| other.port == pool.port && pool::transport(other) == pool::transport(pool);
-        let in_use = named || all(&self.pools, &service).any(|(other, of)| has_port(other) && of == fleet);
+        let in_use =
+            named || all(&self.pools, &backend.service).any(|(other, of)| other.backend == *backend && of == fleet);
         let set = info.filter(|info| in_use && info.external.is_none());
-        let name = pool::set_name(pool);
-        ledger.members(fleet, &name, set.map(|_| stages.members(&service, name.transport, name.port)));
-        let new = set.and_then(|_| stages.derived(&service, name.transport, name.port));
-        let old = self.derived.set(&(name.clone(), fleet.clone()), new.cloned());
+        ledger.members(fleet, backend, set.map(|_| stages.members(backend)));
+        let new = set.and_then(|_| stages.derived(backend));
+        let old = self.derived.set(&(backend.clone(), fleet.clone()), new.cloned());
         // The ledger cancels a removal against a write of the same members.
-        for (set, _) in old.iter().flat_map(|sets| sets.iter()) {
-            ledger.members(fleet, &set.name(&name), None);
-        }
-        for (set, members) in new.iter().flat_map(|sets| sets.iter()) {
-            ledger.members(fleet, &set.name(&name), Some(members.clone()));
+        let removed = old.iter().flat_map(|sets| sets.iter()).map(|(set, _)| (set, None));
+        let written = new.iter().flat_map(|sets| sets.iter()).map(|(set, members)| (set, Some(members.clone())));
+        for (set, members) in removed.chain(written) {
+            ledger.members(fleet, &BackendRef::from(&set.name(&backend.set_name())), members);
         }
     }
 

@@ -64,12 +64,13 @@ fn of_service(Service { spec, status, .. }: &Service) -> Vec<String> {
 }
 
 /// Normalizes addresses to the form that the API server accepts, and sorts them.
-fn canonical<'a>(addresses: impl IntoIterator<Item = &'a String>) -> Vec<String> {
-    let one = |text: &String| match text.parse::<IpAddr>() {
+fn canonical(addresses: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<String> {
+    let one = |text: &str| match text.parse::<IpAddr>() {
         Ok(ip) => ip.to_canonical().to_string(),
         Err(_) => text.trim_end_matches('.').to_owned(),
     };
-    let mut addresses: Vec<_> = addresses.into_iter().map(one).filter(|text| !text.is_empty()).collect();
+    let mut addresses: Vec<_> =
+        addresses.into_iter().map(|text| one(text.as_ref())).filter(|text| !text.is_empty()).collect();
     addresses.sort();
     addresses.dedup();
     addresses

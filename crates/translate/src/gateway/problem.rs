@@ -79,6 +79,7 @@ impl DraftParts {
         };
         fleets.sort();
         fleets.dedup();
+        fleets.shrink_to_fit();
         let mut resources = Vec::new();
         let mut add = |fleet: Option<&FleetName>, ids: &[config::ResourceId]| {
             resources.extend(fleet.iter().flat_map(|fleet| ids.iter().map(|id| ((*fleet).clone(), id.clone()))));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use compact_str::CompactString;
 use config::{Domain, ResourceId};
 
 use super::parse::{Parsed, Route};
@@ -44,7 +45,7 @@ type Rank = ((i64, NamespacedName), usize);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Canaries {
     /// By path and namespace.
-    candidates: Table<(PathSlot, Box<str>), SmallMap<Rank, Candidate>>,
+    candidates: Table<(PathSlot, CompactString), SmallMap<Rank, Candidate>>,
     /// The keys of each canary's candidates, for removal.
     placed: Table<NamespacedName, Vec<(PathSlot, Rank)>>,
     /// By canary, then by main Ingress.
@@ -73,7 +74,7 @@ pub(crate) fn candidates(view: &dyn ReferenceView, canary: &Arc<Parsed>) -> Vec<
         let candidate = Candidate { canary: Arc::clone(canary), at, target };
         let as_text = route.slot(HostKey { fleet: fleet.clone(), domain: domain.clone() });
         let path = config::compared(route.written()).into_owned();
-        let as_expression = PathSlot { kind: PathKind::Prefix, path, ..as_text.clone() };
+        let as_expression = PathSlot { kind: PathKind::Prefix, path: path.into(), ..as_text.clone() };
         if route.kind != PathKind::Default && as_expression != as_text {
             candidates.push((as_expression, candidate.clone()));
         }
@@ -106,7 +107,7 @@ impl Canaries {
     /// Returns the candidates in `namespace` for a route, oldest first.
     pub(crate) fn candidates(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&Candidate> {
         let candidates =
-            (self.candidates.len() > 0).then(|| self.candidates.get(&(route.slot(host.clone()), namespace.into())));
+            (!self.candidates.is_empty()).then(|| self.candidates.get(&(route.slot(host.clone()), namespace.into())));
         candidates
             .flatten()
             .into_iter()

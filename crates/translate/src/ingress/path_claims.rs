@@ -1,5 +1,7 @@
 //! This index decides which Ingress gets a path when several claim it.
 
+use compact_str::CompactString;
+
 use crate::collections::{SmallMap, SmallSet, Table};
 use crate::model::{Claimant, HostKey};
 
@@ -8,7 +10,7 @@ use crate::model::{Claimant, HostKey};
 pub(crate) struct PathSlot {
     pub(crate) host: HostKey,
     pub(crate) kind: PathKind,
-    pub(crate) path: String,
+    pub(crate) path: CompactString,
 }
 
 /// How a path is matched.
@@ -31,7 +33,7 @@ pub(crate) struct Contender {
 /// The contenders for every path, by namespace.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PathClaims {
-    paths: Table<PathSlot, SmallMap<Box<str>, SmallSet<Contender>>>,
+    paths: Table<PathSlot, SmallMap<CompactString, SmallSet<Contender>>>,
 }
 
 impl PathClaims {

@@ -14,5 +14,5 @@ pub(crate) use finding::shorten;
 pub use finding::{Finding, Severity, reasons};
 pub(crate) use host::{Claimant, HostClaim, HostKey, HostPorts};
 pub use infrastructure::{GatewayPort, GatewayService, Infrastructure};
-pub(crate) use shared::{SecretFile, SharedResources};
+pub(crate) use shared::{SecretFile, ServicePool, SharedResources};
 pub use translation::{BackendRef, Delta, FleetConfig, FleetDelta, Members, Translation};

@@ -1,8 +1,8 @@
 //! A shared resource exists once per fleet, for as long as any unit refers to it.
 
-use config::{CertificateName, Kind, MemberSetName, PoolName, Resource, ResourceId, SecretDigest, Template};
+use config::{CertificateName, Kind, MemberSetName, Resource, ResourceId, SecretDigest, Template};
 
-use super::Members;
+use super::{BackendRef, Members};
 use crate::collections::{SmallMap, SmallSet};
 use crate::objects::SecretBytes;
 
@@ -33,9 +33,16 @@ impl SecretFile {
 /// The shared resources of one unit. Units that use the same name must agree on the contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SharedResources {
-    /// Pools that track a Service. Plain pools are built from the Service; variants are in [`Extras::resources`].
-    pub(crate) pools: SmallSet<PoolName>,
+    pub(crate) pools: SmallSet<ServicePool>,
     pub(crate) extras: Option<Box<Extras>>,
+}
+
+/// A pool that tracks the endpoints of a Service port.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ServicePool {
+    pub(crate) backend: BackendRef,
+    /// Whether the pool has default options, and so is built from the Service. Others are in [`Extras::resources`].
+    pub(crate) is_plain: bool,
 }
 
 /// Boxed separately because an Ingress without annotations needs none of it.
@@ -79,7 +86,8 @@ impl SharedResources {
 
     /// Returns the IDs of the resources, possibly with duplicates.
     pub(crate) fn ids(&self) -> impl Iterator<Item = ResourceId> {
-        let pools = self.pools.keys().map(|pool| ResourceId { kind: Kind::Pool, name: pool.to_name() });
+        let plain = self.pools.keys().filter(|pool| pool.is_plain);
+        let pools = plain.map(|pool| ResourceId { kind: Kind::Pool, name: pool.backend.plain_pool().to_name() });
         pools.chain(self.extras.iter().flat_map(|extras| {
             let id = |name: &CertificateName| ResourceId { kind: Kind::Certificate, name: name.to_name() };
             extras.certificates.keys().map(id).chain(extras.resources.keys().cloned())

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use config::{MemberSetName, Resource, ResourceId, SecretDigest, Transport};
+use config::{MemberSetName, PoolName, Resource, ResourceId, SecretDigest, Transport};
 
 use super::Draft;
 use crate::cluster::FleetName;
@@ -37,10 +37,8 @@ pub struct FleetConfig {
 /// A port of a Service.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct BackendRef {
-    /// The namespace of the Service.
-    pub namespace: String,
-    /// The name of the Service.
-    pub service: String,
+    /// The Service.
+    pub service: NamespacedName,
     /// The Service's port.
     pub port: u16,
     /// The protocol of the port. A Service may have one number for both.
@@ -49,14 +47,36 @@ pub struct BackendRef {
 
 impl BackendRef {
     pub(crate) fn new(service: &NamespacedName, transport: Transport, port: u16) -> BackendRef {
-        BackendRef { namespace: service.namespace.to_string(), service: service.name.to_string(), port, transport }
+        BackendRef { service: service.clone(), port, transport }
+    }
+
+    /// Returns the name of the member set with the endpoints of the port.
+    pub(crate) fn set_name(&self) -> MemberSetName {
+        let (namespace, service) = (self.service.namespace.as_str().into(), self.service.name.as_str().into());
+        MemberSetName { namespace, service, port: self.port, transport: self.transport }
+    }
+
+    /// Returns the name of the pool with default options.
+    pub(crate) fn plain_pool(&self) -> PoolName {
+        let MemberSetName { namespace, service, port, .. } = self.set_name();
+        PoolName { namespace, service, port, variant: String::new() }
+    }
+}
+
+impl From<&MemberSetName> for BackendRef {
+    fn from(set: &MemberSetName) -> BackendRef {
+        BackendRef {
+            service: NamespacedName::new(&set.namespace, &set.service),
+            port: set.port,
+            transport: set.transport,
+        }
     }
 }
 
 impl std::fmt::Display for BackendRef {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let suffix = if self.transport == Transport::Udp { "/UDP" } else { "" };
-        write!(f, "{}/{}:{}{suffix}", self.namespace, self.service, self.port)
+        write!(f, "{}:{}{suffix}", self.service, self.port)
     }
 }
 

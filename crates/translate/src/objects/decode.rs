@@ -1,7 +1,6 @@
 //! Decoding turns JSON into objects and rejects what the API server would reject.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock};
 
 use base64::Engine as _;
 use serde::de::DeserializeOwned;
@@ -9,10 +8,11 @@ use serde_json::Value;
 use zeroize::Zeroize;
 
 use super::gateway::RawObject;
+use super::kind::KINDS;
 use super::validate::{self, Fault};
 use super::{
-    BadSetting, DecodedRoutePolicy, FleetTemplate, GatewayObject, GatewayObjectSpec, NamespacedName, Object,
-    ObjectMeta, PolicyTarget, ProxyFleet, RoutePolicySpec, Secret, SecretBytes,
+    BadSetting, DecodedRoutePolicy, EndpointSlice, FleetTemplate, GatewayObject, GatewayObjectSpec, Ingress,
+    NamespacedName, Object, ObjectMeta, PolicyTarget, ProxyFleet, RoutePolicySpec, Secret, SecretBytes, Service,
 };
 
 /// An error from [`Object::from_value`].
@@ -40,50 +40,8 @@ pub enum DecodeError {
     },
 }
 
-/// A supported kind, its API versions (preferred first), and whether it is namespaced.
-type KnownKind = (&'static str, &'static [&'static str], bool);
-
-const KINDS: [KnownKind; 20] = [
-    ("Ingress", &["networking.k8s.io/v1"], true),
-    ("IngressClass", &["networking.k8s.io/v1"], false),
-    ("Service", &["v1"], true),
-    ("EndpointSlice", &["discovery.k8s.io/v1"], true),
-    ("Secret", &["v1"], true),
-    ("ConfigMap", &["v1"], true),
-    ("Namespace", &["v1"], false),
-    ("ProxyFleet", &["scalws.io/v1alpha1"], true),
-    ("ProxyFleetTemplate", &["scalws.io/v1alpha1"], true),
-    ("RoutePolicy", &["scalws.io/v1alpha1"], true),
-    ("GatewayClass", GATEWAY_VERSIONS, false),
-    ("Gateway", GATEWAY_VERSIONS, true),
-    ("ListenerSet", GATEWAY_VERSIONS, true),
-    ("HTTPRoute", GATEWAY_VERSIONS, true),
-    ("GRPCRoute", GATEWAY_VERSIONS, true),
-    ("TLSRoute", GATEWAY_VERSIONS, true),
-    ("TCPRoute", GATEWAY_VERSIONS, true),
-    ("UDPRoute", GATEWAY_VERSIONS, true),
-    ("ReferenceGrant", GATEWAY_VERSIONS, true),
-    ("BackendTLSPolicy", GATEWAY_VERSIONS, true),
-];
-
-/// Returns every supported kind with its preferred `apiVersion`.
-pub fn supported_kinds() -> impl Iterator<Item = (&'static str, &'static str)> {
-    KINDS.into_iter().map(|(kind, versions, _)| (kind, versions[0]))
-}
-
-/// Returns the name of a kind, interned if the kind is supported.
-pub(super) fn shared_kind(name: &str) -> Arc<str> {
-    static TEXTS: LazyLock<[Arc<str>; KINDS.len()]> = LazyLock::new(|| KINDS.map(|(kind, _, _)| kind.into()));
-    TEXTS.iter().find(|kind| ***kind == *name).map_or_else(|| name.into(), Arc::clone)
-}
-
-/// The fields that are decoded are the same in all these versions.
-const GATEWAY_VERSIONS: &[&str] = &[
-    "gateway.networking.k8s.io/v1",
-    "gateway.networking.k8s.io/v1beta1",
-    "gateway.networking.k8s.io/v1alpha3",
-    "gateway.networking.k8s.io/v1alpha2",
-];
+/// The annotation in which `kubectl apply` stores a copy of the whole object, including Secret data.
+pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// Truncates untrusted text and escapes control characters for terminals and logs.
 fn shown(text: &str, characters: usize) -> String {
@@ -123,8 +81,8 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
         return Err(DecodeError::UnknownKind { api_version, kind });
     }
     let name = prepare_metadata(&mut value, *namespaced);
-    let object = format!("{kind}/{}/{}", name.namespace, name.name);
-    validate::metadata(&kind, *namespaced, &name).map_err(|f| fail(&object, f))?;
+    let fail = |fault| fail(&format!("{kind}/{name}"), fault);
+    validate::metadata(&kind, *namespaced, &name).map_err(fail)?;
     let decoded = match kind.as_str() {
         "Ingress" => typed(value).map(Object::Ingress),
         "IngressClass" => typed(value).map(Object::IngressClass),
@@ -135,7 +93,7 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
         "Namespace" => typed(value).map(Object::Namespace),
         "ProxyFleet" => {
             let bad_settings = bad_settings(&mut value);
-            typed(value).map(|fleet| Object::ProxyFleet(ProxyFleet { bad_settings, ..fleet }))
+            typed(value).map(|fleet| Object::ProxyFleet(Box::new(ProxyFleet { bad_settings, ..fleet })))
         }
         "ProxyFleetTemplate" => {
             let bad_settings = bad_settings(&mut value);
@@ -153,8 +111,38 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
         "ReferenceGrant" => gateway(value, GatewayObjectSpec::ReferenceGrant),
         _ => gateway(value, GatewayObjectSpec::BackendTlsPolicy),
     };
-    let decoded = decoded.map_err(|f| fail(&object, f))?;
-    match &decoded {
+    decoded.and_then(finish).map_err(fail)
+}
+
+pub(super) fn from_json(kind: &str, json: &str) -> Option<Object> {
+    let mut object = match kind {
+        "Ingress" => Object::Ingress(serde_json::from_str(json).ok()?),
+        "Service" => Object::Service(serde_json::from_str(json).ok()?),
+        "EndpointSlice" => Object::EndpointSlice(serde_json::from_str(json).ok()?),
+        "HTTPRoute" => {
+            let route = serde_json::from_str::<RawObject<_>>(json).ok()?.object(GatewayObjectSpec::HttpRoute);
+            // The order of unknown fields would depend on the text.
+            route.unknown.is_empty().then_some(Object::Gateway(route))?
+        }
+        _ => return None,
+    };
+    let metadata = match &mut object {
+        Object::Ingress(Ingress { metadata, .. })
+        | Object::Service(Service { metadata, .. })
+        | Object::EndpointSlice(EndpointSlice { metadata, .. })
+        | Object::Gateway(GatewayObject { metadata, .. }) => metadata,
+        _ => return None,
+    };
+    metadata.annotations.remove(LAST_APPLIED);
+    validate::metadata(kind, true, &metadata.key).and_then(|()| finish(object)).ok()
+}
+
+/// Validates an object and drops what translation does not read.
+fn finish(mut object: Object) -> Result<Object, Fault> {
+    if let Object::EndpointSlice(slice) = &mut object {
+        slice.read_labels();
+    }
+    match &object {
         Object::Ingress(o) => validate::ingress(o),
         Object::IngressClass(o) => validate::ingress_class(o),
         Object::Service(o) => validate::service(o),
@@ -162,16 +150,14 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
         Object::ProxyFleet(o) => validate::proxy_fleet(o),
         Object::Secret(_) | Object::ConfigMap(_) | Object::Namespace(_) => Ok(()),
         Object::FleetTemplate(_) | Object::Gateway(_) => Ok(()),
-    }
-    .map_err(|f| fail(&object, f))?;
-    Ok(decoded)
+    }?;
+    Ok(object)
 }
 
 /// Defaults the namespace as `kubectl` does, and returns the name.
 fn prepare_metadata(value: &mut Value, namespaced: bool) -> NamespacedName {
-    let text = |value: &Value, at: &str| value.pointer(at).and_then(Value::as_str).unwrap_or_default().to_owned();
-    let name = text(value, "/metadata/name");
-    let mut namespace = text(value, "/metadata/namespace");
+    let [name, mut namespace] =
+        ["name", "namespace"].map(|at| value["metadata"][at].as_str().unwrap_or_default().to_owned());
     if let Some(Value::Object(metadata)) = value.get_mut("metadata") {
         if !namespaced {
             namespace.clear();
@@ -185,7 +171,8 @@ fn prepare_metadata(value: &mut Value, namespaced: bool) -> NamespacedName {
 }
 
 fn typed<T: DeserializeOwned>(value: Value) -> Result<T, Fault> {
-    serde_path_to_error::deserialize(&value).map_err(|error| {
+    // Tracking the path copies every key, so it is done only to explain an error.
+    T::deserialize(&value).or_else(|_| serde_path_to_error::deserialize(&value)).map_err(|error| {
         let path = error.path().to_string();
         let at = path.replace('[', ".").replace(']', "");
         let seen = at.split('.').filter(|p| !p.is_empty()).try_fold(&value, |v, key| match v {

@@ -32,17 +32,17 @@ pub enum GatewayObjectSpec {
     /// The spec of a ListenerSet.
     ListenerSet(Box<ListenerSetSpec>),
     /// The spec of an HTTPRoute.
-    HttpRoute(HttpRouteSpec),
+    HttpRoute(Box<HttpRouteSpec>),
     /// The spec of a GRPCRoute.
-    GrpcRoute(GrpcRouteSpec),
+    GrpcRoute(Box<GrpcRouteSpec>),
     /// The spec of a TLSRoute.
-    TlsRoute(TlsRouteSpec),
+    TlsRoute(Box<TlsRouteSpec>),
     /// The spec of a TCPRoute.
-    TcpRoute(StreamRouteSpec),
+    TcpRoute(Box<StreamRouteSpec>),
     /// The spec of a UDPRoute.
-    UdpRoute(StreamRouteSpec),
+    UdpRoute(Box<StreamRouteSpec>),
     /// The spec of a ReferenceGrant.
-    ReferenceGrant(ReferenceGrantSpec),
+    ReferenceGrant(Box<ReferenceGrantSpec>),
     /// The spec of a BackendTLSPolicy.
     BackendTlsPolicy(Box<BackendTlsPolicySpec>),
     /// The spec of a RoutePolicy, which is in the group `scalws.io`.

@@ -1,5 +1,6 @@
 //! These types model Ingress and IngressClass (`networking.k8s.io/v1`).
 
+use compact_str::CompactString;
 use serde::Deserialize;
 
 use super::meta::{ObjectMeta, or_default};
@@ -20,16 +21,16 @@ pub struct Ingress {
 pub struct IngressSpec {
     /// The name of its IngressClass.
     #[serde(default)]
-    pub ingress_class_name: Option<String>,
+    pub ingress_class_name: Option<CompactString>,
     /// The backend for requests that match no rule.
     #[serde(default)]
     pub default_backend: Option<Box<Backend>>,
     /// Certificates.
     #[serde(default, deserialize_with = "or_default")]
-    pub tls: Vec<IngressTls>,
+    pub tls: Box<[IngressTls]>,
     /// The rules.
     #[serde(default, deserialize_with = "or_default")]
-    pub rules: Vec<Rule>,
+    pub rules: Box<[Rule]>,
 }
 
 /// One entry of `spec.tls`.
@@ -49,7 +50,7 @@ pub struct IngressTls {
 pub struct Rule {
     /// The host; none or empty means every host.
     #[serde(default)]
-    pub host: Option<String>,
+    pub host: Option<CompactString>,
     /// The paths.
     #[serde(default)]
     pub http: Option<HttpRule>,
@@ -60,7 +61,7 @@ pub struct Rule {
 pub struct HttpRule {
     /// The paths; never empty.
     #[serde(default, deserialize_with = "or_default")]
-    pub paths: Vec<HttpPath>,
+    pub paths: Box<[HttpPath]>,
 }
 
 /// One path of a rule.
@@ -69,10 +70,10 @@ pub struct HttpRule {
 pub struct HttpPath {
     /// The path; none or empty means `/`.
     #[serde(default)]
-    pub path: Option<String>,
+    pub path: Option<CompactString>,
     /// `Exact`, `Prefix` or `ImplementationSpecific`.
     #[serde(default, deserialize_with = "or_default")]
-    pub path_type: String,
+    pub path_type: CompactString,
     /// The backend that receives matching requests.
     pub backend: Backend,
 }
@@ -85,14 +86,14 @@ pub struct Backend {
     pub service: Option<ServiceBackend>,
     /// Another object.
     #[serde(default)]
-    pub resource: Option<ResourceBackend>,
+    pub resource: Option<Box<ResourceBackend>>,
 }
 
 /// A port of a Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct ServiceBackend {
     /// The name of the Service.
-    pub name: String,
+    pub name: CompactString,
     /// The port.
     #[serde(default, deserialize_with = "or_default")]
     pub port: PortRef,
@@ -103,7 +104,7 @@ pub struct ServiceBackend {
 pub struct PortRef {
     /// The name.
     #[serde(default, deserialize_with = "or_default")]
-    pub name: String,
+    pub name: CompactString,
     /// The port number; 0 if `name` is set.
     #[serde(default, deserialize_with = "or_default")]
     pub number: u16,
@@ -144,7 +145,7 @@ pub struct IngressClassSpec {
     pub controller: String,
     /// Refers to the ProxyFleet. If unset, the default fleet serves the class.
     #[serde(default)]
-    pub parameters: Option<ClassParameters>,
+    pub parameters: Option<Box<ClassParameters>>,
 }
 
 /// `IngressClass.spec.parameters`.

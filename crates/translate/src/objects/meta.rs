@@ -1,24 +1,30 @@
 //! These types model object metadata and names.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::hash::{BuildHasher, Hash, Hasher};
 use std::ops::Deref;
 use std::sync::Arc;
 
+use compact_str::CompactString;
+use foldhash::quality::FixedState;
 use jiff::civil::{DateTime, date};
 use serde::{Deserialize, Deserializer};
 
 /// A namespace and name, cheap to clone. The namespace is empty for cluster-scoped kinds.
-#[derive(Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct NamespacedName(Arc<NameParts>);
 
-/// The parts of a [`NamespacedName`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+/// The parts of a [`NamespacedName`]. Strings of up to 24 bytes are stored inline.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameParts {
+    /// Cached, because a name is the key of a dozen tables.
+    hash: u64,
     /// The namespace.
-    pub namespace: Box<str>,
+    pub namespace: CompactString,
     /// The name.
-    pub name: Box<str>,
+    pub name: CompactString,
 }
 
 impl NamespacedName {
@@ -27,8 +33,36 @@ impl NamespacedName {
         NamespacedName::of(namespace.as_ref().into(), name.as_ref().into())
     }
 
-    fn of(namespace: Box<str>, name: Box<str>) -> NamespacedName {
-        NamespacedName(Arc::new(NameParts { namespace, name }))
+    fn of(namespace: CompactString, name: CompactString) -> NamespacedName {
+        let hash = FixedState::default().hash_one((&namespace, &name));
+        NamespacedName(Arc::new(NameParts { hash, namespace, name }))
+    }
+}
+
+impl Default for NamespacedName {
+    fn default() -> NamespacedName {
+        NamespacedName::new("", "")
+    }
+}
+
+impl Hash for NamespacedName {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_u64(self.0.hash);
+    }
+}
+
+impl Ord for NamespacedName {
+    fn cmp(&self, other: &NamespacedName) -> Ordering {
+        if Arc::ptr_eq(&self.0, &other.0) {
+            return Ordering::Equal;
+        }
+        self.namespace.cmp(&other.namespace).then_with(|| self.name.cmp(&other.name))
+    }
+}
+
+impl PartialOrd for NamespacedName {
+    fn partial_cmp(&self, other: &NamespacedName) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 
@@ -83,9 +117,9 @@ pub struct ObjectMeta {
 #[serde(rename_all = "camelCase")]
 struct RawMeta {
     #[serde(default)]
-    name: Box<str>,
+    name: CompactString,
     #[serde(default, deserialize_with = "or_default")]
-    namespace: Box<str>,
+    namespace: CompactString,
     #[serde(default, deserialize_with = "or_default")]
     uid: Box<str>,
     #[serde(default = "no_time", deserialize_with = "timestamp")]
@@ -137,6 +171,13 @@ impl StringMap {
         Some(&self.0[at].1)
     }
 
+    /// Removes `name`.
+    pub(super) fn remove(&mut self, name: &str) {
+        if self.get(name).is_some() {
+            self.0 = std::mem::take(&mut self.0).into_iter().filter(|(known, _)| **known != *name).collect();
+        }
+    }
+
     /// Iterates over the entries, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, text)| (&**name, &**text))
@@ -166,7 +207,9 @@ fn timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error
 /// Parses an RFC 3339 timestamp into Unix seconds. Fractions are truncated and a leap second is clamped.
 pub(super) fn parse_timestamp(text: &str) -> Option<i64> {
     // jiff alone accepts more than RFC 3339, and its `Timestamp` ends before `NO_TIME`.
-    let has_layout = |text: &str, layout: &str| text.replace(|c: char| c.is_ascii_digit(), "0") == layout;
+    let has_layout = |text: &str, layout: &str| {
+        text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte }).eq(layout.bytes())
+    };
     let text = text.to_ascii_uppercase().replace(' ', "T");
     let (local, mut zone) = text.split_at_checked(19).filter(|(local, _)| has_layout(local, "0000-00-00T00:00:00"))?;
     let number = |digits: &str| digits.parse::<i64>().ok();

@@ -6,6 +6,7 @@ mod fleet_template;
 mod gateway;
 mod ingress;
 mod ingress_settings;
+mod kind;
 mod listener_settings;
 mod meta;
 mod proxy_fleet;
@@ -22,8 +23,10 @@ use std::sync::Arc;
 
 use config::ObjectRef;
 
+use kind::KindName;
+
 pub use crd::{fleet_definition, fleet_template_definition, route_policy_definition, settings_schema};
-pub use decode::{DecodeError, supported_kinds};
+pub use decode::{DecodeError, LAST_APPLIED};
 pub use fleet_template::{
     FleetTemplate, FleetTemplateSpec, Quantities, Resources, ServiceSettings, ServiceType, TemplateLimits,
     TrafficPolicy,
@@ -34,6 +37,7 @@ pub use ingress::{
     PortRef, ResourceBackend, Rule, ServiceBackend,
 };
 pub use ingress_settings::{BadSetting, Caps, GlobalAuth, IngressSettings, Namespaces, RouteDefaults, Tenancy};
+pub use kind::supported_kinds;
 pub use listener_settings::{
     AccessLog, ClientSettings, CompressionSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts,
     PublicPorts, TlsSettings, TlsVersion,
@@ -75,7 +79,7 @@ pub enum Object {
     /// `v1` Namespace.
     Namespace(Namespace),
     /// `scalws.io/v1alpha1` ProxyFleet.
-    ProxyFleet(ProxyFleet),
+    ProxyFleet(Box<ProxyFleet>),
     /// `scalws.io/v1alpha1` ProxyFleetTemplate.
     FleetTemplate(FleetTemplate),
     /// Any kind of `gateway.networking.k8s.io`, or a `scalws.io/v1alpha1` RoutePolicy.
@@ -90,6 +94,14 @@ impl Object {
     /// fields or invalid names.
     pub fn from_value(value: serde_json::Value) -> Result<Object, DecodeError> {
         decode::decode(value)
+    }
+
+    /// Decodes the JSON that an API server sent for an object of `kind`, without its [`LAST_APPLIED`] annotation.
+    ///
+    /// This is several times faster than [`Object::from_value`], but handles only valid objects of the kinds that a cluster
+    /// has many of. Use that function if this one returns `None`.
+    pub fn from_json(kind: &str, json: &str) -> Option<Object> {
+        decode::from_json(kind, json)
     }
 
     /// Returns the `kind`.
@@ -143,19 +155,19 @@ impl Object {
 /// Identifies an object and is cheap to clone. Sorts like [`ObjectRef`].
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ObjectId {
-    kind: Arc<str>,
+    kind: KindName,
     key: NamespacedName,
 }
 
 impl ObjectId {
     /// Creates an ID from a `kind` and a name.
     pub fn new(kind: &str, key: NamespacedName) -> ObjectId {
-        ObjectId { kind: decode::shared_kind(kind), key }
+        ObjectId { kind: KindName::new(kind), key }
     }
 
     /// Returns the `kind`.
     pub fn kind(&self) -> &str {
-        &self.kind
+        self.kind.as_str()
     }
 
     /// Returns the namespace and name.
@@ -166,7 +178,7 @@ impl ObjectId {
     /// Converts the ID to owned strings.
     pub fn reference(&self) -> ObjectRef {
         let (namespace, name) = (self.key.namespace.to_string(), self.key.name.to_string());
-        ObjectRef { kind: self.kind.to_string(), namespace, name }
+        ObjectRef { kind: self.kind().to_owned(), namespace, name }
     }
 }
 
@@ -178,7 +190,7 @@ impl From<&ObjectRef> for ObjectId {
 
 impl fmt::Display for ObjectId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.kind, self.key)
+        write!(f, "{}/{}", self.kind(), self.key)
     }
 }
 

@@ -1,7 +1,9 @@
 //! These types model Service (`v1`) and EndpointSlice (`discovery.k8s.io/v1`).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use compact_str::CompactString;
 use config::Transport;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
@@ -18,7 +20,7 @@ pub struct Service {
     pub metadata: ObjectMeta,
     /// The desired state.
     #[serde(default, deserialize_with = "or_default")]
-    pub spec: ServiceSpec,
+    pub spec: Box<ServiceSpec>,
     /// The observed state.
     #[serde(default, deserialize_with = "or_default")]
     pub status: ServiceStatus,
@@ -58,19 +60,19 @@ pub struct LoadBalancerIngress {
 pub struct ServiceSpec {
     /// The `type`. Defaults to `ClusterIP`.
     #[serde(default, rename = "type", deserialize_with = "or_default")]
-    pub kind: String,
+    pub kind: CompactString,
     /// The DNS name of an `ExternalName` Service.
     #[serde(default, deserialize_with = "or_default")]
     pub external_name: String,
     /// The ports.
     #[serde(default, deserialize_with = "or_default")]
-    pub ports: Vec<ServicePort>,
+    pub ports: Arc<[ServicePort]>,
     /// `None` for headless Services.
     #[serde(default, rename = "clusterIP", deserialize_with = "or_default")]
-    pub cluster_ip: String,
+    pub cluster_ip: CompactString,
     /// The cluster IP of each IP family.
     #[serde(default, rename = "clusterIPs", deserialize_with = "or_default")]
-    pub cluster_ips: Box<[String]>,
+    pub cluster_ips: Box<[CompactString]>,
     /// Additional addresses on which nodes accept traffic for the Service.
     #[serde(default, rename = "externalIPs", deserialize_with = "or_default")]
     pub external_ips: Box<[String]>,
@@ -79,7 +81,7 @@ pub struct ServiceSpec {
     pub has_selector: bool,
     /// `Cluster` or `Local`. Defaults to `Cluster`.
     #[serde(default, deserialize_with = "or_default")]
-    pub internal_traffic_policy: String,
+    pub internal_traffic_policy: CompactString,
 }
 
 fn has_entries<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
@@ -92,7 +94,7 @@ fn has_entries<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Er
 pub struct ServicePort {
     /// The name; empty when the Service has only one port.
     #[serde(default, deserialize_with = "or_default")]
-    pub name: String,
+    pub name: CompactString,
     /// The number.
     pub port: u16,
     /// The port on the pods. Defaults to `port`.
@@ -100,7 +102,7 @@ pub struct ServicePort {
     pub target_port: Option<IntOrString>,
     /// Defaults to `TCP`.
     #[serde(default, deserialize_with = "or_default")]
-    pub protocol: String,
+    pub protocol: CompactString,
     /// The application protocol.
     #[serde(default, deserialize_with = "or_default")]
     pub app_protocol: String,
@@ -158,17 +160,24 @@ pub struct EndpointSlice {
     pub address_type: AddressType,
     /// The endpoints.
     #[serde(default, deserialize_with = "or_default")]
-    pub endpoints: Vec<Endpoint>,
+    pub endpoints: Box<[Endpoint]>,
     /// The ports of every endpoint.
     #[serde(default, deserialize_with = "or_default")]
-    pub ports: Vec<EndpointPort>,
+    pub ports: Box<[EndpointPort]>,
+    #[serde(skip)]
+    service: Option<NamespacedName>,
 }
 
 impl EndpointSlice {
     /// Returns the Service named by the `kubernetes.io/service-name` label.
     pub fn service(&self) -> Option<NamespacedName> {
-        let name = self.metadata.labels.get(SERVICE_NAME_LABEL)?;
-        Some(NamespacedName::new(self.metadata.namespace(), name))
+        self.service.clone()
+    }
+
+    /// Replaces the labels with the only one that is used.
+    pub(super) fn read_labels(&mut self) {
+        let labels = std::mem::take(&mut self.metadata.labels);
+        self.service = labels.get(SERVICE_NAME_LABEL).map(|name| NamespacedName::new(self.metadata.namespace(), name));
     }
 }
 
@@ -177,7 +186,7 @@ impl EndpointSlice {
 pub struct Endpoint {
     /// Interchangeable addresses of the endpoint.
     #[serde(default, deserialize_with = "or_default")]
-    pub addresses: Vec<String>,
+    pub addresses: Box<[CompactString]>,
     /// The state.
     #[serde(default, deserialize_with = "or_default")]
     pub conditions: EndpointConditions,
@@ -237,13 +246,13 @@ pub struct EndpointConditions {
 pub struct EndpointPort {
     /// The name of the Service's port that it belongs to.
     #[serde(default, deserialize_with = "or_default")]
-    pub name: String,
+    pub name: CompactString,
     /// The port number. Unset means all ports.
     #[serde(default)]
     pub port: Option<u16>,
     /// Defaults to `TCP`.
     #[serde(default, deserialize_with = "or_default")]
-    pub protocol: String,
+    pub protocol: CompactString,
 }
 
 impl EndpointPort {

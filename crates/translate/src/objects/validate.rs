@@ -5,8 +5,8 @@ use super::{AddressType, Backend, EndpointSlice, Ingress, IngressClass, Namespac
 /// A validation error: field, value and reason.
 pub(super) type Fault = (String, String, String);
 
-fn fault(field: impl Into<String>, value: impl Into<String>, why: &str) -> Result<(), Fault> {
-    Err((field.into(), format!("{:?}", value.into()), why.to_owned()))
+fn fault(field: impl Into<String>, value: impl AsRef<str>, why: &str) -> Result<(), Fault> {
+    Err((field.into(), format!("{:?}", value.as_ref()), why.to_owned()))
 }
 
 /// RFC 1123 label: lower-case letters, digits and `-`, at most 63.

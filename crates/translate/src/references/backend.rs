@@ -36,7 +36,7 @@ pub(crate) struct ServiceInfo {
     pub(crate) external: Option<String>,
     /// `None` if the Service is headless or its address is forbidden.
     pub(crate) cluster_ip: Option<IpAddr>,
-    pub(crate) ports: Vec<ServicePort>,
+    pub(crate) ports: Arc<[ServicePort]>,
     /// The forbidden endpoints of each port, with the reason.
     pub(crate) excluded: BTreeMap<PortKey, BTreeMap<String, &'static str>>,
     /// Ports that appear in no EndpointSlice, although the Service has endpoints.
@@ -126,7 +126,7 @@ pub(crate) fn default_port(
 ) -> Result<(&Arc<ServiceInfo>, u16), (&'static str, &'static str)> {
     let info = info.ok_or((reasons::SERVICE_NOT_FOUND, "does not exist"))?;
     let port = match number {
-        Some(number) => info.find(&PortRef { name: String::new(), number }).map(|found| found.port),
+        Some(number) => info.find(&PortRef { number, ..PortRef::default() }).map(|found| found.port),
         None => info.ports.iter().find(|port| port.is_tcp()).map(|port| port.port),
     };
     let port = port.ok_or((reasons::PORT_NOT_FOUND, "has no matching TCP port"))?;
@@ -149,7 +149,7 @@ pub(crate) fn read<'a>(
     let mut info = ServiceInfo {
         external: (spec.kind == "ExternalName").then(|| spec.external_name.trim_end_matches('.').to_ascii_lowercase()),
         cluster_ip: None,
-        ports: spec.ports.clone(),
+        ports: Arc::clone(&spec.ports),
         excluded: BTreeMap::new(),
         mismatched: BTreeSet::new(),
     };
@@ -158,7 +158,7 @@ pub(crate) fn read<'a>(
         let allowed = |ip: &IpAddr| address::refused(*ip, allow_loopback).is_none();
         info.cluster_ip = spec.cluster_ip.parse().ok().filter(allowed);
         let slices: Vec<&EndpointSlice> = slices.filter(|slice| slice.address_type != AddressType::FQDN).collect();
-        for port in &spec.ports {
+        for port in spec.ports.iter() {
             let Some(key) = port.transport().map(|transport| (transport, port.port)) else { continue };
             let gathered = gather(&slices, port, spec.ports.len(), allow_loopback);
             // The cluster IP would also reach the forbidden endpoints.

@@ -8,7 +8,7 @@ use config::{
 };
 
 use super::backend::ServiceInfo;
-use crate::model::{BackendRef, SecretFile, SharedResources};
+use crate::model::{BackendRef, SecretFile, ServicePool, SharedResources};
 use crate::objects::NamespacedName;
 
 /// The variant prefix of a pool that connects to the cluster IP.
@@ -59,14 +59,13 @@ pub fn set_name(pool: &PoolName) -> MemberSetName {
     }
 }
 
-pub(crate) fn transport(pool: &PoolName) -> Transport {
+fn transport(pool: &PoolName) -> Transport {
     if pool.variant == UDP { Transport::Udp } else { Transport::Tcp }
 }
 
 impl From<&PoolName> for BackendRef {
     fn from(pool: &PoolName) -> BackendRef {
-        let PoolName { namespace, service, port, .. } = pool.clone();
-        BackendRef { namespace, service, port, transport: transport(pool) }
+        BackendRef::new(&NamespacedName::new(&pool.namespace, &pool.service), transport(pool), pool.port)
     }
 }
 
@@ -80,12 +79,13 @@ pub(crate) fn of_service(
 ) -> PoolName {
     let address = info.cluster_ip.filter(|_| options.cluster_ip);
     let mut options = PoolOptions { cluster_ip: address.is_some(), ..options.clone() };
-    let (namespace, service) = (service.namespace.to_string(), service.name.to_string());
-    let name = PoolName { namespace, service, port, variant: options.variant() };
+    let mut backend = BackendRef::new(service, Transport::Tcp, port);
+    let name = PoolName { variant: options.variant(), ..backend.plain_pool() };
+    backend.transport = transport(&name);
     if let Some(address) = address {
         shared.set(set_name(&name), [SocketAddr::new(address, port).to_string().into()].into());
     } else {
-        shared.pools.insert(name.clone(), ());
+        shared.pools.insert(ServicePool { backend, is_plain: name.variant.is_empty() }, ());
     }
     if let Some(tls) = &mut options.tls {
         if let Some((_, file)) = options.ca_bundle {
@@ -103,8 +103,8 @@ pub(crate) fn of_service(
 }
 
 /// Builds the pool for a Service port with default options.
-pub(crate) fn plain(name: &PoolName, info: &ServiceInfo) -> Resource {
-    service_pool(name, info, PoolOptions::default())
+pub(crate) fn plain(backend: &BackendRef, info: &ServiceInfo) -> Resource {
+    service_pool(&backend.plain_pool(), info, PoolOptions::default())
 }
 
 fn service_pool(name: &PoolName, info: &ServiceInfo, options: PoolOptions<'_>) -> Resource {

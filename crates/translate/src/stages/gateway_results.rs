@@ -17,7 +17,6 @@ use crate::gateway::route::Route;
 use crate::gateway::route::output::RouteOutput;
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, ObjectId};
-use crate::tenancy::caps::Tenant;
 use crate::tenancy::port_claims::{Claim, PortClaimIndex};
 use crate::tenancy::port_owner::PortOwner;
 
@@ -35,8 +34,6 @@ pub(crate) struct GatewayStages {
     /// By Service.
     pub(crate) policies_of: Table<NamespacedName, TlsPolicies>,
     port_requests: Table<FleetName, SmallMap<ListenerName, PortRequests>>,
-    /// The routes of namespaces with caps, by [`Route::age`].
-    pub(crate) admission: Table<Tenant, SmallMap<(i64, ObjectId), Arc<Route>>>,
     pub(crate) exceeded_caps: Table<ObjectId, SmallMap<FleetName, String>>,
     pub(crate) claims: PortClaimIndex,
     /// Only hosts that the Gateway API claims have an entry.
@@ -75,18 +72,6 @@ impl GatewayStages {
             }
             if ports.is_empty() {
                 self.port_requests.remove(fleet);
-            }
-        }
-    }
-
-    /// Adds or removes a route in the admission queues of its namespace.
-    pub(crate) fn index_admission(&mut self, route: &Arc<Route>, add: bool) {
-        for tenant in &route.capped {
-            if add {
-                self.admission.or_default(tenant).insert(route.age(), Arc::clone(route));
-            } else {
-                self.admission.remove_nested(tenant, &route.age());
-                self.exceeded_caps.remove_nested(&route.id, &tenant.fleet);
             }
         }
     }

@@ -1,5 +1,6 @@
 //! A key names something that a unit of work can read.
 
+use compact_str::CompactString;
 use config::Domain;
 
 use crate::cluster::FleetName;
@@ -22,7 +23,7 @@ pub(crate) enum Key {
     /// The ports and rules of a fleet.
     Fleet(FleetName),
     Ingress(NamespacedName),
-    Class(Box<str>),
+    Class(CompactString),
     DefaultClass,
     Service(NamespacedName),
     /// All slices of a Service.
@@ -51,7 +52,7 @@ pub(crate) enum Key {
     /// The decisions of main Ingresses for a canary.
     Decisions(NamespacedName),
     /// The contenders and canary candidates for a path.
-    Path(PathSlot),
+    Path(Box<PathSlot>),
     /// The owner and modes of a host.
     Host(HostKey),
     AliasClaims(HostKey),
@@ -63,9 +64,9 @@ pub(crate) enum Key {
     AdmissionQueue(Tenant),
     /// A Gateway API object, read by its own first unit and by the RoutePolicies that target it.
     Object(ObjectId),
-    GatewayClass(Box<str>),
+    GatewayClass(CompactString),
     /// The labels of a Namespace.
-    Namespace(Box<str>),
+    Namespace(CompactString),
     /// The ReferenceGrants for a pair of namespaces. See [`Key::grants`].
     Grants(NamespacedName),
     /// The addresses that a ProxyFleet or Service of this name gives to a fleet.

@@ -2,28 +2,28 @@
 
 use std::sync::Arc;
 
-use config::{Domain, ResourceId, Transport};
+use compact_str::CompactString;
+use config::{Domain, ResourceId};
 
 use super::Key;
 use super::gateway_results::GatewayStages;
 use crate::cluster::FleetName;
 use crate::collections::{SmallMap, SmallSet, Table};
 use crate::fleet::{FleetOutput, FleetState, Unmatched};
-use crate::ingress::admission::AdmissionQueue;
 use crate::ingress::canary::Canaries;
 use crate::ingress::hosts::{AliasClaim, AliasState, AuthUsers, HostState, RequestIndex};
 use crate::ingress::output::Output;
 use crate::ingress::parse::Parsed;
 use crate::ingress::path_claims::PathClaims;
 use crate::ingress::tls::TlsChoices;
-use crate::model::{HostKey, Members};
+use crate::model::{BackendRef, HostKey, Members};
 use crate::objects::NamespacedName;
 use crate::references::backend::BackendState;
 use crate::references::certificate::CertificateState;
 use crate::references::derived::DerivedSets;
 use crate::references::files::Files;
 use crate::route_policy::NamespacePolicies;
-use crate::tenancy::caps::Tenant;
+use crate::tenancy::caps::{Admission, Tenant};
 use crate::tenancy::claims::Claims;
 
 /// The results of all units.
@@ -37,7 +37,7 @@ pub(crate) struct Stages {
     pub(crate) certificates: Table<NamespacedName, CertificateState>,
     pub(crate) files: Table<NamespacedName, Arc<Files>>,
     /// By namespace.
-    pub(crate) route_policies: Table<Box<str>, NamespacePolicies>,
+    pub(crate) route_policies: Table<CompactString, NamespacePolicies>,
     /// The resource that each Secret with an ACME challenge has produced.
     pub(crate) challenges: Table<NamespacedName, (FleetName, ResourceId)>,
     pub(crate) canaries: Canaries,
@@ -47,13 +47,13 @@ pub(crate) struct Stages {
     /// Not by fleet, because a Gateway with its own fleet can use a service on a shared one.
     pub(crate) policy_auth_users: Table<Domain, AuthUsers>,
     /// By namespace, the number of routes that name each RoutePolicy in a filter.
-    pub(crate) filter_policies: Table<Box<str>, SmallMap<NamespacedName, u32>>,
+    pub(crate) filter_policies: Table<CompactString, SmallMap<NamespacedName, u32>>,
     pub(crate) paths: PathClaims,
     pub(crate) hosts: Table<HostKey, Arc<HostState>>,
     pub(crate) alias_claims: Table<HostKey, SmallSet<AliasClaim>>,
     pub(crate) aliases: Table<HostKey, AliasState>,
     /// Only namespaces with caps have an entry.
-    pub(crate) admission: Table<Tenant, AdmissionQueue>,
+    pub(crate) admission: Table<Tenant, Admission>,
     pub(crate) gateway: GatewayStages,
 }
 
@@ -68,19 +68,19 @@ pub(crate) struct IngressStages {
     /// The inputs from which the current entries in the claim indexes were built.
     pub(crate) registered: Option<(Arc<Parsed>, Option<Arc<TlsChoices>>)>,
     /// The sorted, indexed reads of the `Parse`, `Tls` and `Output` units.
-    pub(crate) reads: [Box<[Key]>; 3],
+    pub(crate) reads: [Arc<[Key]>; 3],
 }
 
 impl Stages {
     /// Returns the members of a Service port; empty if the port does not exist.
-    pub(crate) fn members(&self, service: &NamespacedName, transport: Transport, port: u16) -> Members {
-        let known = self.backends.get(service).and_then(|state| state.members.get(&(transport, port)));
+    pub(crate) fn members(&self, BackendRef { service, port, transport }: &BackendRef) -> Members {
+        let known = self.backends.get(service).and_then(|state| state.members.get(&(*transport, *port)));
         known.cloned().unwrap_or_else(|| Members::from([]))
     }
 
     /// Returns the sets that are derived from a Service port, if there are any.
-    pub(crate) fn derived(&self, service: &NamespacedName, transport: Transport, port: u16) -> Option<&DerivedSets> {
-        self.backends.get(service)?.derived.get(&(transport, port))
+    pub(crate) fn derived(&self, BackendRef { service, port, transport }: &BackendRef) -> Option<&DerivedSets> {
+        self.backends.get(service)?.derived.get(&(*transport, *port))
     }
 
     pub(crate) fn parsed(&self, key: &NamespacedName) -> Option<&Arc<Parsed>> {

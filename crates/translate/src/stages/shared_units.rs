@@ -1,7 +1,6 @@
-//! These units decide across both inputs: which objects fit within the caps, and who serves a host.
+//! The unit of a host decides across both inputs who serves it.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use config::ListenerName;
 
@@ -9,25 +8,11 @@ use super::{Key, View};
 use crate::collections::SmallMap;
 use crate::gateway::host::{self, ListenerHosts};
 use crate::gateway::parent::status::OwnerView;
-use crate::gateway::route::Route;
-use crate::ingress::admission;
 use crate::ingress::hosts::{self, HostState, HostView};
-use crate::ingress::parse::Parsed;
 use crate::ingress::rules::FleetView;
 use crate::model::HostKey;
-use crate::objects::ObjectId;
-use crate::tenancy::caps::{self, Quota, Tenant};
 use crate::tenancy::port_claims::{Claim, PortClaims};
 use crate::tenancy::port_owner::{Conflict, Contest, PortOwner};
-
-/// The objects of a tenant after admission.
-#[derive(Default)]
-pub(crate) struct Admitted {
-    /// Those that do not fit are marked as rejected.
-    pub(crate) ingresses: Vec<Arc<Parsed>>,
-    /// Each with the reason if it does not fit.
-    pub(crate) routes: Vec<(ObjectId, Option<String>)>,
-}
 
 /// The result of the unit of a host.
 #[derive(Default)]
@@ -39,34 +24,6 @@ pub(crate) struct DecidedHost {
 }
 
 impl View<'_> {
-    /// Admits objects oldest first. Among those of the same age, Ingresses come first.
-    pub(crate) fn admit(&self, tenant: &Tenant) -> Admitted {
-        self.reads(|| Key::AdmissionQueue(tenant.clone()));
-        let caps = self.rules(&tenant.fleet).map(|rules| caps::of(&rules.settings.tenancy, &tenant.namespace));
-        let (caps, mut quota, mut admitted) = (caps.unwrap_or_default(), Quota::default(), Admitted::default());
-        let mut ingresses = self.stages.admission.get(tenant).into_iter().flat_map(SmallMap::values).peekable();
-        let mut routes = self.stages.gateway.admission.get(tenant).into_iter().flat_map(SmallMap::values).peekable();
-        loop {
-            let is_next = |parsed: &&Arc<Parsed>| routes.peek().is_none_or(|route| parsed.created <= route.age().0);
-            if let Some(parsed) = ingresses.next_if(is_next) {
-                admitted.ingresses.push(admission::admit(&mut quota, self, parsed, caps));
-            } else if let Some(route) = routes.next() {
-                let Route { id, .. } = &**route;
-                let exceeded = quota.add(self, route.usage(&tenant.fleet), caps).err().map(|(what, cap)| {
-                    format!(
-                        "this route would put namespace {} above its cap ({what}: {cap}), and older Ingresses and \
-                         routes take precedence; remove some, or ask the fleet owner to raise the cap in \
-                         spec.ingress.tenancy",
-                        tenant.namespace
-                    )
-                });
-                admitted.routes.push((id.clone(), exceeded));
-            } else {
-                return admitted;
-            }
-        }
-    }
-
     /// Decides among the Ingresses of a host, and then between their winner and the Gateway API on each port.
     pub(crate) fn decide_host(&self, key: &HostKey) -> DecidedHost {
         let mut ingress = hosts::decide(self, key, None);

@@ -1,17 +1,18 @@
 //! Translation is divided into units of work, each of which declares the keys that it reads.
 
+use compact_str::CompactString;
+
 use super::{Key, Stages, gateway_reads};
 use crate::cluster::{BUILTIN_CLASS, ClusterState, FleetName};
 use crate::collections::SmallMap;
 use crate::fleet::{self, FleetState};
-use crate::ingress::admission;
 use crate::ingress::annotations::Annotations;
 use crate::ingress::class::{self, ClassChoice};
 use crate::ingress::hosts::{AliasClaim, Mode};
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, Object, ObjectId};
 use crate::references::{acme, certificate};
-use crate::tenancy::caps::Tenant;
+use crate::tenancy::caps::{Admission, Tenant};
 
 /// A unit of work. Units run in variant order and read only the results of earlier units.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -29,7 +30,7 @@ pub(crate) enum Unit {
     /// Admits the Ingresses and routes of a namespace with caps.
     Caps(Tenant),
     /// Declares the reads of [`Unit::Policies`], once for any number of changed policies.
-    PolicyReads(Box<str>),
+    PolicyReads(CompactString),
     /// Resolves a Service and its EndpointSlices.
     Backend(NamespacedName),
     /// Reads the certificate in a Secret.
@@ -37,7 +38,7 @@ pub(crate) enum Unit {
     /// Reads the password files and CA bundle in a Secret.
     Files(NamespacedName),
     /// Compiles the RoutePolicies of a namespace.
-    Policies(Box<str>),
+    Policies(CompactString),
     /// Resolves the references of an Ingress, and registers its claims and canary routes.
     Tls(NamespacedName),
     /// Resolves the certificates of a Gateway or ListenerSet, and registers the claims of its listeners.
@@ -208,8 +209,8 @@ impl Unit {
             }
             Unit::Caps(tenant) => {
                 keys.extend([Key::Fleet(tenant.fleet.clone()), Key::AdmissionQueue(tenant.clone())]);
-                let admission = stages.admission.get(tenant).into_iter().flat_map(SmallMap::values);
-                keys.extend(admission.flat_map(|parsed| admission::config_maps(parsed)).map(Key::ConfigMap));
+                let config_maps = stages.admission.get(tenant).into_iter().flat_map(Admission::config_maps);
+                keys.extend(config_maps.cloned().map(Key::ConfigMap));
             }
             Unit::Alias(key) => {
                 keys.extend([Key::AliasClaims(key.clone()), Key::Host(key.clone())]);
@@ -246,7 +247,7 @@ impl Unit {
                         keys.extend(names.map(|name| Key::Alias(host.with(name))));
                         keys.push(Key::Host(host));
                     }
-                    keys.extend(parsed.slots().map(|(slot, _)| Key::Path(slot)));
+                    keys.extend(parsed.slots().map(|(slot, _)| Key::Path(slot.into())));
                     keys.extend(parsed.services().map(Key::Backend));
                 }
             }

@@ -220,12 +220,12 @@ impl OutputView for View<'_> {
     }
 
     fn path_winner(&self, slot: &PathSlot, namespace: &str) -> Option<&Contender> {
-        self.reads(|| Key::Path(slot.clone()));
+        self.reads(|| Key::Path(slot.clone().into()));
         self.stages.paths.winner(slot, namespace)
     }
 
     fn candidates(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&Candidate> {
-        self.reads(|| Key::Path(route.slot(host.clone())));
+        self.reads(|| Key::Path(route.slot(host.clone()).into()));
         self.stages.canaries.candidates(host, route, namespace)
     }
 

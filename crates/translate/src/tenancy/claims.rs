@@ -1,5 +1,6 @@
 //! This index lists the claims for each host, best first.
 
+use compact_str::CompactString;
 use config::CertificateName;
 
 use crate::collections::{SmallMap, SmallSet, Table};
@@ -9,7 +10,7 @@ use crate::model::{Claimant, HostClaim, HostKey};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HostClaims {
     all: SmallSet<Claimant>,
-    by_namespace: SmallMap<Box<str>, NamespaceClaims>,
+    by_namespace: SmallMap<CompactString, NamespaceClaims>,
 }
 
 /// The claims of one namespace for one host.

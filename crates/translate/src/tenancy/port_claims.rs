@@ -151,7 +151,7 @@ pub(crate) struct ListenerClaim {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PortClaims {
     /// The listeners that have exactly this hostname.
-    pub(crate) listeners: SmallMap<(Claim, ListenerId), ListenerClaim>,
+    pub(crate) listeners: SmallMap<(Claim, ListenerId), Box<ListenerClaim>>,
     /// The routes that serve exactly this hostname, by their listener and its hostname. See [`ClaimedBy::Route`].
     pub(crate) routes: SmallMap<(ListenerId, Domain), SmallMap<Claim, Option<u32>>>,
 }
@@ -195,7 +195,7 @@ impl PortClaimIndex {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.len() == 0
+        self.0.is_empty()
     }
 
     /// Returns all claimed hosts, sorted.
@@ -207,7 +207,7 @@ impl PortClaimIndex {
         let PortEntry { host, port, claim, listener, claimed_by } = entry.clone();
         let claims = self.0.or_default(&host).or_default(port);
         match claimed_by {
-            ClaimedBy::Listener(value) => drop(claims.listeners.insert((claim, listener), *value)),
+            ClaimedBy::Listener(value) => drop(claims.listeners.insert((claim, listener), value)),
             ClaimedBy::Route { host, precedence } => {
                 claims.routes.or_default((listener, host)).insert(claim, precedence);
             }

@@ -157,7 +157,7 @@ impl Contest<'_> {
             owner.claim = listener.clone();
         }
         let first_listener = self.claims.listeners.iter().find(|((claim, _), _)| *claim == owner.claim);
-        self.decide_listeners(&mut owner, first_listener.map(|(_, listener)| listener));
+        self.decide_listeners(&mut owner, first_listener.map(|(_, listener)| &**listener));
         for ((listener, host), decision) in &inherited {
             let decision = match route {
                 _ if !decision.holds_host() => decision.clone(),

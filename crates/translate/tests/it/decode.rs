@@ -155,3 +155,40 @@ fn names_in_errors_are_truncated_and_escaped() {
         assert!(text.len() < 3_000 && !text.chars().any(char::is_control), "{} {text:.300}", text.len());
     }
 }
+
+#[test]
+fn decoding_json_text_gives_the_same_object_or_none() {
+    let backend = json!({"service": {"name": "s", "port": {"name": "http"}}});
+    let rule = json!({"host": "a.io", "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": backend}]}});
+    let route = json!({"hostnames": ["a.io"], "rules": [{"backendRefs": [{"name": "s", "port": 80}]}]});
+    let objects = [
+        ("networking.k8s.io/v1", "Ingress", json!({"spec": {"rules": [rule]}})),
+        ("v1", "Service", json!({"spec": {"ports": [{"port": 80, "targetPort": "http"}], "selector": {"a": "b"}}})),
+        (
+            "discovery.k8s.io/v1",
+            "EndpointSlice",
+            json!({"addressType": "IPv4", "endpoints": [{"addresses": ["10.0.0.1"]}]}),
+        ),
+        ("gateway.networking.k8s.io/v1", "HTTPRoute", json!({"spec": route})),
+    ];
+    for (api_version, kind, mut value) in objects {
+        (value["apiVersion"], value["kind"]) = (api_version.into(), kind.into());
+        value["metadata"] = json!({
+            "name": "o", "namespace": "n", "uid": "u", "creationTimestamp": "2024-01-01T00:00:00Z",
+            "labels": {"kubernetes.io/service-name": "s"}, "annotations": {"a": "\"b\""},
+        });
+        let mut applied = value.clone();
+        applied["metadata"]["annotations"][translate::objects::LAST_APPLIED] = "{}".into();
+        assert_eq!(Object::from_json(kind, &applied.to_string()), Some(Object::from_value(value.clone()).unwrap()));
+        // Replaces each string in turn, which makes names, values or whole fields invalid or unknown.
+        let text = value.to_string().replace("\\\"", "");
+        let parts: Vec<_> = text.split('"').collect();
+        for (at, other) in (1..parts.len()).step_by(2).flat_map(|at| ["", "Not Valid"].map(|other| (at, other))) {
+            let text = [&parts[..at], &[other], &parts[at + 1..]].concat().join("\"");
+            let mut value: Value = serde_json::from_str(&text).unwrap();
+            (value["apiVersion"], value["kind"]) = (api_version.into(), kind.into());
+            let direct = Object::from_json(kind, &text);
+            assert!(direct.is_none() || direct == Object::from_value(value).ok(), "{text}");
+        }
+    }
+}

@@ -122,7 +122,7 @@ fn closure(cluster: &ClusterState, whole: &Translation, fleet: &FleetName) -> Cl
         let Object::Ingress(ingress) = ingress.as_ref() else { continue };
         let rules = ingress.spec.rules.iter().flat_map(|rule| &rule.http).flat_map(|http| &http.paths);
         let backends = rules.map(|path| &path.backend).chain(ingress.spec.default_backend.as_deref());
-        let services = backends.filter_map(|backend| Some(("Service", backend.service.as_ref()?.name.clone())));
+        let services = backends.filter_map(|backend| Some(("Service", backend.service.as_ref()?.name.to_string())));
         let secrets = ingress.spec.tls.iter().filter_map(|tls| Some(("Secret", tls.secret_name.clone()?)));
         let annotated = ingress.metadata.annotations.iter().filter_map(|(name, value)| {
             let kinds = [("-secret", "Secret"), ("-headers", "ConfigMap"), ("/default-backend", "Service")];

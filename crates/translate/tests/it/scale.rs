@@ -2,7 +2,7 @@
 
 use config::State;
 use serde_json::{Value, json};
-use translate::{Change, Delta, Engine, Settings, Translation};
+use translate::{Change, Delta, Engine, Served, Settings, Translation};
 
 use crate::support::{self, gateway_api, object};
 
@@ -227,6 +227,39 @@ fn host_modes_and_unrelated_caps_keep_a_point_change_cheap() {
     let many = cost(300);
     assert_eq!(cost(10), many);
     assert_eq!(many[1].1, 2, "a changed path sends its fragment and the copy for the alias");
+}
+
+#[test]
+fn a_change_in_a_namespace_with_caps_costs_the_same_however_large_it_is() {
+    let route = |i: usize, path: &str| {
+        let rule = json!({"matches": [{"path": {"value": path}}], "backendRefs": [{"name": "s0", "port": 80}]});
+        let spec = json!({"parentRefs": [{"name": "g"}], "hostnames": [format!("r{i}.x.io")], "rules": [rule]});
+        put(gateway_api::manifest("HTTPRoute", "demo", &format!("r{i:05}"), 0, spec))
+    };
+    let [few, many] = [10, testkit::scaled(300, 3_000)].map(|n| {
+        let mut engine = engine(n, false);
+        let gateway =
+            json!({"gatewayClassName": "scalws", "listeners": [{"name": "l", "port": 80, "protocol": "HTTP"}]});
+        let caps = json!({"caps": {"hosts": 2 * n + 1, "routes": 9 * n, "pools": 9 * n}});
+        let first =
+            [put(gateway_api::manifest("Gateway", "demo", "g", 0, gateway)), put(support::shared_hosts::fleet(&caps))];
+        engine.apply(first.into_iter().chain((0..n).map(|i| route(i, "/"))).collect());
+        let changes = [
+            put(ingress("i00005", "h5.x.io", "/edited", "s0", true)),
+            route(5, "/edited"),
+            put(ingress("last", "last.x.io", "/", "s0", false)),
+            put(ingress("over", "over.x.io", "/", "s0", false)),
+            route(6, "/edited"),
+            Change::Delete(object(ingress("i00007", "h7.x.io", "/", "s0", true)).reference()),
+        ];
+        changes.map(|change| {
+            let delta = engine.apply(vec![change]);
+            let rejected = delta.drafts.values().flatten().filter(|draft| draft.served == Served::Refused).count();
+            (engine.units_run(), resources(&delta), rejected)
+        })
+    });
+    assert_eq!(few, many);
+    assert_eq!(many.map(|(.., rejected)| rejected), [0, 0, 0, 1, 0, 0]);
 }
 
 /// Returns the units run and resources sent for changes among `n` routes and `n / 10` ListenerSets on one Gateway.

@@ -85,7 +85,7 @@ fn constant(name: &str, scope: Scope<'_>) -> Option<String> {
         "service_name" => ingress.services().map(|service| service.name.to_string()).collect(),
         "service_port" => {
             let ports = ingress.services().map(|service| &service.port);
-            ports.map(|port| if port.number == 0 { port.name.clone() } else { port.number.to_string() }).collect()
+            ports.map(|port| if port.number == 0 { port.name.to_string() } else { port.number.to_string() }).collect()
         }
         _ => return None,
     };

@@ -81,7 +81,7 @@ impl Engine {
         let Some(old) = replace(&mut self.stages.gateway.routes, id, &new) else { return };
         for (route, add) in [(&old, false), (&new, true)] {
             let Some(route) = route else { continue };
-            self.stages.gateway.index_admission(route, add);
+            self.stages.index_admission(route, add);
             route.capped.iter().for_each(|tenant| self.invalidate(&Key::AdmissionQueue(tenant.clone())));
         }
         let named = [&old, &new].map(|route| route.as_ref().map(|route| route.policy_references()).unwrap_or_default());

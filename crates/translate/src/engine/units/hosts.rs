@@ -61,12 +61,12 @@ impl Engine {
         }
         for (slot, contender) in old.slots.iter().filter(|slot| new.slots.binary_search(slot).is_err()) {
             if self.stages.paths.remove_path(slot, contender) {
-                self.invalidate(&Key::Path(slot.clone()));
+                self.invalidate(&Key::Path(slot.clone().into()));
             }
         }
         for (slot, contender) in new.slots.iter().filter(|slot| old.slots.binary_search(slot).is_err()) {
             if self.stages.paths.add_path(slot.clone(), contender.clone()) {
-                self.invalidate(&Key::Path(slot.clone()));
+                self.invalidate(&Key::Path(slot.clone().into()));
             }
         }
     }

@@ -1,10 +1,11 @@
 //! These units parse an Ingress, resolve its references and build its output.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use crate::engine::Engine;
 use crate::ingress::output::{self, Output};
 use crate::ingress::parse::Parsed;
+use crate::ingress::tls::TlsChoices;
 use crate::ingress::{admission, canary};
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, ObjectId};
@@ -45,14 +46,16 @@ impl Engine {
         let new = View::new(&self.cluster, &self.stages, unit).choose_tls(key);
         let ingress = self.stages.ingresses.or_default(key);
         if ingress.tls.as_deref() != new.as_ref() {
-            ingress.tls = new.map(Arc::new);
+            // Ingresses without TLS and annotations share one result.
+            static NONE: LazyLock<Arc<TlsChoices>> = LazyLock::new(Arc::default);
+            ingress.tls = new.map(|new| if new == **NONE { Arc::clone(&NONE) } else { Arc::new(new) });
             self.invalidate(&Key::Tls(key.clone()));
         }
         self.register(key);
         let canary = self.stages.parsed(key).filter(|parsed| !parsed.canary_routes.is_empty());
         let candidates = canary.map(|parsed| canary::candidates(&View::new(&self.cluster, &self.stages, unit), parsed));
         for slot in self.stages.canaries.set_candidates(key, candidates.unwrap_or_default()) {
-            self.invalidate(&Key::Path(slot));
+            self.invalidate(&Key::Path(slot.into()));
         }
     }
 

@@ -1,5 +1,7 @@
 //! A changed object or result queues the units that read it.
 
+use std::sync::Arc;
+
 use crate::cluster::{Change, FleetName, grant_pairs};
 use crate::collections::{SmallMap, SmallSet};
 use crate::engine::Engine;
@@ -154,7 +156,7 @@ impl Engine {
     }
 
     /// Returns where the indexed reads of a unit are stored.
-    pub(crate) fn reads(&mut self, unit: &Unit) -> &mut Box<[Key]> {
+    pub(crate) fn reads(&mut self, unit: &Unit) -> &mut Arc<[Key]> {
         let (key, number) = match unit {
             Unit::Parse(key) => (key, 0),
             Unit::Tls(key) => (key, 1),

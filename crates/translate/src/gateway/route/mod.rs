@@ -16,6 +16,7 @@ mod stream;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use compact_str::CompactString;
 use config::{Domain, ListenerName};
 use gateway_types::{GROUP, ParentReference};
 
@@ -27,7 +28,7 @@ use crate::claim_dates::ObjectDates;
 use crate::cluster::FleetName;
 use crate::model::HostKey;
 use crate::objects::{Caps, GatewayObject, NamespacedName, Object, ObjectId};
-use crate::tenancy::caps::{self, Tenant, Usage};
+use crate::tenancy::caps::{self, Age, Tenant, Usage};
 use crate::tenancy::port_claims::{Claim, ClaimKind, ClaimedBy, ListenerId, ListenerMode, PortEntry};
 
 /// A route with a parent of this controller.
@@ -36,7 +37,7 @@ pub(crate) struct Route {
     pub(crate) id: ObjectId,
     object: Arc<Object>,
     dates: Option<Arc<ObjectDates>>,
-    pub(crate) attachments: Vec<Attachment>,
+    pub(crate) attachments: Box<[Attachment]>,
     /// The fleets in which a cap applies to the namespace.
     pub(crate) capped: Vec<Tenant>,
 }
@@ -52,14 +53,14 @@ pub(crate) struct Attachment {
     pub(crate) has_client_certificate: bool,
     claim: Claim,
     /// At least one listener, or why none admits the route.
-    sites: Result<Vec<Site>, Problem>,
+    sites: Result<Box<[Site]>, Problem>,
 }
 
 /// A listener that admits the route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Site {
     listener: ListenerId,
-    name: Box<str>,
+    name: CompactString,
     /// The port that the proxies listen on, if the fleet has it.
     port: Option<ListenerName>,
     mode: ListenerMode,
@@ -76,8 +77,8 @@ impl Route {
     }
 
     /// Returns a key that sorts oldest first.
-    pub(crate) fn age(&self) -> (i64, ObjectId) {
-        (self.object.metadata().creation_timestamp, self.id.clone())
+    pub(crate) fn age(&self) -> Age {
+        Age::new(self.object.metadata().creation_timestamp, self.id.clone())
     }
 
     /// Returns the claims of the route, possibly with duplicates.
@@ -124,7 +125,7 @@ impl Route {
 
     /// Returns what the route counts against the caps of a fleet. Services are not read, so that creating one cannot
     /// change admission.
-    pub(crate) fn usage(&self, fleet: &FleetName) -> Usage<'_> {
+    pub(crate) fn usage(&self, fleet: &FleetName) -> Usage {
         let attachments = self.attachments.iter().filter(|attachment| attachment.fleet.as_ref() == Some(fleet));
         let sites = attachments.flat_map(|attachment| attachment.sites.iter().flatten());
         let hosts: BTreeSet<_> = sites.flat_map(|site| &site.hostnames).map(|(domain, _)| domain).collect();
@@ -138,7 +139,8 @@ impl Route {
         };
         let pools = references.iter();
         let pools = pools.filter_map(|to| Some(format!("{} {}{protocol}", backend::service(&self.id, to)?, to.port?)));
-        Usage { hosts, routes, pools: pools.collect(), config_maps: BTreeSet::new() }
+        let hosts = hosts.into_iter().map(|host| (host.clone(), ())).collect();
+        Usage { hosts, routes, pools: pools.map(|pool| (pool, ())).collect(), ..Usage::default() }
     }
 }
 
@@ -169,7 +171,7 @@ pub(crate) fn attach(view: &dyn ParentView, id: &ObjectId, object: &Arc<Object>)
             sites: sites(view, route, &format!("spec.parentRefs[{index}]"), reference, parent),
         })
     });
-    let attachments: Vec<_> = attachments.collect();
+    let attachments: Box<[_]> = attachments.collect();
     let fleets: BTreeSet<_> = attachments.iter().filter_map(|attachment| attachment.fleet.as_ref()).collect();
     let has_caps = |fleet: &&FleetName| {
         view.gateway_fleet(fleet).is_some_and(|fleet| caps::of(&fleet.tenancy, namespace) != Caps::default())
@@ -193,7 +195,7 @@ fn sites(
     field: &str,
     reference: &ParentReference,
     parent: &Parent,
-) -> Result<Vec<Site>, Problem> {
+) -> Result<Box<[Site]>, Problem> {
     let (kind, namespace) = (route.kind(), route.metadata.namespace());
     let name = format_args!("{} {}", parent.id().kind(), parent.id().key());
     let mut listeners: Vec<(usize, &Listener)> = parent.listeners.iter().enumerate().collect();
@@ -242,7 +244,7 @@ fn sites(
         let (name, port) = (listener.name.as_str().into(), listener.container_port);
         Some(Site { listener: parent.listener_id(*index), name, port, mode: listener.mode?, host, hostnames })
     });
-    Some(sites.collect()).filter(|sites: &Vec<_>| !sites.is_empty()).ok_or_else(|| {
+    Some(sites.collect()).filter(|sites: &Box<[_]>| !sites.is_empty()).ok_or_else(|| {
         let message =
             format!("no selected listener of {name} has a hostname that overlaps spec.hostnames; change either");
         Problem::new("NoMatchingListenerHostname", field, message)

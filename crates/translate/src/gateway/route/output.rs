@@ -117,7 +117,7 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<RouteOutput>
     let (fragments, ids) = builder.fragments(extent);
     let reason =
         if parents.iter().all(|(.., outcome)| outcome.is_err()) { reasons::REJECTED } else { reasons::NOT_ATTACHED };
-    let mut drafts = Vec::new();
+    let mut drafts = Vec::with_capacity(parents.len());
     for (attachment, conditions, outcome) in parents {
         builder.findings.extend(outcome.as_ref().err().map(|problem| problem.finding(reason)));
         let slots = outcome.map(|placed| placed.slots).unwrap_or_default();

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use compact_str::CompactString;
 use config::{ClientAuth, Domain, UrlTemplate};
 
 use crate::collections::{SmallMap, SmallSet, Table};
@@ -86,7 +87,7 @@ impl NamespaceRequests {
 }
 
 /// The requests for one host, by namespace.
-pub(crate) type HostRequests = SmallMap<Box<str>, NamespaceRequests>;
+pub(crate) type HostRequests = SmallMap<CompactString, NamespaceRequests>;
 
 /// The Ingresses whose `auth-url` names one host, each with the path of that URL. They do not claim the host.
 pub(crate) type AuthUsers = SmallSet<(AuthPath, Claimant)>;

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use compact_str::CompactString;
+
 use super::requests::{HostRequests, Mode};
 use crate::ingress::annotations::AuthPath;
 use crate::model::Claimant;
@@ -26,7 +28,7 @@ pub(crate) struct Reservations {
     /// The path of the fleet's authentication service, if that is on this host.
     pub(crate) global_auth_path: Option<AuthPath>,
     /// The oldest claim of each namespace that is older than a user of an authentication service.
-    older_namespaces: BTreeMap<Box<str>, Claimant>,
+    older_namespaces: BTreeMap<CompactString, Claimant>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

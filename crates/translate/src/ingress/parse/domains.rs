@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use compact_str::CompactString;
 use config::Domain;
 
 use super::{DomainClaim, Field, Route};
@@ -166,7 +167,7 @@ fn only_names_the_certificate(name: &Domain, domains: &SmallMap<Domain, DomainCl
 ///
 /// A path that no request can match is claimed as its nearest valid prefix, with the rank of that prefix. Requests then
 /// neither fall through to a wider path nor are taken from a more specific one.
-fn read_path(text: &str, path_type: &str) -> (PathKind, Box<str>, Option<Box<str>>) {
+fn read_path(text: &str, path_type: &str) -> (PathKind, CompactString, Option<Box<str>>) {
     let (kind, path) = if path_type == "Exact" {
         (PathKind::Exact, text)
     } else {

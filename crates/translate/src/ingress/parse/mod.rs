@@ -8,6 +8,7 @@ mod size;
 use std::fmt;
 use std::sync::Arc;
 
+use compact_str::CompactString;
 use config::{ACME_CHALLENGE_PATH, Domain};
 
 use self::acme::AcmeHosts;
@@ -88,7 +89,7 @@ impl fmt::Display for Field {
 pub(crate) struct Route {
     pub(crate) kind: PathKind,
     /// The claimed path: a prefix without trailing slashes, or the replacement of an invalid path.
-    pub(crate) path: Box<str>,
+    pub(crate) path: CompactString,
     /// The path in the manifest, if it differs from `path`.
     written: Option<Box<str>>,
     /// Set if the path is a regular expression.
@@ -195,7 +196,7 @@ impl Route {
     }
 
     pub(crate) fn slot(&self, host: HostKey) -> PathSlot {
-        PathSlot { host, kind: self.kind, path: config::compared(&self.path).into_owned() }
+        PathSlot { host, kind: self.kind, path: CompactString::new(config::compared(&self.path)) }
     }
 
     /// Returns the lowercase prefix of every path that the route matches.
