@@ -206,6 +206,7 @@ async fn serve(
     if !worker.drain(drain_timeout).await {
         tracing::warn!(open = worker.proxy.connections.count(), "drain timeout expired with connections still open");
     }
+    worker.proxy.telemetry.access_log.flush();
     if let Some(path) = admin {
         // The next start replaces a stale socket file.
         let _gone = std::fs::remove_file(path);

@@ -40,10 +40,7 @@ const STAY: [(&str, &str); 19] = [
     ("scalws_controller_provision_failed_gateways", PROVISIONING),
     ("scalws_controller_provision_writes", PROVISIONING),
     ("scalws_controller_ca_expiration_timestamp_seconds", "it needs a CA Secret; enrollment.rs checks it"),
-    (
-        "scalwsd_access_log_lines_dropped",
-        "this proxy has no access log, and losing a line takes over 8,192 unread ones",
-    ),
+    ("scalwsd_access_log_lines_dropped", "this proxy has no access log, and losing a line takes 8 MiB of unread ones"),
     ("scalwsd_spans_dropped", "it needs a traced route and a failing collector; the tests of scalwsd move it"),
     ("scalwsd_endpoints_stale_seconds", FALLBACK),
     ("scalwsd_service_fallbacks", FALLBACK),

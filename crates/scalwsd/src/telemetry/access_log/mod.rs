@@ -1,15 +1,15 @@
-//! Writes the access log on a dedicated thread, so that requests never wait for the disk.
+//! Defines the entries of the access log and formats them.
 
 mod json_format;
 mod nginx_format;
+mod writer;
 
 use std::fs::OpenOptions;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use config::AccessLogFormat;
@@ -20,8 +20,10 @@ use crate::clock::rfc3339;
 use json_format::JsonLine;
 pub use json_format::{FIELDS, Fields};
 use nginx_format::NginxLine;
+use writer::Writer;
 
-const QUEUE_CAPACITY: usize = 8192;
+/// The buffer capacity for a typical line.
+const LINE_CAPACITY: usize = 768;
 /// The maximum characters of a client-supplied field.
 const TEXT_MAX: usize = 1024;
 
@@ -148,7 +150,7 @@ pub fn milliseconds(duration: Duration) -> f64 {
 
 /// Truncates text to the field length limit.
 pub fn truncate(text: &str) -> &str {
-    match text.char_indices().nth(TEXT_MAX) {
+    match (text.len() > TEXT_MAX).then(|| text.char_indices().nth(TEXT_MAX)).flatten() {
         Some((at, _)) => text.get(..at).unwrap_or_default(),
         None => text,
     }
@@ -157,7 +159,7 @@ pub fn truncate(text: &str) -> &str {
 /// A cloneable handle to the access log writer.
 #[derive(Clone, Debug)]
 pub struct AccessLog {
-    queue: Option<SyncSender<Vec<u8>>>,
+    writer: Option<Writer>,
     fields: Fields,
     metrics: Arc<Metrics>,
 }
@@ -169,51 +171,36 @@ impl AccessLog {
     /// Fails if the file cannot be opened.
     pub fn open(destination: &Destination, fields: Fields, metrics: Arc<Metrics>) -> io::Result<AccessLog> {
         let out: Box<dyn Write + Send> = match destination {
-            Destination::Off => return Ok(AccessLog { queue: None, fields, metrics }),
+            Destination::Off => return Ok(AccessLog { writer: None, fields, metrics }),
             Destination::Stdout => Box::new(io::stdout()),
             Destination::File(path) => Box::new(OpenOptions::new().create(true).append(true).open(path)?),
         };
-        let (queue, lines) = sync_channel(QUEUE_CAPACITY);
-        std::thread::Builder::new().name("access-log".to_owned()).spawn(move || write_lines(&lines, out))?;
-        Ok(AccessLog { queue: Some(queue), fields, metrics })
+        Ok(AccessLog { writer: Some(Writer::start(out)?), fields, metrics })
     }
 
     /// Returns whether the log is enabled.
     pub fn is_on(&self) -> bool {
-        self.queue.is_some()
+        self.writer.is_some()
     }
 
     /// Queues a line. If the queue is full, the line is dropped and counted.
     pub fn log(&self, line: &Line<'_>, format: AccessLogFormat) {
-        let Some(queue) = &self.queue else { return };
-        let written = match format {
-            AccessLogFormat::Json => serde_json::to_vec(&JsonLine(line, &self.fields)).ok(),
-            AccessLogFormat::IngressNginx => Some(NginxLine(line).to_string().into_bytes()),
-            AccessLogFormat::Off => None,
+        let Some(writer) = &self.writer else { return };
+        let mut bytes = Vec::with_capacity(LINE_CAPACITY);
+        let is_formatted = match format {
+            AccessLogFormat::Json => serde_json::to_writer(&mut bytes, &JsonLine(line, &self.fields)).is_ok(),
+            AccessLogFormat::IngressNginx => write!(bytes, "{}", NginxLine(line)).is_ok(),
+            AccessLogFormat::Off => return,
         };
-        let Some(mut bytes) = written else { return };
         bytes.push(b'\n');
-        match queue.try_send(bytes) {
-            Ok(()) => {}
-            Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {
-                self.metrics.log_lines_dropped.inc();
-            }
+        if !(is_formatted && writer.push(&bytes)) {
+            self.metrics.log_lines_dropped.inc();
         }
     }
-}
 
-fn write_lines(lines: &Receiver<Vec<u8>>, out: Box<dyn Write + Send>) {
-    let mut out = BufWriter::with_capacity(64 * 1024, out);
-    while let Ok(line) = lines.recv() {
-        let mut result = out.write_all(&line);
-        // Batch all queued lines into one flush.
-        while let Ok(line) = lines.try_recv() {
-            result = result.and_then(|()| out.write_all(&line));
-        }
-        if let Err(error) = result.and_then(|()| out.flush()) {
-            tracing::error!(%error, "failed to write the access log; disabling it");
-            return;
-        }
+    /// Blocks until the queued lines are written, or for one second.
+    pub fn flush(&self) {
+        self.writer.iter().for_each(|writer| writer.flush(Duration::from_secs(1)));
     }
 }
 
@@ -232,15 +219,8 @@ mod tests {
             AccessLogFormat::Json,
         );
         log.log(&Line { status: 404, ..Line::default() }, AccessLogFormat::Json);
-        let limit = std::time::Instant::now() + Duration::from_secs(10);
-        let text = loop {
-            let text = std::fs::read_to_string(&path).unwrap();
-            if text.matches('\n').count() >= 2 {
-                break text;
-            }
-            assert!(std::time::Instant::now() < limit, "{text}");
-            std::thread::yield_now();
-        };
+        log.writer.unwrap().flush(Duration::from_secs(60));
+        let text = std::fs::read_to_string(&path).unwrap();
         let lines: Vec<serde_json::Value> = text.lines().map(|l| serde_json::from_str(l).unwrap()).collect();
         assert_eq!(lines.len(), 2);
         assert_eq!((&lines[0]["target"], &lines[0]["status"]), (&evil.into(), &0.into()));
