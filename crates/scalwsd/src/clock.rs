@@ -1,10 +1,14 @@
 //! Provides the monotonic clock and formats timestamps.
 
 use std::fmt::Display;
+use std::pin::Pin;
 use std::sync::LazyLock;
+use std::task::Context;
 use std::time::{Duration, Instant, SystemTime};
 
 use jiff::Timestamp;
+use tokio::task::coop::unconstrained;
+use tokio::time::Sleep;
 
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
@@ -21,6 +25,11 @@ pub fn now_ns() -> u64 {
 /// Converts a [`now_ms`] value to an instant.
 pub fn instant_of(ms: u64) -> tokio::time::Instant {
     tokio::time::Instant::from_std(*START + Duration::from_millis(ms))
+}
+
+/// Polls a timer, even if the task has used up Tokio's budget. A peer that keeps a task busy would otherwise hide it.
+pub fn has_expired(timer: Pin<&mut Sleep>, cx: &mut Context<'_>) -> bool {
+    Pin::new(&mut unconstrained(timer)).poll(cx).is_ready()
 }
 
 /// Formats a time as RFC 3339 in UTC, with milliseconds.

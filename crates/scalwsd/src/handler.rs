@@ -6,8 +6,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue, LOCATION};
 use http::request::Parts;
-use http::{Method, Request, Response, StatusCode, Version};
-use hyper::upgrade::OnUpgrade;
+use http::{Method, Response, StatusCode, Version};
 use router::redirect;
 use tokio::sync::{Semaphore, watch};
 
@@ -15,8 +14,9 @@ use crate::forward::{self, fixed_response, grpc, local_response};
 use crate::peer::{OpenConnections, Peer};
 use crate::policy::{Admission, AdmissionRequest, Admitted, Denial, Reason};
 use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
+use crate::protocol::compression;
 use crate::protocol::headers::Origin;
-use crate::protocol::{compression, validate};
+use crate::protocol::validate::{self, Rejection};
 use crate::snapshot::route::{self, Action, Route, Routes};
 use crate::snapshot::{Handshake, Host, Listener, MatchedHost, Protocol, Snapshot, is_gateway_listener};
 use crate::telemetry::{Metrics, RequestRecord, Telemetry};
@@ -63,16 +63,15 @@ pub(crate) struct Handler {
     pub(crate) proxy: Arc<Proxy>,
     /// Supplies the options if the connection outlives its listener.
     pub(crate) accepted_by: Arc<Listener>,
-    /// Becomes `true` when the listener starts to drain.
+    /// Changes once, to `true`, when the listener starts to drain.
     pub(crate) draining: watch::Receiver<bool>,
 }
 
 /// The parts of a request. The head is borrowed to keep nested futures small.
 struct Exchange<'a> {
-    record: RequestRecord,
+    record: Box<RequestRecord>,
     head: &'a mut Parts,
     body: UnreadBody,
-    upgrade: OnUpgrade,
 }
 
 /// The result of routing.
@@ -86,10 +85,19 @@ struct Routed<'a> {
 }
 
 impl Handler {
-    pub(crate) async fn handle(&self, peer: Arc<Peer>, mut request: Request<ReceivedBody>) -> Response<ResponseBody> {
-        // Must precede `into_parts`. It has no effect unless the upstream accepts the upgrade.
-        let upgrade = hyper::upgrade::on(&mut request);
-        let (mut head, body) = request.into_parts();
+    /// Returns whether the listener has started to drain. This takes no lock.
+    pub(crate) fn is_draining(&self) -> bool {
+        !matches!(self.draining.has_changed(), Ok(false))
+    }
+
+    /// Returns the response to a request. `rejection` is set if its HTTP/1 framing is ambiguous.
+    pub(crate) async fn handle(
+        &self,
+        peer: &Arc<Peer>,
+        head: &mut Parts,
+        body: ReceivedBody,
+        rejection: Option<Rejection>,
+    ) -> Response<ResponseBody> {
         // The request keeps this snapshot even if a reload happens.
         let snapshot = self.proxy.snapshot.load_full();
         let Listener { protocol, options } = &**snapshot.listeners.get(&peer.listener).unwrap_or(&self.accepted_by);
@@ -100,12 +108,12 @@ impl Handler {
         let client = peer.first_hop(&options.forwarding, &head.headers);
         let mut record = RequestRecord::new(
             Arc::clone(&self.proxy.telemetry),
-            Arc::clone(&peer),
-            &head,
+            Arc::clone(peer),
+            head,
             client.address,
             options.access_log,
         );
-        let authority = match validate::check(&head, peer.next_violation(), peer.tls) {
+        let authority = match rejection.map_or_else(|| validate::check(head, peer.tls), Err) {
             Ok(authority) => authority,
             Err(reject) => {
                 self.proxy.metrics().rejected.inc();
@@ -116,11 +124,11 @@ impl Handler {
                 );
             }
         };
-        let mut body = UnreadBody::new(body, &head, options.clients.body_timeout());
-        record.authority = Some(authority.clone());
+        let mut body = UnreadBody::new(body, head, options.clients.body_timeout());
+        record.set_authority(&authority);
         let host = snapshot.router.find_host(peer.listener, &authority.host);
         let is_gateway = host.as_ref().map_or(is_gateway_sni, is_gateway_listener);
-        let is_grpc = is_gateway && grpc::is_request(&head);
+        let is_grpc = is_gateway && grpc::is_request(head);
         let finish = |response| {
             let response = if is_grpc { grpc::convert_errors(response) } else { response };
             options.decorate(response, client.https && !is_gateway)
@@ -130,10 +138,10 @@ impl Handler {
             return finish(unrouted(record, StatusCode::MISDIRECTED_REQUEST, head.version));
         }
         if router::is_health_check(&authority.host, head.uri.path(), host.as_ref(), |host| {
-            is_gateway && has_route(host, &head)
+            is_gateway && has_route(host, head)
         }) {
             record.skip_access_log();
-            let status = if *self.draining.borrow() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
+            let status = if self.is_draining() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
             return finish(local_response(record, status));
         }
         if !peer.tls
@@ -152,7 +160,7 @@ impl Handler {
             let response = local_response(record, StatusCode::MISDIRECTED_REQUEST);
             return finish(with_connection_close(response, head.version));
         }
-        let routed = match find_route(host.as_ref(), sni_host.as_ref(), &head, &mut record) {
+        let routed = match find_route(host.as_ref(), sni_host.as_ref(), head, &mut record) {
             Ok(routed) => routed,
             Err(status) => return finish(unrouted(record, status, head.version)),
         };
@@ -161,12 +169,10 @@ impl Handler {
         if let Some(recording) = &routed.route.recording {
             record.configure(recording, routed.found.fragment.name(), &mut head.headers);
         }
-        let encoding = options.compression.as_ref().and_then(|settings| compression::negotiate(settings, &head));
+        let encoding = options.compression.as_ref().and_then(|settings| compression::negotiate(settings, head));
         let mut admission = Admission::new(&routed.route.policies, &head.headers);
-        let mut response = match admit(&routed, &origin, &head, &mut body, &mut admission, &mut record).await {
-            Ok(()) => {
-                run_action(&routed, &origin, &admission, Exchange { record, head: &mut head, body, upgrade }).await
-            }
+        let mut response = match admit(&routed, &origin, head, &mut body, &mut admission, &mut record).await {
+            Ok(()) => run_action(&routed, &origin, &admission, Exchange { record, head, body }).await,
             Err(EarlyResponse::Redirect(status, location)) => redirected(record, status, location),
             Err(EarlyResponse::Preflight) => local_response(record, StatusCode::NO_CONTENT),
             Err(EarlyResponse::Denied(denial)) => denied(record, denial),
@@ -246,7 +252,7 @@ fn client_auth_of<'t>(host: &MatchedHost<'t>) -> Option<&'t ClientAuth> {
 }
 
 /// Returns the response for a request without a route.
-fn unrouted(record: RequestRecord, status: StatusCode, version: Version) -> Response<ResponseBody> {
+fn unrouted(record: Box<RequestRecord>, status: StatusCode, version: Version) -> Response<ResponseBody> {
     if status != StatusCode::MISDIRECTED_REQUEST {
         return local_response(record, status);
     }
@@ -301,7 +307,8 @@ async fn admit(
     }
     let rewrites_path = matches!(&route.action, Action::Forward(forward) if forward.rewrites_path());
     let request = AdmissionRequest { info, origin, host: routed.host, rewrites_path };
-    let decided = admission.decide(&request, body, &mut record.slots).await;
+    // Boxed to keep the future small for routes without policies.
+    let decided = Box::pin(admission.decide(&request, body, &mut record.slots)).await;
     record.id = admission.request_id();
     match decided.map_err(EarlyResponse::Denied)? {
         Admitted::Request => Ok(()),
@@ -315,7 +322,7 @@ async fn run_action(
     admission: &Admission<'_>,
     exchange: Exchange<'_>,
 ) -> Response<ResponseBody> {
-    let Exchange { mut record, head, body, upgrade } = exchange;
+    let Exchange { mut record, head, body } = exchange;
     admission.redact(&mut head.headers);
     let Routed { route, found, path, .. } = routed;
     let info = origin.request_info(head, path, found.captures.as_ref());
@@ -342,7 +349,7 @@ async fn run_action(
             let (covered, captures) = (found.covered, found.captures.as_ref());
             let series = &found.fragment.payload().series;
             let context = forward::ForwardContext { forward, path, covered, captures, admission, series };
-            context.run(record, head, body, upgrade, origin).await
+            context.run(record, head, body, origin).await
         }
     }
 }
@@ -355,7 +362,7 @@ fn with_connection_close(mut response: Response<ResponseBody>, version: Version)
     response
 }
 
-fn redirected(mut record: RequestRecord, status: StatusCode, location: String) -> Response<ResponseBody> {
+fn redirected(mut record: Box<RequestRecord>, status: StatusCode, location: String) -> Response<ResponseBody> {
     // Host and path were validated, so this is not expected to fail.
     let Ok(location) = HeaderValue::try_from(location) else {
         record.set_reason("the redirect location is invalid");
@@ -366,7 +373,7 @@ fn redirected(mut record: RequestRecord, status: StatusCode, location: String) -
     response
 }
 
-fn denied(mut record: RequestRecord, denial: Denial) -> Response<ResponseBody> {
+fn denied(mut record: Box<RequestRecord>, denial: Denial) -> Response<ResponseBody> {
     record.telemetry().metrics.count_denial(denial.reason);
     record.set_reason(denial.why);
     let mut response = match denial.body {

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use config::ListenerName;
 use http::{HeaderMap, Version};
@@ -10,7 +10,6 @@ use prometheus_client::metrics::gauge::Gauge;
 use router::Hop;
 use tokio::sync::{Notify, watch};
 
-use crate::protocol::head_guard::{Violation, Violations};
 use crate::protocol::headers::{CertificateHeaders, ForwardingOptions, Origin};
 use crate::protocol::validate::Authority;
 use crate::tls::client_auth::PresentedChain;
@@ -32,8 +31,6 @@ pub struct Peer {
     pub(crate) server_name: Box<str>,
     pub(crate) proxy_protocol_port: Option<u16>,
     pub(crate) shutdown_requested: Notify,
-    pub(crate) requests: AtomicU64,
-    pub(crate) violations: Option<Violations>,
     pub(crate) _open: ConnectionGuard,
 }
 
@@ -69,26 +66,6 @@ impl Peer {
     /// Sends GOAWAY on an HTTP/2 connection. Requests in flight complete (RFC 9113 section 6.8).
     pub fn request_shutdown(&self) {
         self.shutdown_requested.notify_one();
-    }
-
-    /// Returns the framing violation of the next request, if any. Must be called exactly once per request.
-    pub fn next_violation(&self) -> Option<Violation> {
-        let number = self.requests.fetch_add(1, Ordering::Relaxed);
-        self.violations.as_ref()?.violation(number)
-    }
-
-    /// Reports that a request with an `Upgrade` header got a response other than 101.
-    pub fn decline_upgrade(&self) {
-        if let Some(violations) = &self.violations {
-            violations.decline_upgrade();
-        }
-    }
-
-    /// Stops HTTP/1 scanning after a protocol upgrade.
-    pub fn mark_upgraded(&self) {
-        if let Some(violations) = &self.violations {
-            violations.stop();
-        }
     }
 }
 

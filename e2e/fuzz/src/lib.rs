@@ -4,7 +4,7 @@
 
 mod config_load;
 mod controller_ports;
-mod head_guard;
+mod http1;
 mod journal_damage;
 mod journal_replay;
 mod manifest;
@@ -26,7 +26,7 @@ pub struct Target {
 /// All targets. `cargo xtask fuzz` discovers them by their directories in `seeds/`.
 pub const TARGETS: &[Target] = &[
     Target { name: "config-load", run: config_load::run },
-    Target { name: "head-guard", run: head_guard::run },
+    Target { name: "http1", run: http1::run },
     Target { name: "journal-replay", run: journal_replay::run },
     Target { name: "journal-damage", run: journal_damage::run },
     Target { name: "manifest", run: manifest::run },

@@ -105,7 +105,7 @@ impl ErrorPages {
         &self,
         upstream: UpstreamResponse,
         request: Request<Bytes>,
-        mut record: RequestRecord,
+        mut record: Box<RequestRecord>,
     ) -> Response<ResponseBody> {
         let UpstreamResponse { response, lease, .. } = upstream;
         let status = response.status();
@@ -127,7 +127,7 @@ impl ErrorPages {
         &self,
         status: StatusCode,
         mut request: Request<Bytes>,
-        mut record: RequestRecord,
+        mut record: Box<RequestRecord>,
     ) -> Response<ResponseBody> {
         request.headers_mut().insert(CODE, status.as_u16().into());
         match self.pool.send_head(request, deadline()).await {

@@ -7,7 +7,7 @@ use crate::upstream::Lease;
 /// The resources that a request holds until its response ends.
 #[derive(Debug)]
 pub(super) struct InFlight {
-    pub record: RequestRecord,
+    pub record: Box<RequestRecord>,
     pub lease: Lease,
 }
 

@@ -12,7 +12,7 @@ use crate::telemetry::RequestRecord;
 pub(super) struct LocalError;
 
 /// Returns a response whose body is the status code and reason phrase, and finishes `record`.
-pub fn local_response(record: RequestRecord, status: StatusCode) -> Response<ResponseBody> {
+pub fn local_response(record: Box<RequestRecord>, status: StatusCode) -> Response<ResponseBody> {
     if status == StatusCode::NO_CONTENT || status == StatusCode::NOT_MODIFIED {
         return fixed_response(record, status, Bytes::new());
     }
@@ -26,7 +26,7 @@ pub fn local_response(record: RequestRecord, status: StatusCode) -> Response<Res
 }
 
 /// Returns a response with this body and no headers, and finishes `record`.
-pub fn fixed_response(mut record: RequestRecord, status: StatusCode, body: Bytes) -> Response<ResponseBody> {
+pub fn fixed_response(mut record: Box<RequestRecord>, status: StatusCode, body: Bytes) -> Response<ResponseBody> {
     record.set_status(status);
     record.set_sent(if *record.method() == http::Method::HEAD { 0 } else { body.len() as u64 }, true);
     let mut response = Response::new(ResponseBody::fixed(body));

@@ -18,7 +18,6 @@ use http::header::{CONNECTION, CONTENT_LENGTH, HOST, TRAILER};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, Version};
 use hyper::body::Body;
-use hyper::upgrade::OnUpgrade;
 use tokio::time::Instant;
 
 use crate::policy::{Admission, Expander};
@@ -66,10 +65,9 @@ impl<'a> ForwardContext<'a> {
     /// Forwards the request and returns the response.
     pub async fn run(
         self,
-        mut record: RequestRecord,
+        mut record: Box<RequestRecord>,
         head: &mut Parts,
         body: UnreadBody,
-        upgrade: OnUpgrade,
         origin: &Origin<'_>,
     ) -> Response<ResponseBody> {
         let (mut body, progress) = RequestBody::new(body, self.forward.body_bytes);
@@ -92,7 +90,7 @@ impl<'a> ForwardContext<'a> {
             Ok(upstream) => {
                 return match pages.filter(|(pages, _)| pages.intercepts(upstream.response.status())) {
                     Some((pages, request)) => Box::pin(pages.replace(upstream, *request, record)).await,
-                    None => self.respond(upstream, plan, record, upgrade),
+                    None => self.respond(upstream, plan, record),
                 };
             }
             Err(error) => error,

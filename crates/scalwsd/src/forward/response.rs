@@ -3,7 +3,6 @@
 use http::header::SET_COOKIE;
 use http::{Response, StatusCode};
 use hyper::body::Body;
-use hyper::upgrade::OnUpgrade;
 
 use super::in_flight::{InFlight, is_request_sent};
 use super::{ForwardContext, Plan, local_response};
@@ -17,8 +16,7 @@ impl ForwardContext<'_> {
         &self,
         UpstreamResponse { mut response, lease, deadline }: UpstreamResponse,
         plan: Plan<'_>,
-        mut record: RequestRecord,
-        upgrade: OnUpgrade,
+        mut record: Box<RequestRecord>,
     ) -> Response<ResponseBody> {
         if let Some(replacements) = plan.replacements {
             replacements.apply(response.headers_mut());
@@ -45,7 +43,7 @@ impl ForwardContext<'_> {
                 record.set_reason("unexpected 101 response from the upstream");
                 return local_response(record, StatusCode::BAD_GATEWAY);
             };
-            return requested.open(InFlight { record, lease }, response, upgrade, idle_ms);
+            return requested.open(InFlight { record, lease }, response, idle_ms);
         }
         record.set_status(response.status());
         if response.headers().contains_key("x-accel-redirect") {
@@ -55,7 +53,7 @@ impl ForwardContext<'_> {
             self.forward.options().buffer_response && !response.body().is_end_stream() && is_request_sent(&record);
         for_client(match plan.destination.pool {
             Ok(pool) if buffered => ResponseBody::upstream(response, idle_ms, deadline, Box::new(lease))
-                .map(|body| body.read_ahead(&pool.account, Box::new(record))),
+                .map(|body| body.read_ahead(&pool.account, record)),
             _ => ResponseBody::upstream(response, idle_ms, deadline, Box::new(InFlight { record, lease })),
         })
     }

@@ -7,14 +7,13 @@ use base64::engine::general_purpose::STANDARD;
 use http::header::{CONNECTION, HeaderMap, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, UPGRADE};
 use http::request::Parts;
 use http::{Response, StatusCode, Version};
-use hyper::upgrade::OnUpgrade;
-use hyper_util::rt::TokioIo;
 
 use super::in_flight::{InFlight, is_request_sent};
 use super::local_response;
 use crate::protocol::body::{ReceivedBody, ResponseBody};
 use crate::protocol::headers::{for_client, has_token};
-use crate::protocol::pipe::{PipeOutcome, pipe};
+use crate::protocol::http1::Connection;
+use crate::protocol::pipe::pipe;
 
 /// The key suffix from RFC 6455 section 1.3.
 const GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
@@ -90,36 +89,31 @@ impl UpgradeRequest {
         protocols(headers).filter(|protocols| protocols.iter().all(is_valid))
     }
 
-    /// Validates the member's 101 response, then returns it and starts the tunnel.
+    /// Validates the member's 101 response, and returns it with its tunnel.
     pub(super) fn open(
         &self,
         mut in_flight: InFlight,
-        mut response: Response<ReceivedBody>,
-        client: OnUpgrade,
+        response: Response<ReceivedBody>,
         idle_ms: u64,
     ) -> Response<ResponseBody> {
-        let Some(protocols) = self.accepted(response.headers()).filter(|_| is_request_sent(&in_flight.record)) else {
+        let protocols = self.accepted(response.headers()).filter(|_| is_request_sent(&in_flight.record));
+        let Some((protocols, member)) = protocols.zip(in_flight.lease.http1_connection()) else {
             in_flight.record.set_reason("the 101 response from the upstream does not match the request");
             return local_response(in_flight.record, StatusCode::BAD_GATEWAY);
         };
-        let member = hyper::upgrade::on(&mut response);
         in_flight.record.set_status(StatusCode::SWITCHING_PROTOCOLS);
-        in_flight.record.peer.mark_upgraded();
-        tokio::spawn(tunnel(in_flight, client, member, idle_ms));
-        let mut response = for_client(response.map(|_| ResponseBody::fixed("")));
+        let body = ResponseBody::Upgrade(Box::new(move |client| Box::pin(tunnel(in_flight, client, member, idle_ms))));
+        let mut response = for_client(response.map(|_| body));
         set_upgrade_headers(response.headers_mut(), &protocols);
         response
     }
 }
 
 /// Relays bytes until both sides close. An upgraded connection is never reused.
-async fn tunnel(mut in_flight: InFlight, client: OnUpgrade, member: OnUpgrade, idle_ms: u64) {
+async fn tunnel(mut in_flight: InFlight, client: Connection, member: Connection, idle_ms: u64) {
     let telemetry = Arc::clone(in_flight.record.telemetry());
     telemetry.metrics.tunnels_active.inc();
-    let outcome = match tokio::try_join!(client, member) {
-        Ok((client, member)) => pipe(TokioIo::new(client), TokioIo::new(member), idle_ms).await,
-        Err(error) => PipeOutcome { why: Some(error.to_string()), ..PipeOutcome::default() },
-    };
+    let outcome = pipe(client, member, idle_ms).await;
     telemetry.metrics.tunnels_active.dec();
     in_flight.record.set_sent(outcome.sent, true);
     in_flight.record.tunnel_received = outcome.received;

@@ -1,40 +1,23 @@
-//! Detects the HTTP version of a client connection and serves HTTP/1, with limits and graceful shutdown.
+//! Detects the HTTP version of a client connection and starts its server.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use config::{ClientLimits, ListenerName};
-use http::header::{CONNECTION, EXPECT, UPGRADE};
-use http::{HeaderValue, Request, StatusCode};
-use hyper::body::{Body, Incoming};
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use config::ListenerName;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{Notify, watch};
 
-use super::client_stream::{ClientStream, Socket};
-use super::http2;
+use super::client_stream::ClientStream;
+use super::{http1, http2};
 use crate::handler::{Handler, Proxy};
 use crate::peer::{ConnectionGuard, Peer};
-use crate::protocol::body::ReceivedBody;
-use crate::protocol::head_guard::Scanner;
-use crate::protocol::headers::has_token;
-use crate::protocol::max_header_fields;
+use crate::protocol::http1::Connection;
+use crate::protocol::socket::Socket;
 use crate::snapshot::Listener;
 use crate::tls::client_auth::PresentedChain;
 
-/// How long a draining HTTP/1 connection still accepts a request. One may already be in transit; it is served with
-/// `Connection: close` (RFC 9112 section 9.6). HTTP/2 uses GOAWAY instead.
-const KEEP_ALIVE_GRACE: Duration = Duration::from_secs(2);
-/// The size of the HTTP/1 read and write buffers, unless the head limit is larger.
-const BUFFER_BYTES: usize = 64 << 10;
 /// The HTTP/2 connection preface (RFC 9113 section 3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
@@ -94,7 +77,7 @@ pub(super) async fn stopped(stop: &mut watch::Receiver<bool>) {
 
 /// Reads enough bytes to detect the HTTP/2 preface, and returns them.
 async fn detect_version(io: &mut (impl AsyncRead + Unpin)) -> io::Result<(Bytes, Version)> {
-    let mut first = BytesMut::with_capacity(4096);
+    let mut first = BytesMut::with_capacity(1024);
     loop {
         if io.read_buf(&mut first).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -121,10 +104,8 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
         open,
         mut stop,
     } = accepted;
-    let scanner = (version == Version::Http1).then(Scanner::default);
-    let violations = scanner.as_ref().map(Scanner::violations);
     let limits = accepted_by.options.clients;
-    let stream = ClientStream::new(first, socket, scanner, limits);
+    let stream = ClientStream::new(first, socket, version == Version::Http2, limits.send_timeout());
     let peer = Arc::new(Peer {
         client,
         listener,
@@ -134,74 +115,17 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
         local,
         proxy_protocol_port,
         shutdown_requested: Notify::new(),
-        requests: AtomicU64::new(0),
-        violations,
         _open: open,
     });
-    let handler = Arc::new(Handler { proxy, accepted_by, draining: stop.clone() });
+    let (handler, stopped) = (Handler { proxy, accepted_by, draining: stop.clone() }, stopped(&mut stop));
     let result = match version {
-        Version::Http1 => serve_http1(stream, handler, peer, limits).await.map_err(Into::into),
-        Version::Http2 => http2::serve(stream, handler, peer, limits, stopped(&mut stop)).await,
+        Version::Http1 => http1::serve(Connection::new(stream), &handler, &peer, limits, stopped).await,
+        // Boxed, so that HTTP/1 connections do not pay for its size.
+        Version::Http2 => Box::pin(http2::serve(stream, &handler, &peer, limits, stopped)).await,
     };
     if let Err(error) = result {
         tracing::debug!(%error, %client, "client connection failed");
     }
-}
-
-async fn serve_http1(
-    stream: ClientStream<impl Socket>,
-    handler: Arc<Handler>,
-    peer: Arc<Peer>,
-    limits: ClientLimits,
-) -> hyper::Result<()> {
-    let (mut stop, control) = (handler.draining.clone(), stream.control());
-    let service = service_fn(move |request: Request<Incoming>| {
-        let (handler, peer, control) = (Arc::clone(&handler), Arc::clone(&peer), Arc::clone(&control));
-        async move {
-            let (is_http10, headers) = (request.version() == http::Version::HTTP_10, request.headers());
-            let has_upgrade = headers.contains_key(UPGRADE);
-            let expects_continue = !is_http10 && has_token(headers, &EXPECT, "100-continue");
-            let has_body = !request.body().is_end_stream();
-            // botocore misreads its next response if it gets no 100 for an empty body.
-            if expects_continue && !has_body {
-                control.send_continue().await;
-            }
-            let mut response = handler.handle(Arc::clone(&peer), request.map(ReceivedBody::from)).await;
-            if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-                if has_upgrade {
-                    peer.decline_upgrade();
-                }
-                // hyper closes the connection if the body was never requested (RFC 9110 section 10.1.1).
-                let may_be_unread = expects_continue && has_body && !response.status().is_success();
-                if may_be_unread || *handler.draining.borrow() {
-                    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-                }
-            }
-            if is_http10 && response.body().size_hint().exact().is_none() {
-                control.reset_on_error();
-            }
-            Ok::<_, Infallible>(response)
-        }
-    });
-    let mut builder = http1::Builder::new();
-    builder
-        .timer(TokioTimer::new())
-        // hyper starts this timer when the connection becomes idle.
-        .header_read_timeout(limits.keep_alive_timeout())
-        .max_buf_size(BUFFER_BYTES.max(limits.head_bytes as usize))
-        .max_header_size(limits.head_bytes as usize)
-        .max_headers(max_header_fields(limits.head_bytes))
-        .preserve_header_case(true);
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service).with_upgrades());
-    tokio::select! {
-        result = connection.as_mut() => return result,
-        () = stopped(&mut stop) => {}
-    }
-    if let Ok(result) = tokio::time::timeout(KEEP_ALIVE_GRACE, connection.as_mut()).await {
-        return result;
-    }
-    connection.as_mut().graceful_shutdown();
-    connection.await
 }
 
 #[cfg(test)]

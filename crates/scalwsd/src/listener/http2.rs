@@ -1,32 +1,35 @@
 //! Serves HTTP/2 on a client connection. It uses h2 directly, because hyper hides flow control.
 
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use config::ClientLimits;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use h2::RecvStream;
 use h2::server::SendResponse;
 use http::header::{CONTENT_LENGTH, DATE};
 use http::{HeaderValue, Method, Request, Response};
 use hyper::body::Body;
-use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::task::coop::has_budget_remaining;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::client_stream::{ClientStream, Socket};
+use crate::clock;
 use crate::handler::Handler;
 use crate::peer::Peer;
 use crate::protocol::body::ReceivedBody;
 use crate::protocol::headers::remove_hop_by_hop;
 use crate::protocol::http2::{CONNECTION_WINDOW, MAX_STREAMS, SEND_BUFFER, STREAM_WINDOW, enable_keepalive, send_body};
+use crate::protocol::socket::Socket;
 
 /// Serves until the connection closes. `stopped` starts a graceful shutdown.
 pub(super) async fn serve(
-    stream: ClientStream<impl Socket>,
-    handler: Arc<Handler>,
-    peer: Arc<Peer>,
+    stream: impl Socket,
+    handler: &Handler,
+    peer: &Arc<Peer>,
     limits: ClientLimits,
     stopped: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
@@ -47,41 +50,53 @@ pub(super) async fn serve(
             () = peer.shutdown_requested.notified() => {}
         }
     });
-    let (mut streams, mut is_closing) = (JoinSet::new(), false);
-    loop {
-        let idle_timeout = if is_closing { limits.send_timeout() } else { limits.keep_alive_timeout() };
-        tokio::select! {
-            accepted = connection.accept() => {
-                let Some((request, respond)) = accepted.transpose()? else { return Ok(()) };
-                let (handler, peer) = (Arc::clone(&handler), Arc::clone(&peer));
-                streams.spawn(serve_stream(request, respond, handler, peer, limits.send_timeout()));
-                continue;
-            }
-            Some(_) = streams.join_next() => continue,
-            () = &mut shutdown, if !is_closing => {}
-            () = sleep(idle_timeout), if streams.is_empty() => {
-                anyhow::ensure!(!is_closing, "the client did not acknowledge the GOAWAY");
-            }
+    // Streams run in this task, so that the responses that become ready together share one write.
+    let (mut streams, mut timer) = (FuturesUnordered::new(), pin!(sleep(limits.keep_alive_timeout())));
+    let (mut is_idle, mut is_closing) = (true, false);
+    poll_fn(|cx| {
+        while let Poll::Ready(accepted) = connection.poll_accept(cx) {
+            let Some((request, respond)) = accepted.transpose()? else { return Poll::Ready(Ok(())) };
+            streams.push(serve_stream(request, respond, handler, peer, limits.send_timeout()));
+            is_idle = false;
         }
-        connection.graceful_shutdown();
-        is_closing = true;
-    }
+        while let Poll::Ready(Some(())) = streams.poll_next_unpin(cx) {}
+        if !is_idle && streams.is_empty() {
+            is_idle = true;
+            let idle_timeout = if is_closing { limits.send_timeout() } else { limits.keep_alive_timeout() };
+            timer.as_mut().reset(Instant::now() + idle_timeout);
+        }
+        let is_expired = is_idle && clock::has_expired(timer.as_mut(), cx);
+        if is_closing && is_expired {
+            return Poll::Ready(Err(anyhow::anyhow!("the client did not acknowledge the GOAWAY")));
+        }
+        if !is_closing && (is_expired || shutdown.as_mut().poll(cx).is_ready()) {
+            connection.graceful_shutdown();
+            (is_idle, is_closing) = (false, true);
+            cx.waker().wake_by_ref();
+        }
+        Poll::Pending
+    })
+    .await
 }
 
 async fn serve_stream(
     request: Request<RecvStream>,
     mut respond: SendResponse<Bytes>,
-    handler: Arc<Handler>,
-    peer: Arc<Peer>,
+    handler: &Handler,
+    peer: &Arc<Peer>,
     send_timeout: Duration,
 ) {
-    let (head, stream) = request.into_parts();
+    let (mut head, stream) = request.into_parts();
     let (is_head, body) = (head.method == Method::HEAD, ReceivedBody::http2(stream, &head.headers));
-    let response = tokio::select! {
-        biased;
-        _ = poll_fn(|cx| respond.poll_reset(cx)) => return,
-        response = handler.handle(peer, Request::from_parts(head, body)) => response,
+    let response = {
+        let mut handling = pin!(handler.handle(peer, &mut head, body, None));
+        poll_fn(|cx| match respond.poll_reset(cx) {
+            Poll::Ready(_) => Poll::Ready(None),
+            Poll::Pending => in_turn(handling.as_mut(), cx).map(Some),
+        })
+        .await
     };
+    let Some(response) = response else { return };
     let (mut head, body) = response.into_parts();
     remove_hop_by_hop(&mut head.headers);
     if !head.headers.contains_key(DATE) {
@@ -93,8 +108,20 @@ async fn serve_stream(
     }
     let is_empty = is_head || body.is_end_stream();
     match respond.send_response(Response::from_parts(head, ()), is_empty) {
-        Ok(stream) if !is_empty => send_body(stream, body, send_timeout).await,
+        Ok(stream) if !is_empty => {
+            let mut sending = pin!(send_body(stream, body, send_timeout));
+            poll_fn(|cx| in_turn(sending.as_mut(), cx)).await;
+        }
         Ok(_) => {}
         Err(error) => tracing::debug!(%error, "failed to send an HTTP/2 response"),
     }
+}
+
+/// Polls a stream's future. If a sibling has used up Tokio's budget, this queues the stream ahead of that sibling.
+fn in_turn<F: Future>(future: Pin<&mut F>, cx: &mut Context<'_>) -> Poll<F::Output> {
+    if !has_budget_remaining() {
+        cx.waker().wake_by_ref();
+        return Poll::Pending;
+    }
+    future.poll(cx)
 }

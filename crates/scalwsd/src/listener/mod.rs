@@ -4,6 +4,7 @@ mod client_hello;
 mod client_stream;
 mod connection;
 mod handshake;
+mod http1;
 mod http2;
 mod proxy_protocol;
 mod stream;

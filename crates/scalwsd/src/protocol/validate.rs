@@ -6,8 +6,6 @@ use http::uri::Scheme;
 use http::{HeaderMap, Method, Response, StatusCode, Version};
 use hyper::body::Body;
 
-use super::head_guard::Violation;
-
 /// The host of an HTTP/1.0 request without `Host`, as in ingress-nginx. No Ingress can claim it.
 const NO_HOST: &[u8] = b"_";
 
@@ -29,78 +27,79 @@ pub struct Rejection {
     pub why: &'static str,
 }
 
-fn bad(why: &'static str) -> Rejection {
-    Rejection { status: StatusCode::BAD_REQUEST, why }
+impl Rejection {
+    pub(super) fn bad(why: &'static str) -> Rejection {
+        Rejection { status: StatusCode::BAD_REQUEST, why }
+    }
 }
 
 /// Validates a request head and returns its HTTP authority.
 ///
-/// `violation` comes from [`super::head_guard`], and `tls` describes the actual connection.
+/// `tls` describes the actual connection.
 ///
 /// # Errors
 /// Fails if the request is malformed or ambiguous. An HTTP/1 connection must then be closed.
-pub fn check(head: &Parts, violation: Option<Violation>, tls: bool) -> Result<Authority, Rejection> {
-    if let Some(violation) = violation {
-        return Err(bad(violation.message()));
-    }
+pub fn check(head: &Parts, tls: bool) -> Result<Authority, Rejection> {
     if head.method == Method::CONNECT {
         return Err(Rejection { status: StatusCode::METHOD_NOT_ALLOWED, why: "CONNECT is not supported" });
     }
     let authority = if head.version == Version::HTTP_2 { authority_h2(head)? } else { authority_h1(head, tls)? };
     if !head.uri.path().starts_with('/') {
-        return Err(bad("the request target is not a path"));
+        return Err(Rejection::bad("the request target is not a path"));
     }
     Ok(authority)
 }
 
-/// Makes a response's `Content-Length` agree with the body that hyper reads (RFC 9112 section 6.3).
+/// Makes a response's `Content-Length` agree with its body (RFC 9112 section 6.3).
 ///
 /// # Errors
 /// Fails if the body has a transfer coding that is not forwarded to the client.
 pub fn normalize_framing(response: &mut Response<impl Body>) -> Result<(), &'static str> {
-    if has_unsupported_coding(response.headers()) {
-        return Err("the response has an unsupported Transfer-Encoding");
-    }
+    let is_single_number = |headers: &HeaderMap| {
+        let mut lengths = headers.get_all(CONTENT_LENGTH).iter();
+        lengths.next().is_some_and(|first| !first.as_bytes().contains(&b',')) && lengths.next().is_none()
+    };
     if response.headers().contains_key(TRANSFER_ENCODING) {
+        if has_unsupported_coding(response.headers()) {
+            return Err("the response has an unsupported Transfer-Encoding");
+        }
         response.headers_mut().remove(CONTENT_LENGTH);
-    } else if let Some(length @ 1..) = response.body().size_hint().exact() {
+    } else if let Some(length @ 1..) = response.body().size_hint().exact()
+        && !is_single_number(response.headers())
+    {
         // The member may have sent a list, such as `2, 2`.
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
     }
     Ok(())
 }
 
-fn has_unsupported_coding(headers: &HeaderMap) -> bool {
+pub(super) fn has_unsupported_coding(headers: &HeaderMap) -> bool {
     let mut codings = headers.get_all(TRANSFER_ENCODING).iter();
     codings.next().is_some_and(|first| codings.next().is_some() || !first.as_bytes().eq_ignore_ascii_case(b"chunked"))
 }
 
 fn authority_h1(head: &Parts, tls: bool) -> Result<Authority, Rejection> {
-    if has_unsupported_coding(&head.headers) {
-        // An unknown transfer coding gets 501 (RFC 9112 section 6.1).
-        return Err(Rejection { status: StatusCode::NOT_IMPLEMENTED, why: "unsupported Transfer-Encoding" });
-    }
     let mut hosts = head.headers.get_all(HOST).iter();
     let host = match hosts.next() {
         Some(host) => host.as_bytes(),
         None if head.version == Version::HTTP_10 => NO_HOST,
-        None => return Err(bad("missing Host header")),
+        None => return Err(Rejection::bad("missing Host header")),
     };
     if hosts.next().is_some() {
-        return Err(bad("duplicate Host header"));
+        return Err(Rejection::bad("duplicate Host header"));
     }
-    let host = parse(host).ok_or_else(|| bad("invalid Host header"))?;
+    let host = parse(host).ok_or_else(|| Rejection::bad("invalid Host header"))?;
     if let Some(target) = head.uri.authority() {
         // An absolute-form target must agree with Host and the connection (RFC 9112 section 3.2.2).
         let scheme = if tls { Scheme::HTTPS } else { Scheme::HTTP };
         if head.uri.scheme() != Some(&scheme) {
-            return Err(bad("the scheme of the request target does not match the connection"));
+            return Err(Rejection::bad("the scheme of the request target does not match the connection"));
         }
         let default_port = if tls { ":443" } else { ":80" };
         let [target, written] =
             [target.as_str(), &host.written].map(|one| one.strip_suffix(default_port).unwrap_or(one));
         if !target.eq_ignore_ascii_case(written) {
-            return Err(bad("the request target does not match Host"));
+            return Err(Rejection::bad("the request target does not match Host"));
         }
     }
     Ok(host)
@@ -110,19 +109,19 @@ fn authority_h2(head: &Parts) -> Result<Authority, Rejection> {
     let mut hosts = head.headers.get_all(HOST).iter();
     let host = hosts.next();
     if hosts.next().is_some() {
-        return Err(bad("duplicate Host header"));
+        return Err(Rejection::bad("duplicate Host header"));
     }
     let host = match host {
-        Some(host) => Some(parse(host.as_bytes()).ok_or_else(|| bad("invalid Host header"))?),
+        Some(host) => Some(parse(host.as_bytes()).ok_or_else(|| Rejection::bad("invalid Host header"))?),
         None => None,
     };
     match (head.uri.authority(), host) {
-        (None, None) => Err(bad("missing :authority")),
+        (None, None) => Err(Rejection::bad("missing :authority")),
         (None, Some(host)) => Ok(host),
         (Some(authority), host) => {
-            let authority = parse(authority.as_str().as_bytes()).ok_or_else(|| bad("invalid :authority"))?;
+            let authority = parse(authority.as_str().as_bytes()).ok_or_else(|| Rejection::bad("invalid :authority"))?;
             if host.is_some_and(|h| !h.written.eq_ignore_ascii_case(&authority.written)) {
-                return Err(bad(":authority does not match Host"));
+                return Err(Rejection::bad(":authority does not match Host"));
             }
             Ok(authority)
         }
@@ -147,7 +146,7 @@ mod tests {
             request = request.header(*name, *value);
         }
         let (head, ()) = request.body(()).unwrap().into_parts();
-        check(&head, None, false).map(|a| a.host).map_err(|r| r.status.as_u16())
+        check(&head, false).map(|a| a.host).map_err(|r| r.status.as_u16())
     }
 
     fn h2(target: &str, headers: &[(&str, &str)]) -> Result<String, u16> {
@@ -156,7 +155,7 @@ mod tests {
             request = request.header(*name, *value);
         }
         let (head, ()) = request.body(()).unwrap().into_parts();
-        check(&head, None, true).map(|a| a.host).map_err(|r| r.status.as_u16())
+        check(&head, true).map(|a| a.host).map_err(|r| r.status.as_u16())
     }
 
     #[test]
@@ -199,20 +198,6 @@ mod tests {
     }
 
     #[test]
-    fn transfer_codings_other_than_one_chunked_are_not_implemented() {
-        let with = |values: &[&'static str]| {
-            let mut headers = vec![("host", "a")];
-            headers.extend(values.iter().map(|v| ("transfer-encoding", *v)));
-            h1("/", &headers)
-        };
-        assert_eq!(with(&["chunked"]), Ok("a".to_owned()));
-        assert_eq!(with(&["Chunked"]), Ok("a".to_owned()));
-        for values in [&["gzip, chunked"][..], &["gzip"], &["chunked", "chunked"], &["identity"], &["chunked,"]] {
-            assert_eq!(with(values), Err(501), "{values:?}");
-        }
-    }
-
-    #[test]
     fn http_2_requests_need_an_authority_that_agrees_with_host() {
         assert_eq!(h2("https://a/", &[]), Ok("a".to_owned()));
         assert_eq!(h2("/", &[("host", "a")]), Ok("a".to_owned()));
@@ -224,10 +209,8 @@ mod tests {
     }
 
     #[test]
-    fn connect_and_framing_violations_are_rejected() {
+    fn connect_is_rejected() {
         let (head, ()) = Request::builder().method("CONNECT").uri("a:80").body(()).unwrap().into_parts();
-        assert_eq!(check(&head, None, false).unwrap_err().status, 405);
-        let (head, ()) = Request::builder().header("host", "a").body(()).unwrap().into_parts();
-        assert_eq!(check(&head, Some(Violation::TwoLengths), false).unwrap_err().status, 400);
+        assert_eq!(check(&head, false).unwrap_err().status, 405);
     }
 }

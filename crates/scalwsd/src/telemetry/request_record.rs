@@ -31,7 +31,6 @@ pub struct RequestRecord {
     pub slots: Vec<Slot>,
     /// The client connection.
     pub peer: Arc<Peer>,
-    time: SystemTime,
     started: Instant,
     version: Version,
     method: Method,
@@ -41,8 +40,8 @@ pub struct RequestRecord {
     format: AccessLogFormat,
     nginx_fields: Option<Box<NginxFields>>,
     span: Option<Box<Span>>,
-    /// The HTTP authority.
-    pub authority: Option<Authority>,
+    /// The HTTP authority, as received.
+    authority: Option<Box<str>>,
     /// The `X-Request-ID` sent upstream.
     pub id: Option<HeaderValue>,
     /// The fragment of the matched route.
@@ -82,20 +81,19 @@ impl NginxFields {
 }
 
 impl RequestRecord {
-    /// Starts recording a request.
+    /// Starts recording a request. The record is boxed, because it is large and moves through every stage.
     pub fn new(
         telemetry: Arc<Telemetry>,
         peer: Arc<Peer>,
         head: &Parts,
         client: IpAddr,
         format: AccessLogFormat,
-    ) -> RequestRecord {
+    ) -> Box<RequestRecord> {
         telemetry.metrics.requests_active.inc();
         let format = if telemetry.access_log.is_on() { format } else { AccessLogFormat::Off };
         let agent = if format == AccessLogFormat::Off { None } else { head.headers.get(USER_AGENT).cloned() };
-        RequestRecord {
+        Box::new(RequestRecord {
             peer,
-            time: SystemTime::now(),
             started: Instant::now(),
             version: head.version,
             method: head.method.clone(),
@@ -121,7 +119,7 @@ impl RequestRecord {
             bytes: 0,
             complete: true,
             telemetry,
-        }
+        })
     }
 
     /// Applies a route's logging and tracing settings. Tracing sets `traceparent` in `headers`.
@@ -134,6 +132,13 @@ impl RequestRecord {
             // These are not set yet if the access log is disabled.
             self.fragment = Some(fragment.clone());
             self.agent = headers.get(USER_AGENT).cloned();
+        }
+    }
+
+    /// Records the HTTP authority, if a log line or a span may need it.
+    pub fn set_authority(&mut self, authority: &Authority) {
+        if self.format != AccessLogFormat::Off || self.telemetry.tracer.is_some() {
+            self.authority = Some(authority.written.as_str().into());
         }
     }
 
@@ -180,11 +185,11 @@ impl RequestRecord {
         let peer = Client::from(self.peer.client);
         let direct = peer.address == self.client;
         let target = match self.target.path_and_query() {
-            Some(path) if self.version == Version::HTTP_2 => path.to_string(),
-            _ => self.target.to_string(),
+            Some(path) if self.version == Version::HTTP_2 || self.target.scheme().is_none() => Cow::from(path.as_str()),
+            _ => self.target.to_string().into(),
         };
         let line = Line {
-            time: Time(self.time),
+            time: Time(SystemTime::now() - sample.duration),
             client: Some(if direct { peer } else { Client { address: self.client, port: None } }),
             peer: (!direct).then_some(peer),
             port: self.peer.listener.port,
@@ -195,7 +200,7 @@ impl RequestRecord {
             },
             tls: self.peer.tls,
             method: truncate(self.method.as_str()),
-            host: self.authority.as_ref().map_or("", |a| truncate(&a.written)),
+            host: self.authority.as_deref().map_or("", truncate),
             target: truncate(&target),
             status: sample.status,
             bytes: self.bytes,

@@ -5,7 +5,7 @@
 
 use parking_lot::Mutex;
 
-use super::sender::{ConnectionKey, FINISH_TIMEOUT, Sender};
+use super::sender::{ConnectionKey, Sender};
 use crate::clock;
 
 /// The maximum idle connections per member and [`ConnectionKey`].
@@ -47,7 +47,7 @@ impl Connections {
     pub(super) async fn reuse(&self, key: ConnectionKey, limits: ReuseLimits) -> Option<Sender> {
         loop {
             let mut sender = self.take(key, limits)?;
-            if tokio::time::timeout(FINISH_TIMEOUT, sender.is_ready()).await.ok()? {
+            if sender.finish_upload().await? {
                 return Some(sender);
             }
         }

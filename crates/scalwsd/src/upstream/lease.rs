@@ -9,6 +9,7 @@ use super::member::{ConnectError, Load, Member};
 use super::member_stream::MemberStream;
 use super::sender::{ConnectionKey, Sender, handshake};
 use crate::protocol::body::BodyObserver;
+use crate::protocol::http1::Connection;
 use crate::protocol::http2::enable_keepalive;
 
 /// The default and minimum size limit for a response head.
@@ -28,9 +29,14 @@ impl Lease {
         self.load.member()
     }
 
+    /// Returns the connection if it uses HTTP/1, for a tunnel after a 101 response.
+    pub fn http1_connection(&self) -> Option<Connection> {
+        self.sender.http1_connection()
+    }
+
     /// Returns the connection for reuse. The request and the response must be complete.
     pub fn release(self) {
-        if !self.sender.is_closed() {
+        if self.sender.allows_reuse() {
             self.load.member().connections().put(self.key, self.sender);
         }
     }

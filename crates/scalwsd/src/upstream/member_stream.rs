@@ -8,6 +8,8 @@ use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
+use crate::protocol::socket::Socket;
+
 /// How long sent data may remain unacknowledged (tcp(7)).
 const UNACKNOWLEDGED_MS: u32 = 10_000;
 /// The bytes that any member's kernel can buffer. Beyond this, a slow reader looks like a dead node, so the timeout is
@@ -40,6 +42,12 @@ impl MemberStream {
             }
         }
         Ok(bytes)
+    }
+}
+
+impl Socket for MemberStream {
+    fn tcp(&self) -> &TcpStream {
+        &self.stream
     }
 }
 

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use config::{Name, Retry, UpstreamProtocol};
-use http::header::{CONTENT_LENGTH, HOST, TE, TRANSFER_ENCODING};
+use http::header::{CONTENT_LENGTH, HOST, TE};
 use http::uri::Scheme;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version};
 use hyper::body::Body;
@@ -157,7 +157,7 @@ impl Pool {
         attempts.run(&mut request.map(RequestBody::from), &mut ()).await
     }
 
-    /// Sets the HTTP version and the framing, and converts `Host` to `:authority` for HTTP/2 (RFC 9113 section 8.3.1).
+    /// Sets `Content-Length`, and converts `Host` to `:authority` for HTTP/2 (RFC 9113 section 8.3.1).
     fn adapt_to_protocol(&self, request: &mut Request<RequestBody>) -> Result<(), SendError> {
         let length = request.body().size_hint().exact();
         // Some servers respond with 411 to a POST without a length (RFC 9110 section 8.6).
@@ -165,13 +165,7 @@ impl Pool {
             request.headers_mut().insert(CONTENT_LENGTH, length.into());
         }
         match self.protocol {
-            UpstreamProtocol::Http1 => {
-                *request.version_mut() = Version::HTTP_11;
-                // Without this header, hyper drops the body of a GET or HEAD request.
-                if length.is_none() {
-                    request.headers_mut().insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
-                }
-            }
+            UpstreamProtocol::Http1 => {}
             UpstreamProtocol::H2 => {
                 let mut uri = std::mem::take(request.uri_mut()).into_parts();
                 uri.scheme = Some(if self.tls.is_some() { Scheme::HTTPS } else { Scheme::HTTP });

@@ -226,16 +226,18 @@ impl Attempts<'_> {
         }
         let pending = pending.connected_to(load.member());
         let idempotent = request.method().is_idempotent();
-        let copy = if self.may_resend(request) { try_clone(request) } else { None };
+        let copy = if self.may_resend(request) { request.body().try_clone() } else { None };
         let replayable = copy.is_some();
         // Buffering or an earlier attempt has already taken the body to its last stage.
         if let Some(progress) = self.progress.filter(|_| !request.body().is_end_stream()) {
             progress.enter(Stage::Sending);
         }
+        let mut timer = sender.timer.take();
         let sent = {
-            let sending = pin!(sender.send(copy.unwrap_or_else(|| std::mem::take(request))));
-            self.timeouts.wait(sending, self.progress, deadline).await
+            let sending = pin!(sender.send(request, copy));
+            self.timeouts.wait(sending, &mut timer, self.progress, deadline).await
         };
+        sender.timer = timer;
         match &sent {
             Ok(Ok(response)) => pending.responded(response),
             // A healthy member may close an idle connection as it is reused.
@@ -253,18 +255,12 @@ impl Attempts<'_> {
                     .only_if(replayable && self.retry.on_status.contains(&response.status().as_u16()));
                 return (Ok(UpstreamResponse { response, lease: Lease { load, key, sender }, deadline }), decision);
             }
-            Ok(Err(SendFailure { error, unsent, is_malformed })) => {
-                let decision = match unsent {
-                    Some(unsent) => {
-                        *request = *unsent;
-                        if reused {
-                            Decision::RetryStaleConnection
-                        } else {
-                            Decision::RetryAnyMember.only_if(self.retry.on_error)
-                        }
-                    }
-                    None if reused && replayable && idempotent && !is_malformed => Decision::RetryStaleConnection,
-                    None => Decision::RetryOtherMember.only_if(replayable && self.retry.on_error),
+            Ok(Err(SendFailure { error, is_unsent, is_malformed })) => {
+                let decision = match is_unsent {
+                    true if reused => Decision::RetryStaleConnection,
+                    true => Decision::RetryAnyMember.only_if(self.retry.on_error),
+                    false if reused && replayable && idempotent && !is_malformed => Decision::RetryStaleConnection,
+                    false => Decision::RetryOtherMember.only_if(replayable && self.retry.on_error),
                 };
                 (self.send_failed(error, member.address), decision)
             }
@@ -321,15 +317,4 @@ fn timed_out(stage: Stage, address: SocketAddr) -> SendError {
             SendError::new(StatusCode::GATEWAY_TIMEOUT, format!("timed out waiting for a response from {address}"))
         }
     }
-}
-
-/// Returns a copy of a request whose body is fully buffered or kept for replay.
-fn try_clone(request: &Request<RequestBody>) -> Option<Request<RequestBody>> {
-    let mut copy = Request::new(request.body().try_clone()?);
-    *copy.method_mut() = request.method().clone();
-    *copy.uri_mut() = request.uri().clone();
-    *copy.version_mut() = request.version();
-    *copy.headers_mut() = request.headers().clone();
-    *copy.extensions_mut() = request.extensions().clone();
-    Some(copy)
 }

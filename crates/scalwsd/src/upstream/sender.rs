@@ -1,25 +1,29 @@
 //! Performs the HTTP handshake with a member and sends requests on the connection.
 
 use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{FutureExt, TryFutureExt};
+use futures_util::future::{FutureExt, poll_immediate};
 use http::{Request, Response};
 use hyper::body::Body;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
+use tokio::time::{Sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::clock;
 use crate::protocol::body::{BodyError, ReceivedBody, RequestBody};
+use crate::protocol::http1::head::{ResponseHead, parse_response};
+use crate::protocol::http1::{Connection, Framing, WriteError, encode};
 use crate::protocol::http2::{CONNECTION_WINDOW, SEND_BUFFER, STREAM_WINDOW, send_body};
-use crate::protocol::max_header_fields;
+use crate::protocol::socket::Socket;
 
 /// How long to wait for a connection to finish its previous request. A member may respond without reading the body.
-pub(super) const FINISH_TIMEOUT: Duration = Duration::from_millis(250);
+const FINISH_TIMEOUT: Duration = Duration::from_millis(250);
+/// The buffer capacity for a typical request head.
+const HEAD_CAPACITY: usize = 1024;
 
 /// The settings that must match to reuse a connection. Pools share members, but not CA bundles or client certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,109 +34,181 @@ pub(super) struct ConnectionKey {
     pub(super) head_bytes: u32,
 }
 
-/// The sending half of an upstream connection, which closes when this is dropped.
+/// An upstream connection, which closes when this and the response body are dropped.
 #[derive(Debug)]
 pub(super) struct Sender {
     protocol: Protocol,
-    /// The task that drives the connection holds the receiver.
-    open: oneshot::Sender<()>,
+    /// The task that sends the rest of the last request body, and returns whether the connection is still usable.
+    upload: Option<AbortOnDropHandle<bool>>,
     pub(super) opened_ms: u64,
+    /// For the response timeouts of all requests on the connection.
+    pub(super) timer: Option<Pin<Box<Sleep>>>,
 }
 
 #[derive(Debug)]
 enum Protocol {
-    Http1(http1::SendRequest<RequestBody>),
-    Http2 { sender: h2::client::SendRequest<Bytes>, upload: Option<AbortOnDropHandle<()>> },
+    Http1 {
+        connection: Connection,
+        head_bytes: u32,
+        keep_alive: bool,
+    },
+    Http2 {
+        sender: Box<h2::client::SendRequest<Bytes>>,
+        /// The task that drives the connection holds the receiver.
+        open: oneshot::Sender<()>,
+    },
 }
 
 /// A request that got no response.
 pub(super) struct SendFailure {
     pub(super) error: BodyError,
-    /// The request, if nothing of it was sent.
-    pub(super) unsent: Option<Box<Request<RequestBody>>>,
+    /// Whether nothing of the request was sent or consumed.
+    pub(super) is_unsent: bool,
     /// Whether the member sent something that is not a valid response.
     pub(super) is_malformed: bool,
 }
 
 impl SendFailure {
-    fn http2(error: h2::Error, unsent: Option<Request<RequestBody>>) -> SendFailure {
-        SendFailure { is_malformed: error.is_library(), error: BodyError::http(error), unsent: unsent.map(Box::new) }
+    fn new(error: BodyError, is_malformed: bool) -> SendFailure {
+        SendFailure { error, is_unsent: false, is_malformed }
     }
 }
+
+impl From<h2::Error> for SendFailure {
+    fn from(error: h2::Error) -> SendFailure {
+        let is_malformed = error.is_library();
+        SendFailure::new(BodyError::http(error), is_malformed)
+    }
+}
+
+type Sent = Result<Response<ReceivedBody>, SendFailure>;
 
 impl Sender {
-    pub(super) async fn send(&mut self, request: Request<RequestBody>) -> Result<Response<ReceivedBody>, SendFailure> {
-        let (sender, upload) = match &mut self.protocol {
-            Protocol::Http2 { sender, upload } => (sender, upload),
-            Protocol::Http1(sender) => {
-                let response = sender.try_send_request(request).await.map_err(|mut error| SendFailure {
-                    unsent: error.take_message().map(Box::new),
-                    is_malformed: error.error().is_parse(),
-                    error: BodyError::http(error.into_error()),
-                })?;
-                return Ok(response.map(ReceivedBody::from));
+    /// Sends `request` and returns the response head. With a `copy` of its body, the request stays intact.
+    pub(super) async fn send(&mut self, request: &mut Request<RequestBody>, copy: Option<RequestBody>) -> Sent {
+        let (connection, head_bytes, keep_alive) = match &mut self.protocol {
+            Protocol::Http1 { connection, head_bytes, keep_alive } => (connection, *head_bytes, keep_alive),
+            Protocol::Http2 { sender, .. } => {
+                return Box::pin(send_http2(sender, &mut self.upload, request, copy)).await;
             }
         };
-        if let Err(error) = poll_fn(|cx| sender.poll_ready(cx)).await {
-            return Err(SendFailure::http2(error, Some(request)));
+        let body = copy.unwrap_or_else(|| std::mem::take(request.body_mut()));
+        let framing = body.size_hint().exact().map_or(Framing::Chunked, Framing::Length);
+        let mut out = Vec::with_capacity(HEAD_CAPACITY);
+        encode::request(&mut out, request, framing);
+        // A failed write is no error yet: the member may have responded before it closed the connection.
+        let (mut is_written, mut upload) = (true, None);
+        if framing == Framing::Length(0) && body.is_end_stream() {
+            is_written = connection.write_out(&mut out).await.is_ok();
+        } else {
+            let (mut connection, declared) = (connection.clone(), encode::declared_trailers(request.headers()));
+            upload = Some(Box::pin(async move {
+                let mut body = body;
+                let error = match connection.write_message(&mut out, &mut body, framing, &declared).await {
+                    Ok(()) => return Ok(true),
+                    Err(WriteError::Socket(_)) => return Ok(false),
+                    Err(WriteError::Body(error)) => error,
+                    Err(error @ WriteError::Length) => BodyError::http(error),
+                };
+                // The member must not wait for the rest.
+                connection.close();
+                Err(error)
+            }));
         }
-        let (head, body) = request.into_parts();
-        let (failed, is_empty) = (|error| SendFailure::http2(error, None), body.is_end_stream());
-        let (response, stream) = sender.send_request(Request::from_parts(head, ()), is_empty).map_err(failed)?;
-        // The caller applies the route's timeouts.
-        *upload = (!is_empty).then(|| AbortOnDropHandle::new(tokio::spawn(send_body(stream, body, Duration::MAX))));
-        let (head, stream) = response.await.map_err(failed)?.into_parts();
-        let body = ReceivedBody::http2(stream, &head.headers);
-        Ok(Response::from_parts(head, body))
+        *keep_alive = false;
+        let method = request.method();
+        let head = poll_fn(|cx| {
+            if let Some(Poll::Ready(result)) = upload.as_mut().map(|upload| upload.as_mut().poll(cx)) {
+                upload = None;
+                is_written = result.map_err(|error| SendFailure::new(error, false))?;
+            }
+            let head = ready!(connection.poll_head(cx, head_bytes, |input, max| parse_response(input, max, method)));
+            let head = head.map_err(|error| SendFailure::new(BodyError::http(error), false))?;
+            Poll::Ready(head.map_err(|why| SendFailure::new(BodyError::Http(why.into()), true)))
+        });
+        let ResponseHead { response, framing, keep_alive: is_persistent } = head.await?;
+        *keep_alive = is_persistent && is_written;
+        let body = ReceivedBody::http1(connection.body(framing, false));
+        // The response has come early, and the upload continues beside its body.
+        self.upload = upload.map(|upload| spawn(upload.map(|result| matches!(result, Ok(true)))));
+        Ok(response.map(|()| body))
     }
 
-    /// Waits until the previous request has been written. Returns `false` if the connection cannot be used.
-    pub(super) async fn is_ready(&mut self) -> bool {
-        match &mut self.protocol {
-            Protocol::Http1(sender) => sender.ready().await.is_ok(),
-            Protocol::Http2 { upload, .. } => match upload.take() {
-                Some(upload) => upload.await.is_ok(),
-                None => true,
-            },
+    /// Waits until the previous request has been written. Returns whether the connection can be used, or `None` after a
+    /// timeout.
+    pub(super) async fn finish_upload(&mut self) -> Option<bool> {
+        let Some(upload) = self.upload.take() else { return Some(true) };
+        let is_written = Box::pin(timeout(FINISH_TIMEOUT, upload)).await.ok()?;
+        Some(is_written.unwrap_or(false) && !self.is_closed())
+    }
+
+    /// Returns whether the last exchange permits another one.
+    pub(super) fn allows_reuse(&self) -> bool {
+        match &self.protocol {
+            Protocol::Http1 { keep_alive, .. } => *keep_alive,
+            Protocol::Http2 { open, .. } => !open.is_closed(),
         }
     }
 
+    /// Returns whether an idle connection has become unusable. Bytes that answer no request make it so.
     pub(super) fn is_closed(&self) -> bool {
-        self.open.is_closed() || matches!(&self.protocol, Protocol::Http1(sender) if sender.is_closed())
+        !self.allows_reuse() || matches!(&self.protocol, Protocol::Http1 { connection, .. } if !connection.is_idle())
+    }
+
+    pub(super) fn http1_connection(&self) -> Option<Connection> {
+        if let Protocol::Http1 { connection, .. } = &self.protocol { Some(connection.clone()) } else { None }
     }
 }
 
-pub(super) async fn handshake(
-    io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    key: ConnectionKey,
-) -> Result<Sender, BodyError> {
-    if key.http2 {
-        let (sender, connection) = h2::client::Builder::new()
-            .enable_push(false)
-            .initial_window_size(STREAM_WINDOW)
-            .initial_connection_window_size(CONNECTION_WINDOW)
-            .max_send_buffer_size(SEND_BUFFER)
-            .max_header_list_size(key.head_bytes)
-            .handshake(io)
-            .await
-            .map_err(BodyError::http)?;
-        return Ok(drive(Protocol::Http2 { sender, upload: None }, connection.map_err(BodyError::http)));
+fn spawn(upload: impl Future<Output = bool> + Send + 'static) -> AbortOnDropHandle<bool> {
+    AbortOnDropHandle::new(tokio::spawn(upload))
+}
+
+async fn send_http2(
+    sender: &mut h2::client::SendRequest<Bytes>,
+    upload: &mut Option<AbortOnDropHandle<bool>>,
+    request: &mut Request<RequestBody>,
+    copy: Option<RequestBody>,
+) -> Sent {
+    poll_fn(|cx| sender.poll_ready(cx)).await.map_err(|error| SendFailure { is_unsent: true, ..error.into() })?;
+    let mut head = Request::new(());
+    (*head.method_mut(), *head.uri_mut()) = (request.method().clone(), request.uri().clone());
+    *head.version_mut() = request.version();
+    *head.headers_mut() =
+        if copy.is_some() { request.headers().clone() } else { std::mem::take(request.headers_mut()) };
+    let body = copy.unwrap_or_else(|| std::mem::take(request.body_mut()));
+    let is_empty = body.is_end_stream();
+    let (response, stream) = sender.send_request(head, is_empty)?;
+    if !is_empty {
+        // The caller applies the route's timeouts.
+        let mut sending = Box::pin(send_body(stream, body, Duration::MAX));
+        // A short body has often arrived already, and needs no task.
+        *upload = poll_immediate(&mut sending).await.is_none().then(|| spawn(sending.map(|()| true)));
     }
-    let (sender, connection) = http1::Builder::new()
-        .max_buf_size(key.head_bytes as usize)
-        .max_headers(max_header_fields(key.head_bytes))
-        .preserve_header_case(true)
-        // One malformed field does not fail the response: it is repaired (RFC 9112 section 5) or dropped.
-        .allow_spaces_after_header_name_in_responses(true)
-        .allow_obsolete_multiline_headers_in_responses(true)
-        .ignore_invalid_headers_in_responses(true)
-        .handshake(TokioIo::new(io))
+    let (head, stream) = response.await?.into_parts();
+    let body = ReceivedBody::http2(stream, &head.headers);
+    Ok(Response::from_parts(head, body))
+}
+
+pub(super) async fn handshake(socket: impl Socket, key: ConnectionKey) -> Result<Sender, BodyError> {
+    let protocol = if key.http2 {
+        handshake_http2(socket, key.head_bytes).await?
+    } else {
+        Protocol::Http1 { connection: Connection::new(socket), head_bytes: key.head_bytes, keep_alive: true }
+    };
+    Ok(Sender { protocol, upload: None, opened_ms: clock::now_ms(), timer: None })
+}
+
+async fn handshake_http2(socket: impl Socket, head_bytes: u32) -> Result<Protocol, BodyError> {
+    let (sender, connection) = h2::client::Builder::new()
+        .enable_push(false)
+        .initial_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_send_buffer_size(SEND_BUFFER)
+        .max_header_list_size(head_bytes)
+        .handshake(socket)
         .await
         .map_err(BodyError::http)?;
-    Ok(drive(Protocol::Http1(sender), connection.with_upgrades().map_err(BodyError::http)))
-}
-
-fn drive(protocol: Protocol, connection: impl Future<Output = Result<(), BodyError>> + Send + 'static) -> Sender {
     let (open, dropped) = oneshot::channel();
     // The connection would wait forever for a member that stops reading, holding the client's body and connection.
     let abandoned = dropped.then(|_| tokio::time::sleep(FINISH_TIMEOUT));
@@ -147,5 +223,5 @@ fn drive(protocol: Protocol, connection: impl Future<Output = Result<(), BodyErr
             () = abandoned => {}
         }
     });
-    Sender { protocol, open, opened_ms: clock::now_ms() }
+    Ok(Protocol::Http2 { sender: Box::new(sender), open })
 }

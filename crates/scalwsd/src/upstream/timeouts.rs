@@ -1,9 +1,11 @@
 //! Enforces upstream timeouts and reports whether the client or the member stalled.
 
+use std::future::poll_fn;
 use std::pin::Pin;
+use std::task::Poll;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::clock;
 use crate::protocol::body::{Progress, Stage};
@@ -61,11 +63,14 @@ impl Timeouts {
 
     /// Awaits `future` until `deadline` or an idle timeout. Progress of the request body resets the idle timeout.
     ///
+    /// `timer` is kept between calls, because postponing a timer is cheaper than registering a new one.
+    ///
     /// # Errors
     /// Returns the stage of the request body at the timeout.
     pub async fn wait<F: Future>(
         &self,
         mut future: Pin<&mut F>,
+        timer: &mut Option<Pin<Box<Sleep>>>,
         progress: Option<&Progress>,
         deadline: Option<Instant>,
     ) -> Result<F::Output, Stage> {
@@ -86,7 +91,14 @@ impl Timeouts {
             }
             // Wake early, because the body may enter a stage with a shorter timeout.
             let Some(until) = earlier(end, after(now, other)) else { return Ok(future.await) };
-            if let Ok(output) = tokio::time::timeout_at(until, future.as_mut()).await {
+            let timer = timer.get_or_insert_with(|| Box::pin(sleep_until(until)));
+            timer.as_mut().reset(until);
+            let output = poll_fn(|cx| match future.as_mut().poll(cx) {
+                Poll::Ready(output) => Poll::Ready(Some(output)),
+                Poll::Pending if clock::has_expired(timer.as_mut(), cx) => Poll::Ready(None),
+                Poll::Pending => Poll::Pending,
+            });
+            if let Some(output) = output.await {
                 return Ok(output);
             }
             // Round up, because the deadline has sub-millisecond precision.
@@ -101,15 +113,16 @@ mod tests {
 
     #[tokio::test]
     async fn wait_enforces_idle_timeouts_and_the_deadline() {
+        let timer = &mut None;
         let mut never = std::pin::pin!(std::future::pending::<()>());
         let timeouts = |idle_ms, send_ms| Timeouts { connect_ms: 0, idle_ms, send_ms, request_ms: 0, attempt_ms: 0 };
-        assert_eq!(timeouts(10, 0).wait(never.as_mut(), None, None).await, Err(Stage::Done));
+        assert_eq!(timeouts(10, 0).wait(never.as_mut(), timer, None, None).await, Err(Stage::Done));
         let soon = Instant::now() + Duration::from_millis(5);
-        assert_eq!(timeouts(0, 0).wait(never.as_mut(), None, Some(soon)).await, Err(Stage::Done));
+        assert_eq!(timeouts(0, 0).wait(never.as_mut(), timer, None, Some(soon)).await, Err(Stage::Done));
         let progress = Progress::default();
-        assert_eq!(timeouts(0, 10).wait(never.as_mut(), Some(&progress), None).await, Err(Stage::Sending));
+        assert_eq!(timeouts(0, 10).wait(never.as_mut(), timer, Some(&progress), None).await, Err(Stage::Sending));
         progress.enter(Stage::Receiving);
-        assert_eq!(timeouts(10, 0).wait(never.as_mut(), Some(&progress), None).await, Err(Stage::Receiving));
-        assert_eq!(timeouts(50, 0).wait(std::pin::pin!(async { 1 }), None, None).await, Ok(1));
+        assert_eq!(timeouts(10, 0).wait(never.as_mut(), timer, Some(&progress), None).await, Err(Stage::Receiving));
+        assert_eq!(timeouts(50, 0).wait(std::pin::pin!(async { 1 }), timer, None, None).await, Ok(1));
     }
 }

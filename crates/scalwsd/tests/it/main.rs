@@ -12,6 +12,7 @@ mod bodies;
 mod client_auth;
 mod compatibility;
 mod compression;
+mod connections;
 mod draining;
 mod error_pages;
 mod fallback;

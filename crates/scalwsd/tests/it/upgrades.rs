@@ -93,7 +93,7 @@ async fn a_declined_upgrade_is_a_normal_response() {
     let mut stream = connect(fixture.http).await;
     let reply = send(&mut stream, UPGRADE_REQUEST).await;
     assert_eq!((reply.status, reply.body.as_str()), (426, "no"));
-    // Later requests on the connection are still scanned.
+    // Later requests on the connection are still validated.
     let smuggled = "POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n";
     assert_eq!(send(&mut stream, smuggled).await.status, 400);
 }

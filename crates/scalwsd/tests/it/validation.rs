@@ -80,7 +80,7 @@ async fn a_refused_request_behind_a_good_one_does_not_touch_the_good_one() {
 }
 
 #[tokio::test]
-async fn no_padding_hides_the_next_request_from_the_guard() {
+async fn no_padding_hides_an_ambiguous_request() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     fixture.serve("a.example", &[&backend.address], |_| {}).await;
     let post = "POST / HTTP/1.1\r\nHost: a.example\r\n";
@@ -98,12 +98,6 @@ async fn no_padding_hides_the_next_request_from_the_guard() {
         ("trailer", format!("{post}Transfer-Encoding: chunked\r\n\r\n0\r\n{long}: a\r\n\r\n"), &["200", "400"]),
         ("name", format!("{post}{long}: a\r\n\r\n"), &["200", "400"]),
         ("empty lines", format!("{}{post}\r\n", "\r\n".repeat(200)), &["200", "400"]),
-        // hyper treats the bare LF and the following request as trailers.
-        (
-            "bare LF in front of trailers",
-            format!("{post}Transfer-Encoding: chunked\r\n\r\n0\r\n\nGET /1 HTTP/1.1\r\nHost: a\r\n\r\n"),
-            &["200", "400"],
-        ),
     ] {
         let response = raw(fixture.http, [good.as_str(), &bad].concat().as_bytes()).await;
         assert_eq!(statuses(&response), expected, "{what}: {response}");

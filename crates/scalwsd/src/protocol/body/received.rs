@@ -12,11 +12,12 @@ use futures_util::FutureExt;
 use h2::{FlowControl, RecvStream};
 use http::HeaderMap;
 use http::header::CONTENT_LENGTH;
-use hyper::body::{Body, Frame, Incoming, SizeHint};
+use hyper::body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{BodyError, Polled};
+use crate::protocol::http1::IncomingBody;
 
 /// A body from a peer. It ends with an error if the peer does not complete it.
 #[derive(Debug, Default)]
@@ -26,7 +27,7 @@ pub struct ReceivedBody(Kind);
 enum Kind {
     #[default]
     Empty,
-    Http1(Incoming),
+    Http1(IncomingBody),
     Http2(Box<Http2Body>),
     Stored(Box<StoredBody>),
 }
@@ -58,13 +59,12 @@ struct Inbox {
     reader: Option<Waker>,
 }
 
-impl From<Incoming> for ReceivedBody {
-    fn from(incoming: Incoming) -> ReceivedBody {
-        ReceivedBody(Kind::Http1(incoming))
-    }
-}
-
 impl ReceivedBody {
+    /// `None` is an empty body.
+    pub(crate) fn http1(body: Option<IncomingBody>) -> ReceivedBody {
+        ReceivedBody(body.map_or(Kind::Empty, Kind::Http1))
+    }
+
     /// Yields a body again. Unless it `has_length`, it is still sent in chunks, which can carry the trailers.
     pub(super) fn stored(data: Bytes, trailers: Option<HeaderMap>, has_length: bool) -> ReceivedBody {
         ReceivedBody(Kind::Stored(Box::new(StoredBody { data, trailers, has_length })))
@@ -128,13 +128,7 @@ impl Body for ReceivedBody {
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Polled {
         match &mut self.0 {
             Kind::Empty => Poll::Ready(None),
-            Kind::Http1(incoming) => {
-                let polled = Pin::new(incoming).poll_frame(cx).map_err(BodyError::http);
-                if matches!(&polled, Poll::Ready(Some(Ok(frame))) if frame.is_trailers()) {
-                    self.0 = Kind::Empty;
-                }
-                polled
-            }
+            Kind::Http1(body) => body.poll_frame(cx).map(|frame| frame.map_err(BodyError::http).transpose()),
             Kind::Http2(body) => body.poll_frame(cx),
             Kind::Stored(body) if body.data.is_empty() => {
                 Poll::Ready(body.trailers.take().map(Frame::trailers).map(Ok))
@@ -146,7 +140,7 @@ impl Body for ReceivedBody {
     fn is_end_stream(&self) -> bool {
         match &self.0 {
             Kind::Empty => true,
-            Kind::Http1(incoming) => incoming.is_end_stream(),
+            Kind::Http1(body) => body.remaining() == Some(0),
             Kind::Stored(body) => body.data.is_empty() && body.trailers.is_none(),
             Kind::Http2(body) => {
                 let inbox = body.inbox.lock();
@@ -158,7 +152,7 @@ impl Body for ReceivedBody {
     fn size_hint(&self) -> SizeHint {
         match &self.0 {
             Kind::Empty => SizeHint::with_exact(0),
-            Kind::Http1(incoming) => incoming.size_hint(),
+            Kind::Http1(body) => body.remaining().map_or_else(SizeHint::new, SizeHint::with_exact),
             Kind::Stored(body) if body.has_length => SizeHint::with_exact(body.data.len() as u64),
             Kind::Stored(_) => SizeHint::new(),
             Kind::Http2(body) => body.remaining.map_or_else(SizeHint::new, SizeHint::with_exact),

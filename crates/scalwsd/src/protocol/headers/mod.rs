@@ -4,17 +4,11 @@ mod origin;
 
 use bytes::Bytes;
 use http::header::{
-    AUTHORIZATION, CACHE_CONTROL, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, EXPECT, FORWARDED, HOST, HeaderMap,
-    HeaderName, HeaderValue, PROXY_AUTHENTICATE, PROXY_AUTHORIZATION, SET_COOKIE, TE, TRANSFER_ENCODING, UPGRADE,
+    AUTHORIZATION, CACHE_CONTROL, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, Entry, FORWARDED, HOST, HeaderMap,
+    HeaderName, HeaderValue, SET_COOKIE, TE,
 };
 use http::{Response, Version};
 pub use origin::{CertificateHeaders, ForwardingOptions, Origin};
-
-const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
-const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
-const HTTP2_SETTINGS: HeaderName = HeaderName::from_static("http2-settings");
-/// CGI applications read this header as HTTP_PROXY (CVE-2016-5385).
-const PROXY: HeaderName = HeaderName::from_static("proxy");
 
 /// `X-Forwarded-For`
 pub const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
@@ -33,9 +27,23 @@ pub const X_REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 /// `X-Request-ID`
 pub const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
-/// Headers that are hop-by-hop even if `Connection` does not list them (RFC 9110 section 7.6.1).
-const HOP_BY_HOP: [HeaderName; 8] =
-    [CONNECTION, KEEP_ALIVE, PROXY_CONNECTION, PROXY_AUTHENTICATE, PROXY_AUTHORIZATION, TE, TRANSFER_ENCODING, UPGRADE];
+/// The number of headers that [`prepare_request`] usually adds.
+pub(crate) const FORWARDING_HEADERS: usize = 8;
+
+/// Returns whether a header is hop-by-hop even if `Connection` does not list it (RFC 9110 section 7.6.1).
+fn is_hop_by_hop(name: &str) -> bool {
+    matches!(
+        name,
+        "connection"
+            | "keep-alive"
+            | "proxy-connection"
+            | "proxy-authenticate"
+            | "proxy-authorization"
+            | "te"
+            | "transfer-encoding"
+            | "upgrade"
+    )
+}
 
 /// Returns whether a header is kept even if `Connection` lists it.
 fn is_protected(name: &HeaderName) -> bool {
@@ -46,35 +54,37 @@ fn is_protected(name: &HeaderName) -> bool {
 
 /// Removes hop-by-hop headers.
 pub fn remove_hop_by_hop(headers: &mut HeaderMap) {
-    let mut named = Vec::new();
-    for value in headers.get_all(CONNECTION) {
-        for token in value.as_bytes().split(|b| *b == b',') {
-            if let Ok(name) = HeaderName::from_bytes(token.trim_ascii())
-                && !HOP_BY_HOP.contains(&name)
-                && !is_protected(&name)
-            {
-                named.push(name);
-            }
-        }
-    }
-    for name in HOP_BY_HOP.iter().chain(&named) {
+    remove_hop_by_hop_and(headers, |_| false);
+}
+
+/// Removes hop-by-hop headers and those that are `unwanted`, in one pass.
+fn remove_hop_by_hop_and(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool) {
+    let listed = headers.get_all(CONNECTION).iter().flat_map(|value| tokens(value.as_bytes()));
+    let listed = listed.filter(|token| !token.eq_ignore_ascii_case(b"keep-alive"));
+    let listed: Vec<HeaderName> = listed.filter_map(|token| HeaderName::from_bytes(token).ok()).collect();
+    for name in listed.iter().filter(|name| !is_protected(name)) {
         headers.remove(name);
     }
+    remove_where(headers, |name| is_hop_by_hop(name) || unwanted(name));
 }
 
 /// Prepares an upstream response for the client. Its extensions keep the reason phrase and the case of header names.
 pub fn for_client<B>(mut response: Response<B>) -> Response<B> {
     *response.version_mut() = Version::default();
-    remove_hop_by_hop(response.headers_mut());
     // These are instructions for nginx, and may name internal locations.
-    remove_where(response.headers_mut(), |name| name.starts_with("x-accel-"));
+    remove_hop_by_hop_and(response.headers_mut(), |name| name.starts_with("x-accel-"));
     response
 }
 
 /// Returns whether any value of a comma-separated header contains `token`, ignoring case.
 pub fn has_token(headers: &HeaderMap, name: &HeaderName, token: &str) -> bool {
-    let tokens = headers.get_all(name).iter().flat_map(|value| value.as_bytes().split(|b| *b == b','));
-    tokens.map(<[u8]>::trim_ascii).any(|t| t.eq_ignore_ascii_case(token.as_bytes()))
+    let mut all = headers.get_all(name).iter().flat_map(|value| tokens(value.as_bytes()));
+    all.any(|one| one.eq_ignore_ascii_case(token.as_bytes()))
+}
+
+/// Splits a comma-separated value (RFC 9110 section 5.6.1). Empty elements are kept.
+pub(crate) fn tokens(value: &[u8]) -> impl Iterator<Item = &[u8]> {
+    value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii)
 }
 
 /// Returns whether a header is accepted only from trusted proxies.
@@ -105,7 +115,7 @@ fn same_cgi_name(one: &str, other: &HeaderName) -> bool {
 /// Returns whether `_` is the only unusual character and the name cannot alias a header that the proxy controls.
 fn has_harmless_underscores(name: &str, changes: &Changes) -> bool {
     let read = name.replace('_', "-");
-    let reserved = [CONTENT_LENGTH, X_REQUEST_ID].iter().chain(&HOP_BY_HOP).any(|reserved| reserved == read.as_str());
+    let reserved = is_hop_by_hop(&read) || matches!(&*read, "content-length" | "x-request-id");
     let changed =
         changes.set.iter().map(|(set, _)| set).chain(&changes.remove).any(|changed| same_cgi_name(name, changed));
     is_plain(&read) && !(is_proxy_only(&read) || is_forwarding(&read) || reserved || changed)
@@ -142,28 +152,29 @@ pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bo
     let (forwarded, trusted) = (origin.forwarded(headers), options.trust.trusts_all_headers(origin.peer));
     // Remove hop-by-hop headers first, so that `Connection` cannot remove the headers set below.
     let trailers = keep_te && has_token(headers, &TE, "trailers");
-    remove_hop_by_hop(headers);
-    remove_where(headers, |name| {
-        if is_plain(name) {
-            is_proxy_only(name) || (is_forwarding(name) && !trusted)
-        } else {
-            !(options.underscores && has_harmless_underscores(name, &options.request_headers))
-        }
+    remove_hop_by_hop_and(headers, |name| match name {
+        // The proxy sends 100 Continue itself when it starts reading the body (RFC 9110 section 10.1.1).
+        "expect" | "http2-settings" => true,
+        // CGI applications read this header as HTTP_PROXY (CVE-2016-5385).
+        "proxy" => true,
+        _ if is_plain(name) => is_proxy_only(name) || (is_forwarding(name) && !trusted),
+        _ => !(options.underscores && has_harmless_underscores(name, &options.request_headers)),
     });
-    // The proxy sends 100 Continue itself when it starts reading the body (RFC 9110 section 10.1.1).
-    for name in &[PROXY, HTTP2_SETTINGS, EXPECT] {
-        headers.remove(name);
-    }
     if trailers {
         headers.insert(TE, HeaderValue::from_static("trailers"));
     }
     join_cookies(headers);
+    headers.reserve(FORWARDING_HEADERS);
     origin.set_headers(headers, forwarded);
-    let id = match headers.get(X_REQUEST_ID) {
-        Some(id) if !id.is_empty() && id.len() <= 128 && id.as_bytes().iter().all(u8::is_ascii_graphic) => id.clone(),
-        _ => new_request_id(),
+    let is_harmless = |id: &[u8]| (1..=128).contains(&id.len()) && id.iter().all(u8::is_ascii_graphic);
+    let id = match headers.entry(X_REQUEST_ID) {
+        Entry::Vacant(entry) => entry.insert(new_request_id()).clone(),
+        Entry::Occupied(mut entry) => {
+            let id = if is_harmless(entry.get().as_bytes()) { entry.get().clone() } else { new_request_id() };
+            entry.insert(id.clone());
+            id
+        }
     };
-    headers.insert(X_REQUEST_ID, id.clone());
     options.request_headers.apply(headers);
     id
 }
@@ -185,7 +196,9 @@ fn text(text: String) -> HeaderValue {
 
 /// Returns a random ID of 32 hexadecimal digits.
 pub fn new_request_id() -> HeaderValue {
-    text(format!("{:032x}", rand::random::<u128>()))
+    let random: u128 = rand::random();
+    let digits: [u8; 32] = std::array::from_fn(|at| b"0123456789abcdef"[(random >> (4 * at)) as usize % 16]);
+    HeaderValue::from_bytes(&digits).unwrap_or(HeaderValue::from_static(""))
 }
 
 /// The runtime form of [`config::HeaderChanges`].

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use http::Version;
-use http::header::{HeaderMap, HeaderName, HeaderValue};
+use http::header::{HOST, HeaderMap, HeaderName, HeaderValue};
 use http::request::Parts;
 use router::{Captures, Hop, RequestInfo, TrustedProxies};
 
@@ -140,13 +140,16 @@ impl<'a> Origin<'a> {
     }
 
     pub(super) fn set_headers(&self, headers: &mut HeaderMap, forwarded: Forwarded) {
-        let client = text(self.client.to_string());
+        let client = address(self.client);
         let list = forwarded.addresses.as_ref().filter(|_| self.options.append_forwarded);
-        let list = list.and_then(|list| joined([list, &text(self.peer.to_string())]));
+        let list = list.and_then(|list| joined([list, &address(self.peer)]));
         let scheme = HeaderValue::from_static(if self.https { "https" } else { "http" });
         headers.insert(X_FORWARDED_FOR, list.unwrap_or_else(|| client.clone()));
         headers.insert(X_REAL_IP, client);
-        headers.insert(X_FORWARDED_HOST, text(forwarded.authority.unwrap_or_else(|| self.authority.written.clone())));
+        let host = forwarded.authority.as_ref().unwrap_or(&self.authority.written);
+        // Sharing the bytes of `Host` saves an allocation.
+        let host = headers.get(HOST).filter(|sent| *sent == host).cloned().unwrap_or_else(|| text(host.clone()));
+        headers.insert(X_FORWARDED_HOST, host);
         headers.insert(X_FORWARDED_PORT, HeaderValue::from(self.port));
         headers.insert(X_FORWARDED_PROTO, scheme.clone());
         headers.insert(X_FORWARDED_SCHEME, scheme.clone());
@@ -159,6 +162,18 @@ impl<'a> Origin<'a> {
             set(headers, SSL_CLIENT_ISSUER_DN, certificate.issuer.clone());
         }
     }
+}
+
+/// Formats an IPv4 address without `fmt`, which is several times slower.
+fn address(address: IpAddr) -> HeaderValue {
+    let IpAddr::V4(address) = address else { return text(address.to_string()) };
+    let mut dotted = String::with_capacity(16);
+    for octet in address.octets() {
+        dotted.push_str(itoa::Buffer::new().format(octet));
+        dotted.push('.');
+    }
+    dotted.pop();
+    text(dotted)
 }
 
 fn set(headers: &mut HeaderMap, name: HeaderName, value: Option<HeaderValue>) {

@@ -15,6 +15,7 @@ use tokio::time::{Instant, Sleep};
 use super::BodyError;
 use super::received::ReceivedBody;
 use crate::clock;
+use crate::protocol::http1::Connection;
 use compressed::Compressed;
 pub(in crate::protocol) use compressed::Encoder;
 use read_ahead::ReadAhead;
@@ -43,6 +44,8 @@ pub enum ResponseBody {
     ReadAhead(Box<ReadAhead>),
     /// Another body with a content coding applied.
     Compressed(Box<Compressed>),
+    /// The tunnel that takes over the client connection after a 101 response.
+    Upgrade(Box<dyn FnOnce(Connection) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send>),
 }
 
 /// A body that comes from an upstream.
@@ -115,6 +118,10 @@ impl ResponseBody {
 
 impl UpstreamBody {
     fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+        // A fast member never makes the proxy wait, so the timer alone would not enforce the deadline.
+        if self.observer.is_some() && self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            return self.time_out();
+        }
         match Pin::new(&mut self.incoming).poll_frame(cx) {
             Poll::Ready(Some(Ok(frame))) => {
                 if let Some(data) = frame.data_ref() {
@@ -134,15 +141,15 @@ impl UpstreamBody {
                 self.end(true);
                 Poll::Ready(None)
             }
-            Poll::Pending => {
-                if self.is_timed_out(cx) {
-                    self.end(false);
-                    let trailers = self.timeout_trailers.take().map(|trailers| Frame::trailers(trailers()));
-                    return Poll::Ready(Some(trailers.ok_or(BodyError::TimedOut)));
-                }
-                Poll::Pending
-            }
+            Poll::Pending if self.is_timed_out(cx) => self.time_out(),
+            Poll::Pending => Poll::Pending,
         }
+    }
+
+    fn time_out(&mut self) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+        self.end(false);
+        let trailers = self.timeout_trailers.take().map(|trailers| Frame::trailers(trailers()));
+        Poll::Ready(Some(trailers.ok_or(BodyError::TimedOut)))
     }
 
     fn is_timed_out(&mut self, cx: &mut Context<'_>) -> bool {
@@ -156,7 +163,7 @@ impl UpstreamBody {
         if timer.deadline() != end {
             timer.as_mut().reset(end);
         }
-        timer.as_mut().poll(cx).is_ready()
+        clock::has_expired(timer.as_mut(), cx)
     }
 
     fn end(&mut self, complete: bool) {
@@ -183,6 +190,7 @@ impl Body for ResponseBody {
             ResponseBody::Upstream(body) => body.poll_next(cx),
             ResponseBody::ReadAhead(body) => body.poll_next(cx),
             ResponseBody::Compressed(body) => body.poll_next(cx),
+            ResponseBody::Upgrade(_) => Poll::Ready(None),
         }
     }
 
@@ -192,6 +200,7 @@ impl Body for ResponseBody {
             ResponseBody::Upstream(body) => body.incoming.is_end_stream(),
             ResponseBody::ReadAhead(body) => body.is_finished(),
             ResponseBody::Compressed(body) => body.is_finished(),
+            ResponseBody::Upgrade(_) => true,
         }
     }
 
@@ -201,6 +210,7 @@ impl Body for ResponseBody {
             ResponseBody::Upstream(body) => body.incoming.size_hint(),
             ResponseBody::ReadAhead(body) => body.left().map_or_else(SizeHint::new, SizeHint::with_exact),
             ResponseBody::Compressed(_) => SizeHint::new(),
+            ResponseBody::Upgrade(_) => SizeHint::with_exact(0),
         }
     }
 }

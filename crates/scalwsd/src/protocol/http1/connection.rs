@@ -1,0 +1,439 @@
+//! Reads and writes the messages of one HTTP/1 connection.
+//!
+//! A connection has no task of its own: whoever needs the next bytes polls the socket. It owns a buffer only while
+//! bytes are unparsed, so an idle connection costs little memory.
+
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::io::{self, IoSlice, Write};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
+
+use bytes::{Buf, Bytes, BytesMut};
+use futures_util::FutureExt;
+use futures_util::future::poll_immediate;
+use http::{HeaderMap, HeaderName};
+use http_body_util::BodyExt;
+use hyper::body::{Body, Frame};
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::task::coop::{self, unconstrained};
+
+use super::decode::Decoder;
+use super::{Framing, encode, head};
+use crate::protocol::socket::Socket;
+
+pub(crate) const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
+/// The maximum bytes of one read.
+const READ_BYTES: usize = 64 << 10;
+/// Frames that are ready together are copied into one write, up to this many bytes.
+const COALESCE_BYTES: usize = 16 << 10;
+
+thread_local! {
+    /// Every read lands here and is copied out, so that an allocation is only as large as its data.
+    static SCRATCH: RefCell<Box<[u8]>> = RefCell::new(vec![0; READ_BYTES].into());
+}
+
+/// A shared handle to a connection. As `AsyncRead` and `AsyncWrite`, it carries the raw bytes after an upgrade.
+#[derive(Clone, Debug)]
+pub struct Connection(Arc<Mutex<Shared>>);
+
+#[derive(Debug)]
+struct Shared {
+    /// `None` after [`Connection::close`].
+    socket: Option<Box<dyn Socket>>,
+    /// Bytes that were read and not yet parsed.
+    input: Bytes,
+    /// How much of `input` is known not to end a head.
+    examined: usize,
+    body: BodyState,
+    /// The unsent part of `100 Continue`. It is empty until the flush completes.
+    interim: Option<&'static [u8]>,
+    /// Woken when `body` changes.
+    owner: Option<Waker>,
+    /// The task that waits for body data.
+    reader: Option<Waker>,
+}
+
+/// The state of the last received body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum BodyState {
+    Complete,
+    /// An [`IncomingBody`] has the exclusive right to read.
+    Reading,
+    /// The body failed or was dropped, so the start of the next message is unknown.
+    Abandoned,
+}
+
+/// A failure to send a message.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WriteError<E> {
+    #[error(transparent)]
+    Socket(#[from] io::Error),
+    #[error(transparent)]
+    Body(E),
+    #[error("the body does not have its declared length")]
+    Length,
+}
+
+impl Shared {
+    fn socket(&mut self) -> io::Result<Pin<&mut dyn Socket>> {
+        Ok(Pin::new(self.socket.as_deref_mut().ok_or(io::ErrorKind::ConnectionAborted)?))
+    }
+
+    /// Appends one read to `input`, and returns its length.
+    fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        if self.input.is_empty() {
+            // An empty slice still keeps its allocation.
+            self.input = Bytes::new();
+        }
+        SCRATCH.with_borrow_mut(|scratch| {
+            let mut read = ReadBuf::new(scratch);
+            ready!(self.socket()?.poll_read(cx, &mut read))?;
+            let mut input = BytesMut::from(std::mem::take(&mut self.input));
+            input.extend_from_slice(read.filled());
+            self.input = input.freeze();
+            Poll::Ready(Ok(read.filled().len()))
+        })
+    }
+
+    fn poll_interim(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while let Some(unsent) = self.interim {
+            self.interim = match unsent {
+                [] => ready!(self.socket()?.poll_flush(cx)).map(|()| None)?,
+                _ => match ready!(self.socket()?.poll_write(cx, unsent))? {
+                    0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                    written => unsent.get(written..),
+                },
+            };
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl Connection {
+    pub(crate) fn new(socket: impl Socket) -> Connection {
+        Connection(Arc::new(Mutex::new(Shared {
+            socket: Some(Box::new(socket)),
+            input: Bytes::new(),
+            examined: 0,
+            body: BodyState::Complete,
+            interim: None,
+            owner: None,
+            reader: None,
+        })))
+    }
+
+    /// Reads until `parse` returns a head or an error, which it must do within `head_bytes`. The last body must be
+    /// complete. The end of the connection is `UnexpectedEof`.
+    pub(crate) fn poll_head<T, E>(
+        &self,
+        cx: &mut Context<'_>,
+        head_bytes: u32,
+        parse: impl Fn(&mut Bytes, u32) -> Result<Option<T>, E>,
+    ) -> Poll<io::Result<Result<T, E>>> {
+        let shared = &mut *self.0.lock();
+        if shared.body != BodyState::Complete {
+            return Poll::Ready(Err(io::Error::other("the last body is incomplete")));
+        }
+        let mut read = 0;
+        loop {
+            // Parsing again after every read would take quadratic time for a head that arrives byte by byte.
+            let from = shared.examined.saturating_sub(2);
+            if shared.input.len() > shared.examined
+                && (from == 0 || shared.input.len() >= head_bytes as usize || head::has_end(&shared.input[from..]))
+                && let Some(parsed) = parse(&mut shared.input, head_bytes).transpose()
+            {
+                shared.examined = 0;
+                return Poll::Ready(Ok(parsed));
+            }
+            shared.examined = shared.input.len();
+            // Empty lines and interim responses can be endless. Other tasks and the caller's timer must still run.
+            if read >= READ_BYTES {
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            let length @ 1.. = ready!(shared.poll_fill(cx))? else {
+                let why = "the connection closed before the end of the head";
+                return Poll::Ready(Err(io::Error::new(io::ErrorKind::UnexpectedEof, why)));
+            };
+            read += length;
+        }
+    }
+
+    /// Returns the body that follows the last head, or `None` if it is empty. With `sends_continue`, its first read
+    /// sends `100 Continue`.
+    pub(crate) fn body(&self, framing: Framing, sends_continue: bool) -> Option<IncomingBody> {
+        (framing != Framing::Length(0)).then(|| {
+            let mut shared = self.0.lock();
+            (shared.body, shared.interim) = (BodyState::Reading, sends_continue.then_some(CONTINUE));
+            IncomingBody { connection: Some(self.clone()), decoder: Decoder::new(framing) }
+        })
+    }
+
+    /// Must precede a response. Cancels `100 Continue`, or appends to `out` what is missing of it. Returns whether
+    /// the rest of the request can still be received.
+    pub(crate) fn begin_response(&self, out: &mut Vec<u8>) -> bool {
+        let mut shared = self.0.lock();
+        match shared.interim.take() {
+            Some(CONTINUE) => return shared.body == BodyState::Complete,
+            Some(unsent) => out.extend_from_slice(unsent),
+            None => {}
+        }
+        shared.body != BodyState::Abandoned
+    }
+
+    /// Returns whether bytes have been read that belong to no parsed message.
+    pub(crate) fn has_input(&self) -> bool {
+        !self.0.lock().input.is_empty()
+    }
+
+    /// Waits until the last body is no longer being read. Returns whether it was complete.
+    pub(crate) fn poll_body_end(&self, cx: &mut Context<'_>) -> Poll<bool> {
+        let mut shared = self.0.lock();
+        if shared.body == BodyState::Reading {
+            shared.owner = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        Poll::Ready(shared.body == BodyState::Complete)
+    }
+
+    /// Waits until the peer closes the connection after its message. Further bytes hide that.
+    pub(crate) fn poll_closed(&self, cx: &mut Context<'_>) -> Poll<()> {
+        let mut shared = self.0.lock();
+        if shared.body == BodyState::Reading {
+            shared.owner = Some(cx.waker().clone());
+        }
+        // Some clients send a line break after a body.
+        while shared.body == BodyState::Complete && b"\r\n".starts_with(&shared.input) {
+            let Ok(1..) = ready!(shared.poll_fill(cx)) else { return Poll::Ready(()) };
+        }
+        Poll::Pending
+    }
+
+    /// Returns whether the last body is complete and the peer has neither closed the connection nor sent more.
+    pub(crate) fn is_idle(&self) -> bool {
+        let mut shared = self.0.lock();
+        // Tokio's budget must not make a closed socket look idle.
+        shared.body == BodyState::Complete
+            && shared.input.is_empty()
+            && unconstrained(poll_fn(|cx| shared.poll_fill(cx))).now_or_never().is_none()
+    }
+
+    /// Sets whether closing sends a TCP reset, which tells the peer that a body without a length is incomplete.
+    pub(crate) fn set_reset_on_close(&self, reset: bool) -> io::Result<()> {
+        let linger = reset.then_some(Duration::ZERO);
+        Ok(rustix::net::sockopt::set_socket_linger(self.0.lock().socket()?.tcp(), linger)?)
+    }
+
+    /// Closes the socket for all handles. A body that is being read fails.
+    pub(crate) fn close(&self) {
+        let mut shared = self.0.lock();
+        shared.socket = None;
+        shared.reader.take().into_iter().for_each(Waker::wake);
+    }
+
+    /// Writes all of `out`, and frees it.
+    pub(crate) async fn write_out(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
+        let mut unsent = &out[..];
+        poll_fn(|cx| {
+            let mut shared = self.0.lock();
+            while !unsent.is_empty() {
+                match ready!(shared.socket()?.poll_write(cx, unsent))? {
+                    0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                    written => unsent = &unsent[written..],
+                }
+            }
+            shared.socket()?.poll_flush(cx)
+        })
+        .await?;
+        *out = Vec::new();
+        Ok(())
+    }
+
+    /// Writes the head in `out`, and then `body` with the trailers that were `declared`. If the body fails, `out`
+    /// holds what is unsent.
+    pub(crate) async fn write_message<B: Body<Data = Bytes> + Unpin>(
+        &mut self,
+        out: &mut Vec<u8>,
+        body: &mut B,
+        framing: Framing,
+        declared: &[HeaderName],
+    ) -> Result<(), WriteError<B::Error>> {
+        let mut left = if let Framing::Length(length) = framing { Some(length) } else { None };
+        let mut is_chunked = framing == Framing::Chunked;
+        while !body.is_end_stream() {
+            let data = {
+                let Some(frame) = self.next_frame(out, body).await? else { break };
+                match frame.map_err(WriteError::Body)?.into_data() {
+                    Ok(data) if data.is_empty() => continue,
+                    Ok(data) => data,
+                    Err(frame) => {
+                        if let Some(trailers) = frame.trailers_ref().filter(|_| std::mem::take(&mut is_chunked)) {
+                            encode::last_chunk(out, trailers, declared);
+                        }
+                        // The body completes its bookkeeping when it is polled to its end.
+                        let _end = poll_immediate(body.frame()).await;
+                        break;
+                    }
+                }
+            };
+            left = left.map(|left| left.checked_sub(data.len() as u64).ok_or(WriteError::Length)).transpose()?;
+            if is_chunked {
+                write!(out, "{:x}\r\n", data.len())?;
+            }
+            if out.len() + data.len() <= COALESCE_BYTES {
+                out.extend_from_slice(&data);
+            } else {
+                self.write_all_buf(&mut Buf::chain(&out[..], data)).await?;
+                out.clear();
+            }
+            if is_chunked {
+                out.extend_from_slice(b"\r\n");
+            }
+        }
+        if left.is_some_and(|left| left > 0) {
+            return Err(WriteError::Length);
+        }
+        if is_chunked {
+            encode::last_chunk(out, &HeaderMap::new(), &[]);
+        }
+        Ok(self.write_out(out).await?)
+    }
+
+    /// Returns the next frame of `body`. Writes `out` before waiting for it.
+    async fn next_frame<B: Body + Unpin>(
+        &mut self,
+        out: &mut Vec<u8>,
+        body: &mut B,
+    ) -> io::Result<Option<Result<Frame<B::Data>, B::Error>>> {
+        if let Some(frame) = poll_immediate(body.frame()).await {
+            return Ok(frame);
+        }
+        self.write_out(out).await?;
+        Ok(body.frame().await)
+    }
+}
+
+impl AsyncRead for Connection {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let mut shared = self.0.lock();
+        match shared.input.len().min(buffer.remaining()) {
+            _ if shared.body == BodyState::Reading => Poll::Ready(Err(io::Error::other("a body is being read"))),
+            0 => shared.socket()?.poll_read(cx, buffer),
+            length => {
+                buffer.put_slice(&shared.input.split_to(length));
+                Poll::Ready(Ok(()))
+            }
+        }
+    }
+}
+
+impl AsyncWrite for Connection {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.0.lock().socket()?.poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.0.lock().socket()?.poll_write_vectored(cx, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.0.lock().socket()?.poll_flush(cx)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.0.lock().socket()?.poll_shutdown(cx)
+    }
+}
+
+/// A body that is being received. Dropping it early makes its connection unusable.
+#[derive(Debug)]
+pub(crate) struct IncomingBody {
+    /// `None` after the end or an error, so that this body can never read another message.
+    connection: Option<Connection>,
+    decoder: Decoder,
+}
+
+impl IncomingBody {
+    /// Returns the number of bytes that are left, if it is known. It is 0 at the end of the body.
+    pub(crate) fn remaining(&self) -> Option<u64> {
+        self.decoder.remaining()
+    }
+
+    pub(crate) fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<Frame<Bytes>>>> {
+        // One read can hold thousands of chunks, so each frame counts against Tokio's budget.
+        let budget = ready!(coop::poll_proceed(cx));
+        let frame = ready!(self.poll_decode(cx));
+        budget.made_progress();
+        if frame.is_err() || self.remaining() == Some(0) {
+            self.detach();
+        }
+        Poll::Ready(frame)
+    }
+
+    fn poll_decode(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<Frame<Bytes>>>> {
+        let Some(connection) = &self.connection else {
+            let is_complete = self.remaining() == Some(0);
+            return Poll::Ready(is_complete.then_some(None).ok_or_else(|| io::Error::other("the body has failed")));
+        };
+        let shared = &mut *connection.0.lock();
+        // A client may send its body without waiting, so a blocked write does not stop the read.
+        let _blocked = shared.poll_interim(cx)?;
+        loop {
+            let frame = self.decoder.decode(&mut shared.input).map_err(io::Error::other)?;
+            if frame.is_some() || self.decoder.remaining() == Some(0) {
+                return Poll::Ready(Ok(frame));
+            }
+            match shared.poll_fill(cx)? {
+                Poll::Ready(0) => self.decoder.close().map_err(io::Error::other)?,
+                Poll::Ready(_) => {}
+                Poll::Pending => {
+                    shared.reader = Some(cx.waker().clone());
+                    return Poll::Pending;
+                }
+            }
+        }
+    }
+
+    /// Returns the right to read to the owner of the connection.
+    fn detach(&mut self) {
+        let Some(connection) = self.connection.take() else { return };
+        let mut shared = connection.0.lock();
+        shared.body = if self.remaining() == Some(0) { BodyState::Complete } else { BodyState::Abandoned };
+        shared.reader = None;
+        shared.owner.take().into_iter().for_each(Waker::wake);
+    }
+}
+
+impl Drop for IncomingBody {
+    fn drop(&mut self) {
+        self.detach();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::net::{TcpListener, TcpStream};
+
+    #[tokio::test]
+    async fn a_body_of_tiny_chunks_lets_other_tasks_run() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let connection = Connection::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
+        connection.0.lock().input = "1\r\nx\r\n".repeat(10_000).into();
+        let mut body = connection.body(Framing::Chunked, false).unwrap();
+        let frames = poll_fn(|cx| Poll::Ready((0..).take_while(|_| body.poll_frame(cx).is_ready()).count())).await;
+        assert!((1..1_000).contains(&frames), "{frames}");
+    }
+}
