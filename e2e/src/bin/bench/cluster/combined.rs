@@ -104,11 +104,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         ..Plan::of(vec![Target::http(HTTP, workload::STILL, &["team/still"])])
     })?;
     let changes = u64::from(2 * seconds * rate);
+    let (own_cpu, churn_began) = (Cpu::of(std::process::id()), Instant::now());
     let (failover, writes) = std::thread::scope(|scope| {
         let writer = scope.spawn(|| runtime.block_on(churn(&workload, progress, services, rate, changes)));
         let failover = fail_over(environment, &mut replicas, &group, Duration::from_secs(seconds.into()));
         anyhow::Ok((failover?, writer.join().map_err(|_| anyhow!("the writer panicked"))??))
     })?;
+    let own_cores = Cpu::of(std::process::id()).since(&own_cpu).div_duration_f64(churn_began.elapsed());
     let complete = || Ok(progress.staleness_samples() >= changes * agents as u64);
     until(LIMIT, "every agent acknowledges every change", complete).with_context(|| progress.describe())?;
     let (traffic, counts, lags) = (traffic.stop()?, progress.counts(), progress.take_lags());
@@ -124,6 +126,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         millis(writes.percentile(0.99))
     );
     println!("| from the kill until all agents are connected, ms | {} |", millis(failover.recovered - failover.killed));
+    println!("| cores of the simulated agents and the writer | {own_cores:.2} |");
     println!("| streams that ended | {} |\n| configuration transfers | {} |", counts.ends, counts.transfers);
     println!(
         "| requests | {} |\n| failed requests | {} |",
