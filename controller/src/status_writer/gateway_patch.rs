@@ -159,7 +159,7 @@ fn is_own_type(condition: &Value) -> bool {
 /// Returns a reference as the API server stores it.
 fn with_defaults(reference: &ParentReference) -> Value {
     let mut reference = reference.clone();
-    reference.group.get_or_insert_with(|| GROUP.to_owned());
-    reference.kind.get_or_insert_with(|| "Gateway".to_owned());
+    reference.group.get_or_insert_with(|| GROUP.into());
+    reference.kind.get_or_insert_with(|| "Gateway".into());
     json!(reference)
 }

@@ -1,5 +1,6 @@
 //! Defines references between objects, and the ReferenceGrants that allow them across namespaces.
 
+use compact_str::CompactString;
 use serde::{Deserialize, Serialize};
 
 use crate::or_default;
@@ -27,18 +28,18 @@ pub struct ObjectReference {
 pub struct ParentReference {
     /// The API group. Defaults to [`crate::GROUP`].
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub group: Option<String>,
+    pub group: Option<CompactString>,
     /// Defaults to `Gateway`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub kind: Option<String>,
+    pub kind: Option<CompactString>,
     /// The name.
-    pub name: String,
+    pub name: CompactString,
     /// Defaults to the namespace of the referring object.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub namespace: Option<String>,
+    pub namespace: Option<CompactString>,
     /// Selects the listener with this name.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub section_name: Option<String>,
+    pub section_name: Option<CompactString>,
     /// Selects the listeners with this port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,

@@ -1,5 +1,6 @@
 //! Defines HTTPRoute and GRPCRoute, which differ mainly in their matches.
 
+use compact_str::CompactString;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -40,13 +41,13 @@ pub struct Rule<M> {
     pub name: Option<String>,
     /// The rule applies if any of these does, or if there are none.
     #[serde(default, deserialize_with = "or_default")]
-    pub matches: Vec<M>,
+    pub matches: Box<[M]>,
     /// The filters.
     #[serde(default, deserialize_with = "or_default")]
-    pub filters: Vec<Filter>,
+    pub filters: Box<[Filter]>,
     /// The backends.
     #[serde(default, deserialize_with = "or_default")]
-    pub backend_refs: Vec<Backend>,
+    pub backend_refs: Box<[Backend]>,
     /// The timeouts. HTTPRoute only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeouts: Option<Box<Timeouts>>,
@@ -67,10 +68,10 @@ pub struct HttpMatch {
     pub path: Option<PathMatch>,
     /// Conditions on headers.
     #[serde(default, deserialize_with = "or_default")]
-    pub headers: Vec<ValueMatch>,
+    pub headers: Box<[ValueMatch]>,
     /// Conditions on query parameters.
     #[serde(default, deserialize_with = "or_default")]
-    pub query_params: Vec<ValueMatch>,
+    pub query_params: Box<[ValueMatch]>,
     /// The method.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
@@ -82,10 +83,10 @@ pub struct HttpMatch {
 pub struct PathMatch {
     /// `PathPrefix` (the default), `Exact` or `RegularExpression`.
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
-    pub kind: Option<String>,
+    pub kind: Option<CompactString>,
     /// Defaults to `/`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub value: Option<String>,
+    pub value: Option<CompactString>,
 }
 
 /// A condition on a header or query parameter.
@@ -134,15 +135,15 @@ pub struct MethodMatch {
 pub struct Backend {
     /// The API group. Defaults to the core group.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub group: Option<String>,
+    pub group: Option<CompactString>,
     /// Defaults to `Service`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub kind: Option<String>,
+    pub kind: Option<CompactString>,
     /// The name.
-    pub name: String,
+    pub name: CompactString,
     /// Defaults to the namespace of the route.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub namespace: Option<String>,
+    pub namespace: Option<CompactString>,
     /// The port, which is required for a Service.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
@@ -151,15 +152,15 @@ pub struct Backend {
     pub weight: Option<u32>,
     /// Filters for the requests to this backend.
     #[serde(default, deserialize_with = "or_default")]
-    pub filters: Vec<Filter>,
+    pub filters: Box<[Filter]>,
 }
 
 impl Backend {
     /// Returns the reference without the weight and filters.
     pub fn reference(&self) -> ServiceReference {
         let Backend { group, kind, name, namespace, port, .. } = self;
-        let (group, kind, name, namespace) = (group.clone(), kind.clone(), name.clone(), namespace.clone());
-        ServiceReference { group, kind, name, namespace, port: *port }
+        let [group, kind, namespace] = [group, kind, namespace].map(|text| text.as_deref().map(str::to_owned));
+        ServiceReference { group, kind, name: name.as_str().to_owned(), namespace, port: *port }
     }
 }
 

@@ -57,7 +57,7 @@ pub struct MemberSet {
     members: Arc<[Arc<str>]>,
     digest: Digest,
     past: VecDeque<Snapshot>,
-    gone: Option<Tombstone>,
+    gone: Option<Box<Tombstone>>,
     /// The set's version when the current root was published, if it has changed since.
     with_root: Option<u64>,
 }
@@ -94,7 +94,7 @@ impl MemberSet {
 
     /// Returns the tombstone if the set was deleted.
     pub fn gone(&self) -> Option<&Tombstone> {
-        self.gone.as_ref()
+        self.gone.as_deref()
     }
 
     /// Returns the delta from the state at member version `version`, or `None` if that state is no longer kept or the
@@ -131,7 +131,8 @@ fn difference(past: &Snapshot, now: &[Arc<str>]) -> Option<SetDelta> {
 /// All member sets of a fleet.
 #[derive(Default)]
 pub struct MemberSets {
-    sets: BTreeMap<Arc<str>, MemberSet>,
+    /// Boxed, because the nodes of the tree are half empty.
+    sets: BTreeMap<Arc<str>, Box<MemberSet>>,
     /// Indexes each set by its latest version and by `with_root`. A session that reaches `at_root` has therefore sent
     /// every set that the current configuration references, even if some changed meanwhile.
     by_version: BTreeMap<u64, Arc<str>>,
@@ -193,7 +194,7 @@ impl MemberSets {
                 self.next_id += 1;
                 let set =
                     MemberSet { id, version, members, digest, past: VecDeque::new(), gone: None, with_root: None };
-                self.sets.insert(Arc::clone(&name), set);
+                self.sets.insert(Arc::clone(&name), Box::new(set));
             }
         }
         self.version = version;
@@ -210,7 +211,7 @@ impl MemberSets {
         let version = self.version + 1;
         self.by_version.remove(&set.version);
         set.with_root.take().into_iter().for_each(|version| drop(self.by_version.remove(&version)));
-        set.gone = Some(Tombstone { after: serial, last_version: set.version, last_digest: set.digest });
+        set.gone = Some(Box::new(Tombstone { after: serial, last_version: set.version, last_digest: set.digest }));
         set.past.clear();
         set.members = Arc::new([]);
         set.version = version;
@@ -292,12 +293,12 @@ impl MemberSets {
 
     /// Returns a set, even if it was deleted.
     pub fn get(&self, name: &str) -> Option<&MemberSet> {
-        self.sets.get(name)
+        self.sets.get(name).map(Box::as_ref)
     }
 
     /// Iterates over the existing sets in name order.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &MemberSet)> {
-        self.sets.iter().filter(|(_, set)| set.gone.is_none())
+        self.sets.iter().filter(|(_, set)| set.gone.is_none()).map(|(name, set)| (name, &**set))
     }
 
     /// Returns the first change after version `cursor`.

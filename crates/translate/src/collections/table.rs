@@ -44,6 +44,11 @@ impl<K: Ord + Hash, V> Table<K, V> {
         self.position(hash(key), key).map(|at| &self.entries[at].1)
     }
 
+    /// Returns the stored key that equals `key`.
+    pub fn key(&self, key: &K) -> Option<&K> {
+        self.position(hash(key), key).map(|at| &self.entries[at].0)
+    }
+
     /// Returns the value of `key` mutably.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         self.position(hash(key), key).map(|at| &mut self.entries[at].1)

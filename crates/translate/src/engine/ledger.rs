@@ -9,7 +9,9 @@ use config::{Resource, ResourceId, SecretDigest};
 
 use crate::cluster::FleetName;
 use crate::collections::Table;
-use crate::model::{BackendRef, Delta, Draft, FleetConfig, FleetDelta, Members, Translation};
+use crate::model::{
+    BackendRef, Delta, Draft, FleetConfig, FleetDelta, GatewayStatus, Members, ParentDraft, Translation,
+};
 use crate::objects::{ObjectId, SecretBytes};
 
 #[derive(Debug, Default)]
@@ -143,6 +145,22 @@ impl Ledger {
 
     pub(crate) fn draft(&mut self, object: &ObjectId, value: Option<Arc<Draft>>) {
         self.drafts.write(object, value);
+    }
+
+    /// Makes a new draft share the names of the resources that are already stored, instead of holding copies.
+    pub(crate) fn share_names(&self, draft: &mut Arc<Draft>) {
+        let Some(draft) = Arc::get_mut(draft) else { return };
+        let share = |fleet: &FleetName, id: &mut ResourceId| {
+            if let Some(stored) = self.fleets.get(fleet).and_then(|fleet| fleet.resources.now.key(id)) {
+                id.clone_from(stored);
+            }
+        };
+        draft.resources.iter_mut().for_each(|(fleet, id)| share(fleet, id));
+        if let Some(GatewayStatus::Route(parents)) = draft.gateway.as_mut().map(|gateway| &mut gateway.status) {
+            for ParentDraft { fleet, resources, .. } in parents {
+                fleet.iter().for_each(|fleet| resources.iter_mut().for_each(|id| share(fleet, id)));
+            }
+        }
     }
 
     pub(crate) fn backend(&mut self, backend: &BackendRef, value: Option<Members>) {

@@ -147,10 +147,10 @@ pub(crate) fn draft<'a>(
     let refusal = closed.as_ref().or(ineffective.first().filter(|_| ineffective.len() == policy.targets.len()));
     let ancestors = gateways.take(ANCESTORS_MAX).map(|gateway| ParentDraft {
         reference: ParentReference {
-            group: Some(GROUP.to_owned()),
-            kind: Some("Gateway".to_owned()),
-            name: gateway.name.to_string(),
-            namespace: Some(gateway.namespace.to_string()),
+            group: Some(GROUP.into()),
+            kind: Some("Gateway".into()),
+            name: gateway.name.clone(),
+            namespace: Some(gateway.namespace.clone()),
             ..ParentReference::default()
         },
         conditions: vec![condition("Accepted", refusal), condition("ResolvedRefs", policy.unresolved.first())],

@@ -1,6 +1,7 @@
 //! These units translate Gateways, ListenerSets, routes and BackendTLSPolicies.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::collections::Table;
 use crate::engine::Engine;
@@ -127,7 +128,8 @@ impl Engine {
     }
 
     pub(super) fn route_output(&mut self, unit: &Unit, id: &ObjectId) {
-        let new = View::new(&self.cluster, &self.stages, unit).route_output(id);
+        let mut new = View::new(&self.cluster, &self.stages, unit).route_output(id);
+        new.iter_mut().filter_map(Arc::get_mut).for_each(|new| self.ledger.share_names(&mut new.draft));
         let Some(old) = replace(&mut self.stages.gateway.outputs, id, &new) else { return };
         new.iter().for_each(|new| self.count_route(new, true));
         old.iter().for_each(|old| self.count_route(old, false));

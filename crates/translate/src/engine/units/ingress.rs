@@ -60,7 +60,8 @@ impl Engine {
     }
 
     pub(super) fn output(&mut self, unit: &Unit, key: &NamespacedName) {
-        let new = output::output(&View::new(&self.cluster, &self.stages, unit), key);
+        let mut new = output::output(&View::new(&self.cluster, &self.stages, unit), key);
+        new.iter_mut().for_each(|new| self.ledger.share_names(&mut new.draft));
         let ingress = self.stages.ingresses.or_default(key);
         if ingress.output.as_deref() == new.as_ref() {
             self.prune(key);
