@@ -1,6 +1,6 @@
 //! Implements HTTP/1 (RFC 9112) for client and member connections, on `httparse`. See decision 95.
 //!
-//! No received byte is forwarded as framing: a message is parsed, and its head and length are written anew.
+//! No received byte is forwarded as framing: a message is parsed, and its head and length are written again.
 //!
 //! - `connection` reads and writes a socket.
 //! - [`encode`] writes heads and trailers, [`head`] parses heads, and [`decode`] parses bodies. They are pure.

@@ -212,7 +212,7 @@ impl Setup<'_> {
         let tls = format!(
             "listen 127.0.0.1:{https} ssl http2; ssl_certificate tls.pem; ssl_certificate_key tls.pem; add_header {HSTS};"
         );
-        // With the default buffers of 4 KiB, large responses would go through a temporary file.
+        // With its default buffers, large bodies would go through a temporary file.
         format!(
             r#"log_format json escape=json '{{"time":"$time_iso8601","client":"$remote_addr","port":$server_port,'
                 '"protocol":"$server_protocol","method":"$request_method","host":"$host","target":"$request_uri",'
@@ -220,7 +220,7 @@ impl Setup<'_> {
                 '"upstream":"$upstream_response_time","id":"$request_id","member":"$upstream_addr","agent":"$http_user_agent"}}';
             access_log {log}; ssl_protocols TLSv1.2 TLSv1.3;
             server_names_hash_max_size 262144; server_names_hash_bucket_size 128;
-            proxy_http_version 1.1; proxy_buffers 8 32k; proxy_max_temp_file_size 0;
+            proxy_http_version 1.1; proxy_buffers 8 32k; proxy_max_temp_file_size 0; client_body_buffer_size 2m;
             proxy_set_header Host $http_host; proxy_set_header Connection ""; {headers}
             upstream web {{ server 127.0.0.1:{web}; keepalive 320; keepalive_requests 1000000000; }}
             upstream grpc {{ server 127.0.0.1:{grpc}; keepalive 320; keepalive_requests 1000000000; }}
