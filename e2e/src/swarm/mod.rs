@@ -11,7 +11,7 @@ pub mod usage;
 pub mod volume;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use tokio::sync::Semaphore;
@@ -24,9 +24,6 @@ use progress::Progress;
 
 /// The number of concurrent enrollments.
 const ENROLLING: usize = 32;
-
-/// The silence after which no update is assumed to be in flight.
-const QUIET: Duration = Duration::from_millis(300);
 
 /// In-process agents, stopped on drop.
 #[derive(Debug)]
@@ -105,24 +102,6 @@ impl Swarm {
             })
             .collect();
         enrolling.into_iter().map(|member| self.runtime.block_on(member).context("an agent panicked")?).collect()
-    }
-
-    /// Waits until member updates stop arriving.
-    pub fn drained(&self, limit: Duration) -> Result<()> {
-        let end = Instant::now() + limit;
-        let mut seen = self.progress.counts().members;
-        loop {
-            // sleep: waits for a quiet period.
-            std::thread::sleep(QUIET);
-            let now = self.progress.counts().members;
-            if now == seen {
-                return Ok(());
-            }
-            if Instant::now() > end {
-                bail!("member updates still arrive after {limit:?}");
-            }
-            seen = now;
-        }
     }
 
     /// Waits until all agents run the newest announced version and have `sets` member sets.

@@ -1,7 +1,8 @@
 //! Encodes and decodes the length-prefixed messages of a gRPC stream ("gRPC over HTTP2", Length-Prefixed-Message).
 
-use bytes::{Buf, BytesMut};
+use bytes::Bytes;
 use prost::Message;
+use zeroize::Zeroizing;
 
 use crate::limits;
 
@@ -24,29 +25,57 @@ pub(super) fn encode(message: &impl Message, into: &mut Vec<u8>) -> usize {
 pub(super) struct InvalidMessage;
 
 /// Reassembles messages from DATA frames. It holds no memory between messages.
-#[derive(Debug, Default)]
-pub(super) struct Decoder(BytesMut);
+#[derive(Default)]
+pub(super) struct Decoder {
+    /// The rest of the latest frame.
+    frame: Bytes,
+    /// The start of a message that spans frames. It may contain a private key.
+    partial: Zeroizing<Vec<u8>>,
+}
 
 impl Decoder {
-    pub(super) fn push(&mut self, data: &[u8]) {
-        self.0.extend_from_slice(data);
+    /// Adds a frame. Call this only after [`Decoder::decode`] has returned `None`.
+    pub(super) fn push(&mut self, frame: Bytes) {
+        self.frame = frame;
     }
 
     /// Returns the next message, or `None` if it is incomplete.
     pub(super) fn decode<M: Message + Default>(&mut self) -> Result<Option<M>, InvalidMessage> {
-        let Some(([compressed, len @ ..], rest)) = self.0.split_first_chunk::<PREFIX>() else { return Ok(None) };
-        let len = u32::from_be_bytes(*len) as usize;
-        if *compressed != 0 || len > limits::MESSAGE {
-            return Err(InvalidMessage);
-        }
-        let Some(encoded) = rest.get(..len) else { return Ok(None) };
-        let message = M::decode(encoded).map_err(|_| InvalidMessage)?;
-        self.0.advance(PREFIX + len);
-        if self.0.is_empty() {
-            self.0 = BytesMut::new();
-        }
-        Ok(Some(message))
+        self.next_complete()?.map(|bytes| M::decode(bytes.slice(PREFIX..)).map_err(|_| InvalidMessage)).transpose()
     }
+
+    fn next_complete(&mut self) -> Result<Option<Bytes>, InvalidMessage> {
+        if self.partial.is_empty()
+            && let Some(len) = prefixed_len(&self.frame)?.filter(|len| *len <= self.frame.len())
+        {
+            return Ok(Some(self.frame.split_to(len)));
+        }
+        loop {
+            let missing = prefixed_len(&self.partial)?.unwrap_or(PREFIX) - self.partial.len();
+            if missing == 0 {
+                return Ok(Some(Bytes::from_owner(std::mem::take(&mut self.partial))));
+            }
+            if self.frame.is_empty() {
+                return Ok(None);
+            }
+            // Growing later would leave a copy behind.
+            self.partial.reserve_exact(missing);
+            self.partial.extend_from_slice(&self.frame.split_to(missing.min(self.frame.len())));
+        }
+    }
+}
+
+impl std::fmt::Debug for Decoder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Decoder").finish_non_exhaustive()
+    }
+}
+
+/// Returns the length of the first message including its prefix, or `None` if the prefix is incomplete.
+fn prefixed_len(bytes: &[u8]) -> Result<Option<usize>, InvalidMessage> {
+    let Some([compressed, len @ ..]) = bytes.first_chunk::<PREFIX>() else { return Ok(None) };
+    let len = u32::from_be_bytes(*len) as usize;
+    if *compressed != 0 || len > limits::MESSAGE { Err(InvalidMessage) } else { Ok(Some(PREFIX + len)) }
 }
 
 #[cfg(test)]
@@ -63,10 +92,10 @@ mod tests {
         for size in 1..=bytes.len() {
             let (mut decoder, mut received) = (Decoder::default(), Vec::new());
             for frame in bytes.chunks(size) {
-                decoder.push(frame);
+                decoder.push(Bytes::copy_from_slice(frame));
                 received.extend(std::iter::from_fn(|| decoder.decode::<MembersAck>().unwrap()));
             }
-            assert_eq!((&received[..], decoder.0.capacity()), (&sent[..], 0), "frames of {size} bytes");
+            assert_eq!((&received[..], decoder.partial.capacity()), (&sent[..], 0), "frames of {size} bytes");
         }
     }
 
@@ -74,7 +103,7 @@ mod tests {
     fn compressed_oversized_and_malformed_messages_are_errors() {
         for bytes in [&[1, 0, 0, 0, 0][..], &[0, 0, 0x80, 0, 1], &[0, 0, 0, 0, 1, 0xff]] {
             let mut decoder = Decoder::default();
-            decoder.push(bytes);
+            decoder.push(Bytes::copy_from_slice(bytes));
             assert_eq!(decoder.decode::<MembersAck>(), Err(InvalidMessage), "{bytes:?}");
         }
     }

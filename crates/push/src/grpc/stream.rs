@@ -39,7 +39,7 @@ impl Reader {
             let Some(data) = ready!(self.stream.poll_data(context)).transpose()? else { return Poll::Ready(Ok(None)) };
             // This fails only if the stream is closed, which the next read reports.
             let _ = self.stream.flow_control().release_capacity(data.len());
-            self.decoder.push(&data);
+            self.decoder.push(data);
         }
     }
 }

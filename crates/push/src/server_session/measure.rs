@@ -57,6 +57,11 @@ impl Measurement {
 }
 
 impl ServerSession {
+    /// Returns the number of member updates and drops sent on this stream.
+    pub fn member_updates_sent(&self) -> u64 {
+        self.lanes.as_ref().map_or(0, |lanes| lanes.members.seq())
+    }
+
     /// Returns the push that `message` starts. Call this right after [`ServerSession::poll`], before the fleet changes.
     pub fn push_of(&self, message: &ControllerMessage, fleet: &Fleet) -> Option<Push> {
         let (full, items) = match message.message.as_ref()? {

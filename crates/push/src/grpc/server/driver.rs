@@ -189,16 +189,17 @@ impl<H: SessionHandler> Driver<H> {
 
     /// Passes the agent's messages to the session, as far as the rate limit allows.
     fn read(&mut self) -> Result<(), Closed> {
-        let now = Instant::now();
+        // Each update of a batch may need a response of its own.
+        let (now, sent) = (Instant::now(), self.sent + self.state.session.member_updates_sent());
         loop {
-            self.throttled_until = self.rate_limit.until(now, self.sent);
+            self.throttled_until = self.rate_limit.until(now, sent);
             if self.throttled_until.is_some() {
                 return Ok(());
             }
             let Poll::Ready(message) = self.stream.poll_message(&mut Context::from_waker(&self.stream_waker))? else {
                 return Ok(());
             };
-            self.rate_limit.on_message(now, self.sent);
+            self.rate_limit.on_message(now, sent);
             if let Some(measurement) = Measurement::of(&message) {
                 self.listener.handler.measure(&self.context, self.registered.number, measurement);
             }

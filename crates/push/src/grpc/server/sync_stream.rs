@@ -7,6 +7,7 @@ use h2::server::SendResponse;
 use h2::{RecvStream, SendStream};
 use http::{HeaderMap, HeaderValue, Response, header};
 use proto::v1::AgentMessage;
+use zeroize::Zeroizing;
 
 use super::accept::Connection;
 use crate::grpc::stream::{self, CONTENT_TYPE, Reader, SEND_BUFFER};
@@ -57,9 +58,9 @@ impl SyncStream {
         stream::poll_writable(&mut self.send, context).map_err(|_| Closed)
     }
 
-    /// Queues length-prefixed messages.
+    /// Queues length-prefixed messages, which may contain private keys.
     pub(super) fn send(&mut self, messages: Vec<u8>) -> Result<(), Closed> {
-        self.send.send_data(messages.into(), false).map_err(|_| Closed)
+        self.send.send_data(Bytes::from_owner(Zeroizing::new(messages)), false).map_err(|_| Closed)
     }
 
     /// Ends the response with the status OK.

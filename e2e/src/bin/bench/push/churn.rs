@@ -39,7 +39,7 @@ impl Options {
     }
 }
 
-/// The highest p99 staleness at which a rate counts as sustained.
+/// The highest p99 staleness at which a rate counts as sustained. It is the target for 1,000 agents at 500 changes/s.
 const FRESH: Duration = Duration::from_millis(150);
 
 pub(crate) fn run(options: &Options, pin: bool, plots: Option<&Path>) -> Result<()> {
