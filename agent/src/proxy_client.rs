@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use proxy_api::admin::AdminError;
-use proxy_api::admin::{ConfigResponse, JOURNAL_UNREADABLE, PatchMembers, ReloadRequest, ReloadResponse};
+use proxy_api::admin::{
+    ConfigResponse, JOURNAL_UNREADABLE, PatchMembers, PutMemberSets, ReloadRequest, ReloadResponse,
+};
 use proxy_api::{AdminClient, Digest};
 use tokio::sync::{mpsc, watch};
 
@@ -135,13 +137,21 @@ impl ReloadBackoff {
 /// Makes member calls on a separate connection.
 pub(crate) async fn members_lane(socket: PathBuf, mut calls: mpsc::Receiver<Call>, events: mpsc::Sender<Event>) {
     let mut kept: Option<(u64, AdminClient)> = None;
+    let mut batches: Option<(u64, bool)> = None;
     while let Some(call) = calls.recv().await {
         let connection = call.connection;
+        let is_batch = matches!(call.effect, Effect::PutMemberSets(_));
+        if is_batch && batches.is_none_or(|(probed, _)| probed != connection) {
+            batches = Some((connection, accepts_batches(&socket).await));
+        }
         let mut client = match kept.take() {
             Some((number, client)) if number == connection && !client.is_closed() => Some(client),
             _ => AdminClient::connect(&socket).await.ok(),
         };
         let input = match &mut client {
+            Some(_) if is_batch && batches == Some((connection, false)) => {
+                Some(Input::MemberSetsPut(Err(CallError::Refused("scalwsd does not accept batches".to_owned()))))
+            }
             Some(client) => members_call(client, call).await,
             None => None,
         };
@@ -156,6 +166,13 @@ pub(crate) async fn members_lane(socket: PathBuf, mut calls: mpsc::Receiver<Call
             return;
         }
     }
+}
+
+/// Sends an empty batch on its own connection. An older `scalwsd` closes the connection without reading a large one,
+/// which would look like a restart.
+async fn accepts_batches(socket: &Path) -> bool {
+    let empty = PutMemberSets { sets: Vec::new() };
+    within(CALL, async { AdminClient::connect(socket).await?.put_member_sets(&empty).await }).await.is_ok()
 }
 
 async fn connect(socket: &Path, events: &mpsc::Sender<Event>) -> Option<(AdminClient, ConfigResponse)> {

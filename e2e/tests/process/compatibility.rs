@@ -17,7 +17,7 @@ use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_va
 use proto::v1::{AgentMessage, ControllerMessage};
 use proxy_api::digest::leaf;
 use proxy_api::packed::Digests;
-use proxy_api::{Digest, Key, MemberTree, Tree};
+use proxy_api::{Digest, Key};
 use push::agent_session::{self, AgentSession, Effect, HelloFacts, LocalState, Transfer};
 use push::fleet::{Fleet, FleetChange, Item};
 use push::server_session::{self, Agent, Event, Role, ServerSession};
