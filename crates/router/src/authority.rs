@@ -54,9 +54,9 @@ fn read_name(text: &str) -> Result<Cow<'_, str>, AuthorityError> {
     }
     let name = text.strip_suffix('.').unwrap_or(text);
     let legal = name.len() <= 253
-        && name.split('.').all(|label| {
+        && name.as_bytes().split(|b| *b == b'.').all(|label| {
             (1..=63).contains(&label.len())
-                && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
+                && label.iter().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_'))
         });
     if !legal {
         return Err(AuthorityError::Host);
