@@ -67,7 +67,9 @@ impl<'a> Parser<'a> {
             let value = if is_line_end(rest) {
                 self.advance();
                 match self.line {
-                    Some((next, text)) if next > column || next == column && text.starts_with("- ") => self.block(depth)?,
+                    Some((next, text)) if next > column || next == column && text.starts_with("- ") => {
+                        self.block(depth)?
+                    }
                     _ => Value::Null,
                 }
             } else {
@@ -216,7 +218,9 @@ status:
 
     #[test]
     fn every_short_value_and_key_means_the_same_as_in_the_full_parser() {
-        for word in PARTS.split('|').flat_map(|one| PARTS.split('|').chain([""]).map(move |other| [one, other].concat())) {
+        for word in
+            PARTS.split('|').flat_map(|one| PARTS.split('|').chain([""]).map(move |other| [one, other].concat()))
+        {
             for text in ["k: W", "k: [W]", "k: {l: W}", "- W", "W: v", "k: {W: v}"] {
                 assert_agreement(&text.replace('W', &word));
             }

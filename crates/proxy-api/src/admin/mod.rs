@@ -93,8 +93,11 @@ pub struct PutMembers {
 #[serde(deny_unknown_fields)]
 pub struct PutMemberSets {
     /// The name and members of each set.
-    pub sets: Vec<(Arc<str>, Arc<[Arc<str>]>)>,
+    pub sets: Vec<NamedMembers>,
 }
+
+/// The name of a member set and its addresses.
+pub type NamedMembers = (Arc<str>, Arc<[Arc<str>]>);
 
 /// The 200 response to `PUT /v1/upstreams`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

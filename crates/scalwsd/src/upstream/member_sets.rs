@@ -230,7 +230,7 @@ impl Members {
     ///
     /// # Errors
     /// Fails without changing anything if an address is invalid.
-    pub fn put_all(&self, sets: Vec<(Arc<str>, Arc<[Arc<str>]>)>) -> Result<Vec<Digest>, MembersError> {
+    pub fn put_all(&self, sets: Vec<proxy_api::admin::NamedMembers>) -> Result<Vec<Digest>, MembersError> {
         sets.iter().try_for_each(|(name, members)| parse_addresses(name, members).map(drop))?;
         sets.into_iter().map(|(name, members)| self.put(&name, members.to_vec())).collect()
     }

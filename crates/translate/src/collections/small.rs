@@ -19,6 +19,7 @@ enum Entries<K, V> {
     /// Sorted by key.
     Few(Box<[(K, V)]>),
     /// Kept until the map is empty.
+    #[expect(clippy::box_collection, reason = "the box keeps the common variants small")]
     Tree(Box<BTreeMap<K, V>>),
 }
 

@@ -220,10 +220,10 @@ impl Table {
     /// Moves all entries of `other` into this table, and frees each of its buckets before the next.
     pub(super) fn append(&mut self, other: Table) {
         for (number, bucket) in other.buckets {
-            if self.buckets.contains_key(&number) {
-                bucket.entries().for_each(|entry| self.insert(Entry::decode(number, entry)));
+            if let std::collections::btree_map::Entry::Vacant(slot) = self.buckets.entry(number) {
+                slot.insert(bucket);
             } else {
-                self.buckets.insert(number, bucket);
+                bucket.entries().for_each(|entry| self.insert(Entry::decode(number, entry)));
             }
         }
         self.root.take();

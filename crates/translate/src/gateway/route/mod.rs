@@ -244,7 +244,7 @@ fn sites(
         let (name, port) = (listener.name.as_str().into(), listener.container_port);
         Some(Site { listener: parent.listener_id(*index), name, port, mode: listener.mode?, host, hostnames })
     });
-    Some(sites.collect()).filter(|sites: &Box<[_]>| !sites.is_empty()).ok_or_else(|| {
+    Some(sites.collect::<Box<[_]>>()).filter(|sites| !sites.is_empty()).ok_or_else(|| {
         let message =
             format!("no selected listener of {name} has a hostname that overlaps spec.hostnames; change either");
         Problem::new("NoMatchingListenerHostname", field, message)

@@ -131,7 +131,7 @@ pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> 
         fs::canonicalize(&path).map(Proxy::Scalwsd).with_context(|| path.display().to_string())
     };
     let mut proxies = vec![("nginx", Proxy::Nginx)];
-    proxies.extend((!options.no_haproxy).then_some(("HAProxy", Proxy::HaProxy)));
+    proxies.extend((!options.no_haproxy).then_some(("HAProxy", Proxy::Haproxy)));
     proxies.push(("scalwsd", scalwsd(&options.scalwsd.clone().map_or_else(|| program("scalwsd"), Ok)?)?));
     proxies.extend(baseline.map(scalwsd).transpose()?.map(|proxy| ("baseline", proxy)));
     usage::raise_descriptors();

@@ -134,7 +134,7 @@ impl Backend {
 /// A proxy under test.
 pub(super) enum Proxy {
     Nginx,
-    HaProxy,
+    Haproxy,
     /// The path of the binary.
     Scalwsd(PathBuf),
 }
@@ -180,7 +180,7 @@ impl Server {
                 let config = setup.nginx(http, https);
                 process.insert(nginx(PROXY_CPU, dir.path(), "", &config, https)?).0.id()
             }
-            Proxy::HaProxy => process.insert(setup.start_haproxy(dir.path(), http, https)?).0.id(),
+            Proxy::Haproxy => process.insert(setup.start_haproxy(dir.path(), http, https)?).0.id(),
             Proxy::Scalwsd(binary) => {
                 let (up, _) = up.insert(setup.start_scalwsd(binary, dir.path(), &chain, &key)?);
                 (http, https) = (up.file().http, up.file().https);

@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, Response};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::{Body, Frame, SizeHint};
@@ -45,7 +46,7 @@ pub enum ResponseBody {
     /// Another body with a content coding applied.
     Compressed(Box<Compressed>),
     /// The tunnel that takes over the client connection after a 101 response.
-    Upgrade(Box<dyn FnOnce(Connection) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send>),
+    Upgrade(Box<dyn FnOnce(Connection) -> BoxFuture<'static, ()> + Send>),
 }
 
 /// A body that comes from an upstream.
