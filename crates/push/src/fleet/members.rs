@@ -1,21 +1,20 @@
 //! Stores the member sets of a fleet, with a short history for deltas.
 
+mod batch;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 
 use proxy_api::{Digest, MemberTree};
 
-use super::member_batch::MemberBatch;
 use crate::limits;
+use batch::EncodedUpdate;
+pub use batch::{MemberBatch, UpdateSize};
 
 /// Number of previous states kept per set.
 const PAST: usize = 4;
 /// Maximum number of deleted sets to remember.
 const TOMBSTONES: usize = 65_536;
-/// Maximum number of shared batches. The agents of a fleet are at few distinct versions.
-const BATCHES: usize = 32;
-/// Maximum size of a shared batch in bytes.
-const BATCH_BYTES: usize = 256 * 1024;
 
 /// A delta between two states of a set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,6 +50,7 @@ pub struct Tombstone {
 
 /// One member set.
 pub struct MemberSet {
+    name: Arc<str>,
     id: u32,
     version: u64,
     /// Sorted and unique.
@@ -60,9 +60,16 @@ pub struct MemberSet {
     gone: Option<Box<Tombstone>>,
     /// The set's version when the current root was published, if it has changed since.
     with_root: Option<u64>,
+    /// The updates that batches have used since the last change.
+    encoded: Vec<EncodedUpdate>,
 }
 
 impl MemberSet {
+    /// Returns the name.
+    pub fn name(&self) -> &Arc<str> {
+        &self.name
+    }
+
     /// Returns the set's ID, which is the same on every stream of the fleet.
     pub fn id(&self) -> u32 {
         self.id
@@ -100,8 +107,13 @@ impl MemberSet {
     /// Returns the delta from the state at member version `version`, or `None` if that state is no longer kept or the
     /// full set is shorter.
     pub fn delta_from(&self, version: u64) -> Option<Arc<SetDelta>> {
+        self.base_and_delta(version).map(|(_, delta)| Arc::clone(delta))
+    }
+
+    /// Like [`MemberSet::delta_from`], with the member version of the delta's base.
+    fn base_and_delta(&self, version: u64) -> Option<(u64, &Arc<SetDelta>)> {
         let past = self.past.iter().rev().find(|past| past.version <= version)?;
-        past.delta.get_or_init(|| difference(past, &self.members).map(Arc::new)).clone()
+        Some((past.version, past.delta.get_or_init(|| difference(past, &self.members).map(Arc::new)).as_ref()?))
     }
 }
 
@@ -131,21 +143,25 @@ fn difference(past: &Snapshot, now: &[Arc<str>]) -> Option<SetDelta> {
 /// All member sets of a fleet.
 #[derive(Default)]
 pub struct MemberSets {
-    /// Boxed, because the nodes of the tree are half empty.
-    sets: BTreeMap<Arc<str>, Box<MemberSet>>,
+    /// The other fields refer to a set by its slot in this vector, so that sessions need no lookup by name.
+    sets: Vec<MemberSet>,
+    by_name: BTreeMap<Arc<str>, usize>,
+    /// The slots of evicted tombstones.
+    free: Vec<usize>,
     /// Indexes each set by its latest version and by `with_root`. A session that reaches `at_root` has therefore sent
     /// every set that the current configuration references, even if some changed meanwhile.
-    by_version: BTreeMap<u64, Arc<str>>,
+    by_version: BTreeMap<u64, usize>,
     tree: MemberTree,
     root: Option<Digest>,
     version: u64,
     at_root: u64,
     /// Sets that have [`MemberSet::with_root`].
-    moved: Vec<Arc<str>>,
+    moved: Vec<usize>,
     next_id: u32,
-    tombstones: BTreeMap<u64, Arc<str>>,
+    tombstones: BTreeMap<u64, usize>,
     /// Tombstones up to this version have been evicted.
     forgotten: u64,
+    /// The batches that lead to the current version, newest first.
     batches: VecDeque<Arc<MemberBatch>>,
 }
 
@@ -161,12 +177,12 @@ impl MemberSets {
     fn put(&mut self, name: Arc<str>, members: Arc<[Arc<str>]>) {
         let digest = proxy_api::digest::members(&name, members.iter().map(|member| &**member));
         let version = self.version + 1;
-        match self.sets.get_mut(&name) {
-            Some(set) if set.gone.is_none() && set.digest == digest => return,
-            Some(set) => {
+        let slot = match self.by_name.get(&name).map(|slot| (*slot, &mut self.sets[*slot])) {
+            Some((_, set)) if set.gone.is_none() && set.digest == digest => return,
+            Some((slot, set)) => {
                 if set.gone.is_none() && set.version <= self.at_root {
                     set.with_root = Some(set.version);
-                    self.moved.push(Arc::clone(&name));
+                    self.moved.push(slot);
                 } else {
                     self.by_version.remove(&set.version);
                 }
@@ -188,43 +204,67 @@ impl MemberSets {
                     set.past.iter_mut().for_each(|past| past.delta = OnceLock::new());
                 }
                 (set.version, set.members, set.digest) = (version, members, digest);
+                set.encoded.clear();
+                slot
             }
-            None => {
-                let id = self.next_id;
-                self.next_id += 1;
-                let set =
-                    MemberSet { id, version, members, digest, past: VecDeque::new(), gone: None, with_root: None };
-                self.sets.insert(Arc::clone(&name), Box::new(set));
-            }
-        }
+            None => self.insert(&name, version, members, digest),
+        };
         self.version = version;
-        self.by_version.insert(version, Arc::clone(&name));
+        self.by_version.insert(version, slot);
         self.tree.insert(name, digest);
         self.root = None;
     }
 
+    /// Stores a new set and returns its slot.
+    fn insert(&mut self, name: &Arc<str>, version: u64, members: Arc<[Arc<str>]>, digest: Digest) -> usize {
+        let set = MemberSet {
+            name: Arc::clone(name),
+            id: self.next_id,
+            version,
+            members,
+            digest,
+            past: VecDeque::new(),
+            gone: None,
+            with_root: None,
+            encoded: Vec::new(),
+        };
+        self.next_id += 1;
+        let slot = self.free.pop().unwrap_or(self.sets.len());
+        match self.sets.get_mut(slot) {
+            Some(evicted) => *evicted = set,
+            None => self.sets.push(set),
+        }
+        self.by_name.insert(Arc::clone(name), slot);
+        slot
+    }
+
     fn remove(&mut self, name: Arc<str>, serial: u64) {
-        let Some(set) = self.sets.get_mut(&name) else { return };
+        let Some(&slot) = self.by_name.get(&name) else { return };
+        let set = &mut self.sets[slot];
         if set.gone.is_some() {
             return;
         }
         let version = self.version + 1;
         self.by_version.remove(&set.version);
-        set.with_root.take().into_iter().for_each(|version| drop(self.by_version.remove(&version)));
+        if let Some(version) = set.with_root.take() {
+            self.by_version.remove(&version);
+        }
         set.gone = Some(Box::new(Tombstone { after: serial, last_version: set.version, last_digest: set.digest }));
         set.past.clear();
+        set.encoded = Vec::new();
         set.members = Arc::new([]);
         set.version = version;
         self.version = version;
-        self.by_version.insert(version, Arc::clone(&name));
-        self.tombstones.insert(version, Arc::clone(&name));
+        self.by_version.insert(version, slot);
+        self.tombstones.insert(version, slot);
         self.tree.remove(&name);
         self.root = None;
         if self.tombstones.len() > TOMBSTONES
-            && let Some((version, name)) = self.tombstones.pop_first()
+            && let Some((version, slot)) = self.tombstones.pop_first()
         {
             self.by_version.remove(&version);
-            self.sets.remove(&name);
+            self.by_name.remove(&self.sets[slot].name);
+            self.free.push(slot);
             self.forgotten = version;
         }
     }
@@ -233,8 +273,8 @@ impl MemberSets {
     /// to the current serial.
     pub(super) fn settle(&mut self, serial: u64) {
         self.batches.clear();
-        for (_, name) in self.tombstones.iter().rev() {
-            match self.sets.get_mut(name).and_then(|set| set.gone.as_mut()) {
+        for slot in self.tombstones.values().rev() {
+            match &mut self.sets[*slot].gone {
                 Some(gone) if gone.after > serial => gone.after = serial,
                 _ => break,
             }
@@ -244,25 +284,13 @@ impl MemberSets {
         }
     }
 
-    /// Keeps a batch until the next publication, unless it passes a deletion, which each session must track itself.
-    pub(super) fn share(&mut self, batch: &Arc<MemberBatch>) {
-        if batch.encoded.len() <= BATCH_BYTES && self.tombstones.range(batch.from + 1..).next().is_none() {
-            self.batches.truncate(BATCHES - 1);
-            self.batches.push_front(Arc::clone(batch));
-        }
-    }
-
-    /// Returns the batches that sessions have encoded for the current version, newest first.
-    pub fn batches(&self) -> &VecDeque<Arc<MemberBatch>> {
-        &self.batches
-    }
-
     /// Records that a new configuration references the sets in their current state.
     pub(super) fn root_changed(&mut self) {
         self.at_root = self.version;
-        for name in self.moved.drain(..) {
-            let version = self.sets.get_mut(&name).and_then(|set| set.with_root.take());
-            version.into_iter().for_each(|version| drop(self.by_version.remove(&version)));
+        for slot in self.moved.drain(..) {
+            if let Some(version) = self.sets[slot].with_root.take() {
+                self.by_version.remove(&version);
+            }
         }
     }
 
@@ -293,17 +321,17 @@ impl MemberSets {
 
     /// Returns a set, even if it was deleted.
     pub fn get(&self, name: &str) -> Option<&MemberSet> {
-        self.sets.get(name).map(Box::as_ref)
+        self.by_name.get(name).map(|slot| &self.sets[*slot])
     }
 
     /// Iterates over the existing sets in name order.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &MemberSet)> {
-        self.sets.iter().filter(|(_, set)| set.gone.is_none()).map(|(name, set)| (name, &**set))
+        self.by_name.iter().map(|(name, slot)| (name, &self.sets[*slot])).filter(|(_, set)| set.gone.is_none())
     }
 
     /// Returns the first change after version `cursor`.
-    pub fn next_after(&self, cursor: u64) -> Option<(u64, &Arc<str>)> {
-        self.by_version.range(cursor + 1..).next().map(|(version, name)| (*version, name))
+    pub fn next_after(&self, cursor: u64) -> Option<(u64, &MemberSet)> {
+        self.by_version.range(cursor + 1..).next().map(|(version, slot)| (*version, &self.sets[*slot]))
     }
 
     /// Returns whether all changes after version `cursor` are still known.
@@ -320,4 +348,23 @@ fn sorted(members: Arc<[Arc<str>]>) -> Arc<[Arc<str>]> {
     members.sort_unstable();
     members.dedup();
     members.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_set_takes_the_slot_of_an_evicted_tombstone_but_not_its_id() {
+        let mut sets = MemberSets::default();
+        for name in (0..=TOMBSTONES).map(|number| Arc::<str>::from(number.to_string())) {
+            sets.set(Arc::clone(&name), Some([].into()), 1);
+            sets.set(name, None, 1);
+        }
+        let before = sets.version();
+        sets.set("new".into(), Some([].into()), 1);
+        assert!(sets.get("0").is_none() && sets.sets.len() == TOMBSTONES + 1);
+        let (_, set) = sets.next_after(before).unwrap();
+        assert_eq!((&**set.name(), set.id() as usize, sets.iter().count()), ("new", TOMBSTONES + 1, 1));
+    }
 }

@@ -7,7 +7,6 @@ mod bodies;
 mod encoding;
 mod frames;
 mod history;
-mod member_batch;
 mod members;
 mod quarantined;
 mod refusals;
@@ -25,8 +24,7 @@ use crate::secret::Secret;
 
 pub use admission::{Admission, Admitted};
 pub use frames::Frames;
-pub use member_batch::MemberBatch;
-pub use members::{MemberSet, MemberSets, SetDelta, Tombstone};
+pub use members::{MemberBatch, MemberSet, MemberSets, SetDelta, Tombstone, UpdateSize};
 pub use refusals::{Refusals, Retry};
 
 use bodies::Bodies;
@@ -297,9 +295,15 @@ impl Fleet {
         &self.members
     }
 
-    /// Offers a batch that leads to the current member version to other sessions. See [`MemberSets::batches`].
-    pub fn share_member_batch(&mut self, batch: &Arc<MemberBatch>) {
-        self.members.share(batch);
+    /// Returns all updates for an agent that has exactly the sets of member version `from`. Returns `None` if there
+    /// are none, if they do not fit into one batch, or if a set was deleted or is too large, which sessions must track.
+    pub fn member_batch(
+        &mut self,
+        from: u64,
+        max_updates: usize,
+        is_announced: impl Fn(u32) -> bool,
+    ) -> Option<Arc<MemberBatch>> {
+        self.members.batch(from, max_updates, is_announced)
     }
 
     /// Returns the digests of the 256 member buckets.

@@ -6,7 +6,7 @@ use proto::v1::{AgentMessage, ControllerMessage};
 
 use super::ServerSession;
 use crate::Version;
-use crate::fleet::Fleet;
+use crate::fleet::{Fleet, UpdateSize};
 
 /// A position in one lane of a fleet. Positions of the same lane are ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,7 +64,7 @@ impl ServerSession {
 
     /// Returns the push that `message` starts. Call this right after [`ServerSession::poll`], before the fleet changes.
     pub fn push_of(&self, message: &ControllerMessage, fleet: &Fleet) -> Option<Push> {
-        let (full, items) = match message.message.as_ref()? {
+        let UpdateSize { full, items } = match message.message.as_ref()? {
             ToAgent::Begin(_) => {
                 let frames = self.lanes.as_ref()?.config.frames()?;
                 return Some(Push {
@@ -75,7 +75,7 @@ impl ServerSession {
                 });
             }
             ToAgent::Members(_) | ToAgent::MembersBatch(_) => self.lanes.as_ref()?.members.last_size(),
-            ToAgent::Drop(_) => (false, 0),
+            ToAgent::Drop(_) => UpdateSize::default(),
             _ => return None,
         };
         let bytes = prost::Message::encoded_len(message) as u64;

@@ -6,11 +6,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use proto::v1::controller_message::Message;
-use proto::v1::{Drop, Members, MembersDelta, MembersFull, SendMemberBuckets, SendMemberSets, members};
+use proto::v1::{Drop, Members, SendMemberBuckets, SendMemberSets};
 use proxy_api::Digest;
 
-use crate::Prefix;
-use crate::fleet::{Fleet, MemberSet};
+use crate::fleet::{Fleet, MemberSet, UpdateSize};
 use crate::limits;
 use crate::wire::{self, ProtocolError};
 
@@ -81,8 +80,8 @@ pub(super) struct MemberLane {
     batches: bool,
     /// Whether changes accumulate until all updates are acknowledged. The batch size thus follows the load.
     paused: bool,
-    /// Whether the last message had a full set, and how many members it added or removed.
-    last_size: (bool, usize),
+    /// The size of the last message.
+    last_size: UpdateSize,
 }
 
 impl MemberLane {
@@ -115,11 +114,11 @@ impl MemberLane {
             in_flight: VecDeque::new(),
             batches,
             paused: false,
-            last_size: (false, 0),
+            last_size: UpdateSize::default(),
         }
     }
 
-    pub(super) fn last_size(&self) -> (bool, usize) {
+    pub(super) fn last_size(&self) -> UpdateSize {
         self.last_size
     }
 
@@ -189,9 +188,7 @@ impl MemberLane {
         let message = match self.drop_next(fleet, applied) {
             Some(drop) => Some(drop),
             None if self.batches => self.next_batch(fleet),
-            None => {
-                self.next_update(fleet).inspect(|one| self.last_size = batch::size_of_update(one)).map(Message::Members)
-            }
+            None => self.next_update(fleet).inspect(|one| self.last_size = UpdateSize::of(one)).map(Message::Members),
         };
         match message {
             Some(_) => self.in_flight.push_back((self.seq, self.complete(fleet))),
@@ -258,7 +255,7 @@ impl MemberLane {
                 }
                 Some(set) if self.refused.get(&name) == Some(&set.digest()) => {}
                 Some(set) => {
-                    if let Some(message) = self.send(fleet, &name, set, false) {
+                    if let Some(message) = self.send(fleet, set, false) {
                         return Some(message);
                     }
                 }
@@ -269,9 +266,8 @@ impl MemberLane {
     }
 
     fn changed_next(&mut self, fleet: &Fleet) -> Option<Members> {
-        while let Some((version, name)) = fleet.members().next_after(self.cursor) {
-            let before = std::mem::replace(&mut self.cursor, version);
-            let Some(set) = fleet.members().get(name) else { continue };
+        while let Some((version, set)) = fleet.members().next_after(self.cursor) {
+            let (before, name) = (std::mem::replace(&mut self.cursor, version), set.name());
             if let Some(gone) = set.gone() {
                 self.whole.remove(name);
                 self.resend.remove(name);
@@ -295,7 +291,7 @@ impl MemberLane {
             let dropped = self.drops.remove(name).is_some();
             let whole = self.whole.remove(name) | self.resend.remove(name) | self.refused.remove(name).is_some();
             let based = matches!(self.baseline, Baseline::Known) && !whole && !dropped;
-            if let Some(message) = self.send(fleet, name, set, based) {
+            if let Some(message) = self.send(fleet, set, based) {
                 return Some(message);
             }
         }
@@ -333,37 +329,17 @@ impl MemberLane {
     }
 
     /// Builds the message for a set, or returns `None` if it is too large. `based` allows a delta.
-    fn send(&mut self, fleet: &Fleet, name: &Arc<str>, set: &MemberSet, based: bool) -> Option<Members> {
+    fn send(&mut self, fleet: &Fleet, set: &MemberSet, based: bool) -> Option<Members> {
         if !set.fits() {
-            self.refused.insert(Arc::clone(name), set.digest());
+            self.refused.insert(Arc::clone(set.name()), set.digest());
             self.refusal_reported = true;
-            self.too_large.push(Arc::clone(name));
+            self.too_large.push(Arc::clone(set.name()));
             return None;
         }
         self.seq += 1;
-        let strings = |members: &[Arc<str>]| members.iter().map(|member| member.to_string()).collect();
         let first = self.announced.insert(set.id());
         let before = self.record_sent(set.id(), set.version()).filter(|_| based);
-        // Only the first message for a set on a stream includes the base digest.
-        let named = if first { Prefix::LEN + 2 } else { 0 };
-        let delta = before.and_then(|before| set.delta_from(before)).filter(|delta| delta.saves > named);
-        let content = match delta {
-            Some(delta) => members::Content::Delta(MembersDelta {
-                base: if first { wire::raw_prefix(&delta.base) } else { bytes::Bytes::new() },
-                add: strings(&delta.add),
-                remove: delta.remove.clone(),
-            }),
-            None => members::Content::Full(MembersFull { members: strings(set.members()) }),
-        };
-        let set_name = if first { name.to_string() } else { String::new() };
-        Some(Members {
-            epoch: fleet.epoch(),
-            seq: self.seq,
-            set_id: set.id(),
-            set_name,
-            content: Some(content),
-            digest: wire::raw_prefix(&set.digest()),
-        })
+        Some(Members { epoch: fleet.epoch(), seq: self.seq, ..set.update(before, first) })
     }
 
     /// Handles a cumulative ACK. Returns the member version that it completes, if any.
