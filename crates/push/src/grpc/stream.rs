@@ -10,8 +10,9 @@ use super::framing::{Decoder, InvalidMessage};
 
 /// The media type of requests and responses.
 pub(super) const CONTENT_TYPE: &str = "application/grpc";
-/// Maximum bytes that wait for the socket. Later messages are not built until there is room.
-pub(super) const SEND_BUFFER: usize = 64 * 1024;
+/// Maximum bytes that wait for the socket. Later messages are not built until there is room. `h2` never shrinks its
+/// queue of frames, so a larger value costs memory for as long as the connection is open.
+pub(super) const SEND_BUFFER: usize = 16 * 1024;
 /// Ready messages share one write until it has this many bytes.
 pub(super) const WRITE_BYTES: usize = 4 * 1024;
 

@@ -210,16 +210,18 @@ impl<H: SessionHandler> Driver<H> {
     /// Sends all ready messages. Each is built only when the stream can accept it; until then this returns `Pending`.
     fn write(&mut self) -> Result<Poll<()>, Closed> {
         while self.stream.poll_writable(&mut Context::from_waker(&self.stream_waker))?.is_ready() {
-            let mut messages = Vec::new();
+            let (mut messages, mut may_have_keys) = (Vec::new(), false);
             while messages.len() < WRITE_BYTES
                 && let Some(message) = self.next_message()
             {
                 self.sent += 1;
-                self.listener.handler.sent(Lane::of(&message), framing::encode(&message, &mut messages));
+                let lane = Lane::of(&message);
+                may_have_keys |= lane == Lane::Configuration;
+                self.listener.handler.sent(lane, framing::encode(&message, &mut messages));
             }
             let is_last = messages.len() < WRITE_BYTES;
             if !messages.is_empty() {
-                self.stream.send(messages)?;
+                self.stream.send(messages, may_have_keys)?;
             }
             if is_last {
                 return Ok(Poll::Ready(()));

@@ -58,9 +58,10 @@ impl SyncStream {
         stream::poll_writable(&mut self.send, context).map_err(|_| Closed)
     }
 
-    /// Queues length-prefixed messages, which may contain private keys.
-    pub(super) fn send(&mut self, messages: Vec<u8>) -> Result<(), Closed> {
-        self.send.send_data(Bytes::from_owner(Zeroizing::new(messages)), false).map_err(|_| Closed)
+    /// Queues length-prefixed messages. If they may contain private keys, they are wiped once they are written.
+    pub(super) fn send(&mut self, messages: Vec<u8>, may_have_keys: bool) -> Result<(), Closed> {
+        let data = if may_have_keys { Bytes::from_owner(Zeroizing::new(messages)) } else { messages.into() };
+        self.send.send_data(data, false).map_err(|_| Closed)
     }
 
     /// Ends the response with the status OK.
