@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use pki::AgentIdentity;
 use prometheus_client::metrics::counter::Counter;
 use push::grpc::server::{Lane, SessionHandler, Welcome};
@@ -114,6 +115,31 @@ pub struct SessionContext {
     agent: String,
     /// `None` while the fleet is unknown before the initial sync.
     timeline: Option<Arc<FleetTimeline>>,
+    member_acks: Mutex<MemberAckThrottle>,
+}
+
+/// The minimum interval between recorded member ACKs of an agent that is still behind, in microseconds.
+const MEMBER_ACK_INTERVAL_US: u64 = 250_000;
+
+/// Keeps most member ACKs away from the report under sustained churn, because each takes the report's lock and wakes
+/// its subscribers. The ACK of the latest version is always recorded at once.
+#[derive(Debug, Default)]
+struct MemberAckThrottle {
+    next_us: u64,
+    /// The acknowledged version that is not recorded yet. A later ACK replaces it, and a heartbeat reply records it.
+    deferred: Option<u64>,
+}
+
+impl MemberAckThrottle {
+    /// Returns the version to record, if any.
+    fn acknowledged(&mut self, version: u64, latest: u64, now_us: u64) -> Option<u64> {
+        if version < latest && now_us < self.next_us {
+            self.deferred = Some(version);
+            return None;
+        }
+        *self = MemberAckThrottle { next_us: now_us + MEMBER_ACK_INTERVAL_US, deferred: None };
+        Some(version)
+    }
 }
 
 impl SessionHandler for Sessions {
@@ -126,10 +152,11 @@ impl SessionHandler for Sessions {
         let name = convert::fleet_name(&agent.fleet);
         let fleet = self.publisher.fleets.get(&name).or_else(|| self.publisher.fleets.unknown())?;
         let agent = if agent.pod.is_empty() { &agent.uid } else { &agent.pod }.clone();
+        let (timeline, member_acks) = (self.timeline_of(&name), Mutex::default());
         Some(Welcome {
             fleet,
             name: agent.clone(),
-            context: SessionContext { timeline: self.timeline_of(&name), fleet: name, agent },
+            context: SessionContext { fleet: name, agent, timeline, member_acks },
         })
     }
 
@@ -146,11 +173,12 @@ impl SessionHandler for Sessions {
     }
 
     fn event(&self, agent: &AgentIdentity, context: &SessionContext, session: u64, event: Event) {
-        let SessionContext { fleet, agent: name, timeline } = context;
+        let SessionContext { fleet, agent: name, timeline, member_acks } = context;
         if let Some(timeline) = timeline {
             timeline.event(session, name, &event);
         }
         let record = |event: AgentEvent| self.publisher.report.record(fleet, name, event);
+        let record_members = |member_version| record(AgentEvent::Members { member_version });
         match event {
             Event::Hello(facts) => {
                 record(AgentEvent::Hello {
@@ -161,7 +189,11 @@ impl SessionHandler for Sessions {
                 record(AgentEvent::Served(facts.served));
                 record(AgentEvent::Heartbeats { every_ms: self.heartbeat_ms() });
             }
-            Event::HeartbeatReply { proxy_down } => record(AgentEvent::HeartbeatReply { proxy_down }),
+            Event::HeartbeatReply { proxy_down } => {
+                let deferred = member_acks.lock().deferred.take();
+                deferred.into_iter().for_each(record_members);
+                record(AgentEvent::HeartbeatReply { proxy_down });
+            }
             Event::MembersStillRefused(sets) => record(AgentEvent::MembersStillRejected(sets)),
             Event::EpochReported(epoch) => self.raise_epoch(epoch),
             Event::EpochRejected(epoch) => {
@@ -178,7 +210,11 @@ impl SessionHandler for Sessions {
                 record(AgentEvent::Rejected(Rejection { version, code, message, transient }));
             }
             Event::Overdue { version } => overdue(fleet, name, version),
-            Event::MembersCurrent { member_version } => record(AgentEvent::Members { member_version }),
+            Event::MembersCurrent { member_version } => {
+                let latest = timeline.as_ref().map_or(0, |timeline| timeline.member_version());
+                let due = member_acks.lock().acknowledged(member_version, latest, self.publisher.report.now_us());
+                due.into_iter().for_each(record_members);
+            }
             Event::MembersRefused { set, message, .. } => record(AgentEvent::MembersRejected { set, message }),
             Event::Closed(close) => {
                 if close == Close::GoAway(OTHER_PROTOCOL) {
@@ -226,5 +262,19 @@ fn reason(close: &Close) -> String {
         Close::Silent => "missed three heartbeats".to_owned(),
         Close::Protocol(what) => format!("protocol violation: {what}"),
         other => format!("{other:?}").to_lowercase(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_agent_that_stays_behind_is_recorded_once_per_interval_and_a_current_one_at_once() {
+        let mut throttle = MemberAckThrottle::default();
+        let recorded = (1..=12).filter_map(|version| throttle.acknowledged(version, version + 1, version * 50_000));
+        assert_eq!(recorded.collect::<Vec<_>>(), [1, 6, 11]);
+        assert_eq!(throttle.deferred, Some(12));
+        assert_eq!((throttle.acknowledged(13, 13, 600_001), throttle.deferred), (Some(13), None));
     }
 }

@@ -40,6 +40,7 @@ const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
+        .max_io_events_per_tick(push::grpc::IO_EVENTS_PER_TICK)
         .build()
         .context("failed to start the async runtime")?;
     let result = runtime.block_on(serve(args, &args.replica));

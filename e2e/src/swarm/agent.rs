@@ -18,6 +18,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::time::Instant;
 
+use super::cached_lane::CachedLane;
 use super::controller::{Addresses, Supervisor};
 use super::members::SwarmMembers;
 use super::metered::{Meter, Metered};
@@ -57,6 +58,8 @@ pub(crate) struct SwarmAgent {
     changed_sets: Vec<(u64, u64)>,
     /// The sequence number of the last member update that is not yet reported to the session.
     member_seq: Option<u64>,
+    /// If set, this receives the member messages instead of the session.
+    cached_lane: Option<CachedLane>,
 }
 
 /// An enrolled agent that connects to whichever controller the supervisor runs.
@@ -85,7 +88,8 @@ impl Enrolled {
     }
 
     /// Reconnects forever, with the real agent's backoff.
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(mut self, cached_lane: Option<CachedLane>) {
+        self.member.cached_lane = cached_lane;
         let mut rng = StdRng::seed_from_u64(self.member.number as u64);
         let mut backoff = Backoff::default();
         loop {
@@ -140,9 +144,16 @@ impl StreamControl for NoControl {}
 
 impl SwarmAgent {
     pub(crate) fn new(number: usize, progress: Arc<Progress>) -> SwarmAgent {
-        let member_root = MemberTree::default().root();
-        let (volume, changed_sets) = (Volume::default(), Vec::new());
-        SwarmAgent { number, progress, volume, member_root, newly_applied: None, changed_sets, member_seq: None }
+        SwarmAgent {
+            number,
+            progress,
+            volume: Volume::default(),
+            member_root: MemberTree::default().root(),
+            newly_applied: None,
+            changed_sets: Vec::new(),
+            member_seq: None,
+            cached_lane: None,
+        }
     }
 
     /// Returns a new agent with a copy of this one's volume.
@@ -179,6 +190,7 @@ impl SwarmAgent {
             ..HelloFacts::default()
         };
         self.member_seq = None;
+        self.cached_lane.iter_mut().for_each(CachedLane::restart);
         self.volume.update_member_tree();
         let mut inputs = vec![Input::Connected(hello)];
         // sleep: the session's timer.
@@ -215,17 +227,28 @@ impl SwarmAgent {
             if timer.is_elapsed() || due < timer.deadline() {
                 timer.as_mut().reset(due);
             }
-            inputs.push(tokio::select! {
+            let received = tokio::select! {
                 biased;
                 () = control.replaced() => return,
-                message = link.receive.message() => {
-                    let Ok(Some(message)) = message else { return };
-                    ended.responded = true;
-                    self.prepare_for(&message);
-                    Input::Received(message)
+                received = link.receive.message() => received,
+                () = &mut timer => {
+                    inputs.push(Input::Tick);
+                    continue;
                 }
-                () = &mut timer => Input::Tick,
-            });
+            };
+            let Ok(Some(mut message)) = received else { return };
+            ended.responded = true;
+            self.prepare_for(&message);
+            let lane = self.cached_lane.as_mut();
+            match lane.map_or(Ok(None), |lane| lane.receive(&mut message, &mut self.changed_sets)) {
+                Ok(None) => inputs.push(Input::Received(message)),
+                Ok(Some(ack)) => {
+                    if link.send.send(ack).await.is_err() {
+                        return;
+                    }
+                }
+                Err(error) => return self.progress.invalid_update(format!("agent {}: {error}", self.number)),
+            }
         }
     }
 
@@ -254,7 +277,8 @@ impl SwarmAgent {
             self.progress.applied(self.number, version);
         }
         if !self.changed_sets.is_empty() {
-            self.progress.member_batch(self.number, &self.changed_sets, self.volume.members.len());
+            let sets = self.cached_lane.as_ref().map_or_else(|| self.volume.members.len(), CachedLane::len);
+            self.progress.member_batch(self.number, &self.changed_sets, sets);
             self.changed_sets.clear();
         }
         if let Some((_, root)) = self.volume.applied {

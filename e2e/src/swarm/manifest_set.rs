@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use proxy_api::members::MemberSet;
 
 /// The first octet of addresses that encode a serial number.
 const SERIALS: u8 = 11;
@@ -180,6 +181,11 @@ pub fn serial_of(member: &str) -> Option<u64> {
     let mut octets = member.split_once(':')?.0.split('.').map(str::parse::<u64>);
     let first = octets.next()?.ok()?;
     (first == u64::from(SERIALS)).then(|| octets.flatten().fold(0, |serial, octet| serial * 256 + octet))
+}
+
+/// Returns the highest serial number among the members of a set, or 0.
+pub(super) fn highest_serial(set: &MemberSet) -> u64 {
+    set.members.iter().filter_map(|member| serial_of(member)).max().unwrap_or(0)
 }
 
 #[cfg(test)]

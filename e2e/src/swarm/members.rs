@@ -115,7 +115,7 @@ fn result(name: &str, old: Option<&MemberSet>, change: &MembersChange, digest: P
             return Some(Arc::clone(shared));
         }
         let set = change.result(name, old).filter(|set| digest.fits(&set.digest))?;
-        let serial = set.members.iter().filter_map(|member| manifest_set::serial_of(member)).max().unwrap_or(0);
+        let serial = manifest_set::highest_serial(&set);
         let shared = Arc::new(SharedSet { set, serial });
         if results.len() >= CACHED {
             results.clear();

@@ -1,6 +1,7 @@
 //! A swarm connects many in-process agents to a real controller.
 
 pub mod agent;
+mod cached_lane;
 pub mod controller;
 pub mod manifest_set;
 mod members;
@@ -14,13 +15,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 use agent::Enrolled;
+use cached_lane::{CachedLane, UpdateCache};
 use controller::Supervisor;
 use metered::Meter;
 use progress::Progress;
+use usage::Cpu;
 
 /// The number of concurrent enrollments.
 const ENROLLING: usize = 32;
@@ -29,9 +33,14 @@ const ENROLLING: usize = 32;
 #[derive(Debug)]
 pub struct Swarm {
     runtime: tokio::runtime::Runtime,
+    /// The ID of the runtime's thread.
+    tid: u32,
     progress: Arc<Progress>,
     meter: Meter,
     agents: Vec<JoinHandle<()>>,
+    /// The number of agents whose sessions decode member updates. The others use `updates`.
+    decoding_agents: usize,
+    updates: Arc<Mutex<UpdateCache>>,
 }
 
 impl Drop for Swarm {
@@ -48,8 +57,30 @@ impl Swarm {
             .thread_name("swarm")
             .on_thread_start(move || usage::bind_this_thread(cpu))
             .enable_all()
+            .max_io_events_per_tick(push::grpc::IO_EVENTS_PER_TICK)
             .build()?;
-        Ok(Swarm { runtime, progress: Arc::default(), meter: Meter::default(), agents: Vec::new() })
+        let tid = runtime.block_on(runtime.spawn(async { rustix::thread::gettid() }))?;
+        Ok(Swarm {
+            runtime,
+            tid: tid.as_raw_nonzero().get().unsigned_abs(),
+            progress: Arc::default(),
+            meter: Meter::default(),
+            agents: Vec::new(),
+            decoding_agents: usize::MAX,
+            updates: Arc::default(),
+        })
+    }
+
+    /// Lets only the first `count` agents decode member updates in their sessions. The others look them up in a shared
+    /// cache and store no sets, so they receive all sets again when they reconnect.
+    pub fn with_decoding_agents(mut self, count: usize) -> Swarm {
+        self.decoding_agents = count;
+        self
+    }
+
+    /// Returns the CPU time that the agents have used so far.
+    pub fn cpu(&self) -> Cpu {
+        Cpu::of(std::process::id()).of_thread(self.tid)
     }
 
     /// Returns the agents' progress.
@@ -75,7 +106,8 @@ impl Swarm {
     /// Enrolls and starts agents until there are `count`.
     pub fn grow(&mut self, supervisor: &Arc<Supervisor>, count: usize) -> Result<()> {
         for member in self.enroll(supervisor, count)? {
-            self.agents.push(self.runtime.spawn(member.run()));
+            let lane = (self.agents.len() >= self.decoding_agents).then(|| CachedLane::new(Arc::clone(&self.updates)));
+            self.agents.push(self.runtime.spawn(member.run(lane)));
         }
         Ok(())
     }

@@ -42,6 +42,7 @@ struct State {
     counts: Counts,
     staleness: Option<Staleness>,
     reached_at: Option<Instant>,
+    first_invalid_update: Option<String>,
 }
 
 /// Totals over all agents.
@@ -178,6 +179,16 @@ impl Progress {
         });
     }
 
+    /// Records a member update that was out of sequence or did not apply.
+    pub fn invalid_update(&self, description: String) {
+        self.state.lock().first_invalid_update.get_or_insert(description);
+    }
+
+    /// Fails if an invalid member update was recorded, even if the agent has since reconnected and caught up.
+    pub fn check_updates(&self) -> anyhow::Result<()> {
+        self.state.lock().first_invalid_update.clone().map_or(Ok(()), |description| Err(anyhow::anyhow!(description)))
+    }
+
     /// Records the agent's configuration root and member root.
     pub fn holds(&self, agent: usize, root: Digest, member_root: Digest) {
         self.with_agent(agent, |state, agent| state.agents[agent].roots = Some((root, member_root)));
@@ -304,12 +315,13 @@ impl Staleness {
         while serial > was && serial >= self.first {
             let index = usize::try_from(serial - self.first).unwrap_or(usize::MAX);
             let Some(written) = self.written.get(index) else { return };
-            let bucket = at.saturating_duration_since(*written).as_secs_f64() / BUCKET.as_secs_f64();
-            self.buckets[(bucket as usize).min(BUCKETS - 1)] += 1;
+            let lag = at.saturating_duration_since(*written);
+            let bucket = usize::try_from(lag.as_micros()).unwrap_or(usize::MAX) / BUCKET.as_micros() as usize;
+            self.buckets[bucket.min(BUCKETS - 1)] += 1;
             self.samples += 1;
             if let Some(lags) = &mut self.lags {
                 lags.resize_with(self.written.len(), Vec::new);
-                lags[index].push(at.saturating_duration_since(*written));
+                lags[index].push(lag);
             }
             serial = serial.saturating_sub(self.sets.max(1));
         }

@@ -23,6 +23,12 @@ impl Cpu {
         Cpu(threads.collect())
     }
 
+    /// Keeps only the thread with this ID.
+    pub fn of_thread(mut self, tid: u32) -> Cpu {
+        self.0.retain(|thread, _| *thread == tid);
+        self
+    }
+
     /// Returns the CPU time since `earlier`, without threads that exited in between.
     pub fn since(&self, earlier: &Cpu) -> Duration {
         let used = |(tid, now): (&u32, &u64)| now.saturating_sub(earlier.0.get(tid).copied().unwrap_or(0));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use push::agent_session::Timings;
@@ -17,13 +18,19 @@ use super::{Clock, Lane, Origin, spans};
 pub(crate) struct FleetTimeline {
     pub(super) name: String,
     lanes: [Mutex<LaneTimeline>; 2],
+    member_version: AtomicU64,
     series: FleetSeries,
     clock: Clock,
 }
 
 impl FleetTimeline {
     pub(super) fn new(name: String, series: FleetSeries, clock: Clock) -> FleetTimeline {
-        FleetTimeline { name, lanes: Default::default(), series, clock }
+        FleetTimeline { name, lanes: Default::default(), member_version: AtomicU64::new(0), series, clock }
+    }
+
+    /// Returns the member version of the latest timed publication, without taking a lock.
+    pub(crate) fn member_version(&self) -> u64 {
+        self.member_version.load(Ordering::Relaxed)
     }
 
     pub(super) fn lane(&self, lane: Lane) -> MutexGuard<'_, LaneTimeline> {
@@ -33,6 +40,9 @@ impl FleetTimeline {
     pub(super) fn published(&self, position: Position, origin: &Origin) {
         let (lane, now) = (Lane::of(position), self.clock.now_us());
         self.lane(lane).published(position, origin, now);
+        if let Position::Members(version) = position {
+            self.member_version.store(version, Ordering::Relaxed);
+        }
         self.series.lane(lane).stages(origin.stages(now));
     }
 

@@ -16,6 +16,13 @@ use std::time::Duration;
 
 use crate::limits;
 
+/// The `max_io_events_per_tick` of a runtime that serves many streams.
+///
+/// A busy Tokio worker polls for events every 61 tasks. With fewer events than that, ready connections wait in the
+/// kernel and are served in order. With the default of 1,024 they overflow into the global queue, where newer ones
+/// overtake them.
+pub const IO_EVENTS_PER_TICK: usize = 32;
+
 /// The HTTP request path of the push stream.
 const SYNC_PATH: &str = "/scalws.push.v1.Push/Sync";
 /// Interval between HTTP/2 pings on an idle enrollment connection. The push stream has heartbeats.

@@ -91,7 +91,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let responds = || Ok(runtime.block_on(get(HTTP, workload::STILL, "/")).is_ok_and(|reply| reply.status == 200));
     until(LIMIT, "the proxy responds", responds).with_context(|| proxy.logs())?;
     // On their own thread, the agents delay neither the API writes nor the controllers' relays to the API server.
-    let swarm = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let swarm = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .max_io_events_per_tick(push::grpc::IO_EVENTS_PER_TICK)
+        .enable_all()
+        .build()?;
     let (tokens, sets) = (&environment.tokens[..agents], usize::try_from(services)? + 1);
     let group = AgentGroup::start_current(swarm.handle(), CONTROLLERS, &environment.ca_file, tokens, sets, LIMIT)?;
     report(&format!("{agents} agents are current"));

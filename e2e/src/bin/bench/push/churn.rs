@@ -12,7 +12,7 @@ use clap::Args;
 use e2e::swarm::usage;
 
 use crate::plot::{Plot, Series};
-use crate::push::System;
+use crate::push::{SwarmOptions, System};
 use crate::stats::{millis, ms, point};
 
 #[derive(Args)]
@@ -34,7 +34,7 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn shorten(&mut self) {
-        (self.churn_agents, self.churn_rates) = (vec![5], vec![100]);
+        (self.churn_agents, self.churn_rates) = (vec![15], vec![100]);
         (self.churn_seconds, self.churn_sets) = (1, 10);
     }
 }
@@ -42,11 +42,11 @@ impl Options {
 /// The highest p99 staleness at which a rate counts as sustained. It is the target for 1,000 agents at 500 changes/s.
 const FRESH: Duration = Duration::from_millis(150);
 
-pub(crate) fn run(options: &Options, pin: bool, plots: Option<&Path>) -> Result<()> {
+pub(crate) fn run(options: &Options, swarm: SwarmOptions, plots: Option<&Path>) -> Result<()> {
     let mut rows = Vec::new();
     let mut series = Vec::new();
     for agents in &options.churn_agents {
-        let mut system = System::start(options.churn_sets, false, *agents, pin)?;
+        let mut system = System::start(options.churn_sets, false, *agents, swarm)?;
         let mut points = Vec::new();
         for rate in &options.churn_rates {
             let row = churn(&mut system, *rate, options.churn_seconds)?;
@@ -57,18 +57,19 @@ pub(crate) fn run(options: &Options, pin: bool, plots: Option<&Path>) -> Result<
         series.push(Series::measured(format!("{agents} agents"), points));
     }
     println!(
-        "\n| agents | changes/s asked | made | messages/s | updates per message | staleness p50 ms | p99 ms | max ms | controller cores | sustained |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |"
+        "\n| agents | changes/s asked | made | messages/s | updates per message | staleness p50 ms | p99 ms | max ms | controller cores | swarm cores | sustained |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |"
     );
     for (agents, rate, row) in &rows {
         let share = row.updates as f64 / row.messages.max(1) as f64;
         println!(
-            "| {agents} | {rate} | {:.0} | {:.0} | {share:.1} | {} | {} | {} | {:.2} | {} |",
+            "| {agents} | {rate} | {:.0} | {:.0} | {share:.1} | {} | {} | {} | {:.2} | {:.2} | {} |",
             row.per_second(row.made),
             row.per_second(row.messages),
             millis(row.p50),
             millis(row.p99),
             millis(row.max),
-            row.cpu.as_secs_f64() / row.took.as_secs_f64(),
+            row.cpu.div_duration_f64(row.took),
+            row.swarm_cpu.div_duration_f64(row.took),
             if row.p99 <= FRESH && row.cpu <= row.took && row.kept_up(*rate) { "yes" } else { "no" }
         );
     }
@@ -85,6 +86,7 @@ struct Row {
     updates: u64,
     took: Duration,
     cpu: Duration,
+    swarm_cpu: Duration,
     p50: Duration,
     p99: Duration,
     max: Duration,
@@ -105,6 +107,7 @@ fn churn(system: &mut System, rate: u32, seconds: u32) -> Result<Row> {
     let progress = std::sync::Arc::clone(system.swarm.progress());
     let sets = system.workload.routes();
     progress.measure_staleness(system.serial + 1, sets as u64);
+    let swarm_cpu = system.swarm.cpu();
     let (before, cpu, began) = (progress.counts(), system.controller.cpu(), Instant::now());
     let end = began + Duration::from_secs(seconds.into());
     let mut made: u32 = 0;
@@ -123,10 +126,11 @@ fn churn(system: &mut System, rate: u32, seconds: u32) -> Result<Row> {
         made += 1;
     }
     let (took, cpu) = (began.elapsed(), system.controller.cpu().since(&cpu));
-    let after = progress.counts();
+    let (after, swarm_cpu) = (progress.counts(), system.swarm.cpu().since(&swarm_cpu));
     let (messages, updates) = (after.member_messages - before.member_messages, after.members - before.members);
     let samples = u64::from(made) * system.swarm.len() as u64;
     testkit::until(crate::push::LIMIT, "every agent has every change", || Ok(progress.staleness_samples() == samples))?;
+    progress.check_updates()?;
     let [p50, p99, max] = progress.staleness(&[0.5, 0.99, 1.0])[..] else { anyhow::bail!("no staleness was measured") };
-    Ok(Row { made: made.into(), messages, updates, took, cpu, p50, p99, max })
+    Ok(Row { made: made.into(), messages, updates, took, cpu, swarm_cpu, p50, p99, max })
 }

@@ -68,12 +68,21 @@ pub(crate) struct Options {
     /// Run for a few seconds with small sizes
     #[arg(long)]
     short: bool,
-    /// Pin the controller to CPU 0 and the agents to CPU 1
-    #[arg(long)]
-    pin: bool,
+    #[command(flatten)]
+    swarm: SwarmOptions,
     /// Write plots to this directory
     #[arg(long)]
     plots: Option<PathBuf>,
+}
+
+#[derive(Args, Clone, Copy)]
+pub(crate) struct SwarmOptions {
+    /// Pin the controller to CPU 0 and the agents to CPU 1
+    #[arg(long)]
+    pin: bool,
+    /// Agents that decode member updates themselves. The others look up each update's verified result in a shared cache
+    #[arg(long, default_value_t = 10)]
+    decoding_agents: usize,
 }
 
 pub(crate) fn run(options: &mut Options) -> Result<()> {
@@ -86,11 +95,18 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     }
     let descriptors = usage::raise_descriptors();
     println!("load {}, {} processors, {descriptors} descriptors", usage::load(), usage::processors());
+    println!(
+        "All agents run on one thread. Up to {} decode member updates as a real agent does. The others check sequence \
+         numbers and send ACKs, but look up the verified result of each update in a shared cache.",
+        options.swarm.decoding_agents
+    );
+    // Real agents have a subscriber. Without one, every span of `h2` is also offered to the `log` crate.
+    tracing::subscriber::set_global_default(tracing::subscriber::NoSubscriber::new())?;
     for part in options.parts.clone() {
         match part {
             Part::Agents => agents(options)?,
             Part::Routes => routes(options)?,
-            Part::Churn => churn::run(&options.churn, options.pin, options.plots.as_deref())?,
+            Part::Churn => churn::run(&options.churn, options.swarm, options.plots.as_deref())?,
             Part::Naive => {
                 naive::run(options.naive_agents, &options.naive_routes, options.changes, options.plots.as_deref())?;
             }
@@ -119,21 +135,29 @@ struct Cost {
     up: Vec<u64>,
     /// Controller CPU per change, the mean of each round.
     cpu: Samples,
+    /// The same for the swarm.
+    swarm_cpu: Samples,
 }
 
 impl System {
     /// Starts it and waits until every agent is current.
-    pub(crate) fn start(routes: usize, one_host: bool, agents: usize, pin: bool) -> Result<System> {
-        System::start_with(Api::Ingress, routes, one_host, agents, pin)
+    pub(crate) fn start(routes: usize, one_host: bool, agents: usize, swarm: SwarmOptions) -> Result<System> {
+        System::launch(Api::Ingress, routes, one_host, agents, swarm)
     }
 
+    /// Like [`System::start`], for either API and with agents that all decode member updates.
     pub(crate) fn start_with(api: Api, routes: usize, one_host: bool, agents: usize, pin: bool) -> Result<System> {
+        System::launch(api, routes, one_host, agents, SwarmOptions { pin, decoding_agents: usize::MAX })
+    }
+
+    fn launch(api: Api, routes: usize, one_host: bool, agents: usize, swarm: SwarmOptions) -> Result<System> {
+        let SwarmOptions { pin, decoding_agents } = swarm;
         let dir = tempfile::tempdir()?;
         let workload = ManifestSet::write_with(api, &dir.path().join("manifests"), routes, one_host)?;
         let supervisor = Supervisor::new(&dir.path().join("log"))?;
         let controller =
             supervisor.start(workload.dir(), &dir.path().join("state"), pin.then_some(0)).context("controller")?;
-        let mut swarm = Swarm::new(pin.then_some(1))?;
+        let mut swarm = Swarm::new(pin.then_some(1))?.with_decoding_agents(decoding_agents);
         swarm.grow(&supervisor, agents)?;
         swarm.settled(1, routes, LIMIT)?;
         Ok(System { workload, swarm, controller, supervisor, serial: 0, dir })
@@ -150,6 +174,7 @@ impl System {
         let last =
             last.with_context(|| format!("{mark:?} did not reach all {agents} agents: {}", progress.describe()))?;
         let after = self.swarm.meter().read();
+        progress.check_updates()?;
         cost.latency.add(last.saturating_duration_since(began));
         cost.down.push((after.down - before.down) / agents as u64);
         cost.up.push((after.up - before.up) / agents as u64);
@@ -176,18 +201,19 @@ impl System {
     }
 
     fn endpoints(&mut self, cost: &mut Cost, changes: usize) -> Result<()> {
-        let cpu = self.controller.cpu();
+        let (cpu, swarm_cpu) = (self.controller.cpu(), self.swarm.cpu());
         for _ in 0..changes {
             let number = self.spread();
             let change = self.workload.move_endpoint(number, self.serial)?;
             self.change(cost, Mark::Serial(self.serial), change)?;
         }
         cost.cpu.add(per(self.controller.cpu().since(&cpu), changes));
+        cost.swarm_cpu.add(per(self.swarm.cpu().since(&swarm_cpu), changes));
         Ok(())
     }
 
     fn route_changes(&mut self, cost: &mut Cost, changes: usize) -> Result<()> {
-        let cpu = self.controller.cpu();
+        let (cpu, swarm_cpu) = (self.controller.cpu(), self.swarm.cpu());
         for _ in 0..changes {
             let number = self.spread();
             let above = self.swarm.progress().generation();
@@ -195,6 +221,7 @@ impl System {
             self.change(cost, Mark::Above(above), change)?;
         }
         cost.cpu.add(per(self.controller.cpu().since(&cpu), changes));
+        cost.swarm_cpu.add(per(self.swarm.cpu().since(&swarm_cpu), changes));
         Ok(())
     }
 }
@@ -205,7 +232,11 @@ const AIMS: [(usize, f64); 5] = [(1, 0.3), (10, 0.5), (100, 1.2), (1_000, 10.0),
 fn agents(options: &Options) -> Result<()> {
     let mut systems = Vec::new();
     for count in &options.agents {
-        systems.push((System::start(options.workload, false, *count, options.pin)?, Cost::default(), Cost::default()));
+        systems.push((
+            System::start(options.workload, false, *count, options.swarm)?,
+            Cost::default(),
+            Cost::default(),
+        ));
         println!("{count} agents are connected (load {})", usage::load());
     }
     for round in 0..options.rounds {
@@ -216,7 +247,7 @@ fn agents(options: &Options) -> Result<()> {
         println!("round {} of {} done (load {})", round + 1, options.rounds, usage::load());
     }
     println!(
-        "\n| agents | change | p50 ms | p90 ms | p99 ms | bytes down | bytes up | controller CPU us per change | per agent |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- |"
+        "\n| agents | change | p50 ms | p90 ms | p99 ms | bytes down | bytes up | controller CPU us per change | per agent | swarm CPU us per agent |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |"
     );
     let mut lines = [const { Vec::new() }; 4];
     for (system, endpoint, route) in &systems {
@@ -227,14 +258,15 @@ fn agents(options: &Options) -> Result<()> {
             lines[2 * index + 1].push(point(count, ms(p99)));
             let cpu = cost.cpu.median();
             println!(
-                "| {count} | {kind} | {} | {} | {} | {} | {} | {:.0} | {:.1} |",
+                "| {count} | {kind} | {} | {} | {} | {} | {} | {:.0} | {:.1} | {:.1} |",
                 millis(p50),
                 millis(p90),
                 millis(p99),
                 median(&cost.down),
                 median(&cost.up),
                 cpu.as_secs_f64() * 1e6,
-                per(cpu, count).as_secs_f64() * 1e6
+                per(cpu, count).as_secs_f64() * 1e6,
+                per(cost.swarm_cpu.median(), count).as_secs_f64() * 1e6
             );
         }
     }
@@ -253,7 +285,7 @@ fn routes(options: &Options) -> Result<()> {
     let mut systems = Vec::new();
     let workloads = options.routes.iter().map(|routes| (*routes, false)).chain([(options.one_host, true)]);
     for (routes, one_host) in workloads {
-        let system = System::start(routes, one_host, 1, options.pin)?;
+        let system = System::start(routes, one_host, 1, options.swarm)?;
         systems.push((one_host, system, Cost::default(), Cost::default()));
         println!("{routes} routes are live (load {})", usage::load());
     }
