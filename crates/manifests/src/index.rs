@@ -4,6 +4,7 @@
 //! until the first is removed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -59,20 +60,22 @@ pub enum Content {
 
 #[derive(Debug, Default)]
 struct FileState {
-    content: Box<[Document]>,
     /// The objects that this file owns.
     owns: SmallSet<ObjectId>,
+    /// See [`Index::signature`].
+    signature: Option<NonZeroU64>,
     /// Boxed, because most files have none.
     problems: Option<Box<Problems>>,
 }
 
 #[derive(Debug, Default)]
 struct Problems {
-    unreadable: Option<Unreadable>,
-    /// Not empty, once the file is evaluated.
+    /// Not empty.
     findings: Vec<FileFinding>,
     /// The objects that this file defines but another file owns.
     contends: SmallSet<ObjectId>,
+    /// The content of the file, which is evaluated again when one of `contends` changes owner.
+    documents: Vec<Document>,
 }
 
 #[derive(Debug)]
@@ -115,6 +118,8 @@ pub struct Index {
     touched: Table<ObjectId, Option<Arc<Object>>>,
     /// Paths whose findings may have changed.
     dirty_findings: BTreeSet<FilePath>,
+    /// The unsupported kinds in each file that has any.
+    ignored: BTreeMap<FilePath, BTreeSet<String>>,
     /// Directories that could not be listed.
     unreadable: BTreeMap<PathBuf, Unreadable>,
     /// Files to reevaluate because an object they define changed owner.
@@ -136,19 +141,40 @@ impl Index {
 
     /// Applies the content of one file.
     pub fn update(&mut self, path: impl Into<FilePath>, content: Content) {
-        let path = path.into();
-        self.gone.remove(&path);
+        self.update_with_signature(&path.into(), content, None);
+    }
+
+    /// Like [`Index::update`], and stores the digest of the metadata that the file had when it was read.
+    pub(crate) fn update_with_signature(&mut self, path: &FilePath, content: Content, signature: Option<NonZeroU64>) {
+        self.gone.remove(path);
         self.paths.insert(path.clone());
-        let state = self.files.or_default(&path);
+        self.forget_contender(path);
+        let state = self.files.or_default(path);
+        state.signature = signature;
         match content {
             Content::Documents(documents) => {
-                state.content = documents.into();
-                state.problems.iter_mut().for_each(|problems| problems.unreadable = None);
+                let kinds = documents.iter().filter_map(|document| match &document.outcome {
+                    Outcome::Ignored { kind, .. } => Some(kind.clone()),
+                    _ => None,
+                });
+                match kinds.collect::<BTreeSet<_>>() {
+                    kinds if kinds.is_empty() => self.ignored.remove(path),
+                    kinds => self.ignored.insert(path.clone(), kinds),
+                };
+                self.evaluate(path, documents);
             }
-            Content::Unreadable(cause) => state.problems.get_or_insert_default().unreadable = Some(cause),
+            Content::Unreadable(cause) => {
+                let findings = vec![FileFinding::whole(UNREADABLE, cause.to_string())];
+                state.problems = Some(Box::new(Problems { findings, ..Problems::default() }));
+                self.dirty_findings.insert(path.clone());
+            }
         }
-        self.evaluate(&path);
         self.evaluate_waiting();
+    }
+
+    /// Returns the signature that a file was stored with, or `None` if the file is unknown or deleted.
+    pub(crate) fn signature(&self, path: &FilePath) -> Option<&Option<NonZeroU64>> {
+        self.files.get(path).filter(|_| !self.gone.contains(path)).map(|state| &state.signature)
     }
 
     /// Replaces the set of directories that cannot be listed.
@@ -185,6 +211,7 @@ impl Index {
             self.forget_contender(&path);
             let Some(state) = self.files.remove(&path) else { continue };
             self.paths.remove(&path);
+            self.ignored.remove(&path);
             if state.problems.is_some() {
                 self.dirty_findings.insert(path);
             }
@@ -223,11 +250,9 @@ impl Index {
     /// Returns the ignored kinds and the files that contain them.
     pub fn ignored(&self) -> BTreeMap<String, BTreeSet<String>> {
         let mut out: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for (path, state) in self.files.sorted() {
-            for document in &state.content {
-                if let Outcome::Ignored { kind, .. } = &document.outcome {
-                    out.entry(kind.clone()).or_default().insert(display_path(path));
-                }
+        for (path, kinds) in &self.ignored {
+            for kind in kinds {
+                out.entry(kind.clone()).or_default().insert(display_path(path));
             }
         }
         out
@@ -269,20 +294,13 @@ impl Index {
         }
     }
 
-    /// Recomputes a file's owned objects and findings.
-    fn evaluate(&mut self, path: &FilePath) {
-        self.forget_contender(path);
+    /// Recomputes the owned objects and findings of a file that is not listed as a contender.
+    fn evaluate(&mut self, path: &FilePath, documents: Vec<Document>) {
         let Some(state) = self.files.get_mut(path) else { return };
         let had_findings = state.problems.is_some();
-        if let Some(Problems { unreadable: Some(cause), findings, .. }) = state.problems.as_deref_mut() {
-            *findings = vec![FileFinding::whole(UNREADABLE, cause.to_string())];
-            self.dirty_findings.insert(path.clone());
-            return;
-        }
         let before = std::mem::take(&mut state.owns);
-        let content = std::mem::take(&mut state.content);
         let mut claims = Claims::default();
-        for (position, document) in content.iter().enumerate() {
+        for (position, document) in documents.iter().enumerate() {
             self.claim(path, position, document, &mut claims);
         }
         if claims.findings.len() > MAX_FINDINGS {
@@ -296,7 +314,7 @@ impl Index {
             if claims.kept.contains(reference) && before.contains(reference) {
                 continue;
             }
-            if let Some(Outcome::Object(object)) = content.get(*position).map(|document| &document.outcome) {
+            if let Some(Outcome::Object(object)) = documents.get(*position).map(|document| &document.outcome) {
                 self.assign(path, reference.clone(), object.clone());
             }
         }
@@ -317,11 +335,9 @@ impl Index {
             self.dirty_findings.insert(path.clone());
         }
         if let Some(state) = self.files.get_mut(path) {
-            state.content = content;
             state.owns = owns;
-            let problems =
-                || Box::new(Problems { unreadable: None, findings: claims.findings, contends: claims.contends });
-            state.problems = has_findings.then(problems);
+            let Claims { findings, contends, .. } = claims;
+            state.problems = has_findings.then(|| Box::new(Problems { findings, contends, documents }));
         }
         for reference in released {
             self.release(&reference);
@@ -406,8 +422,13 @@ impl Index {
     /// Reevaluates the queued files, skipping deleted ones.
     fn evaluate_waiting(&mut self) {
         while let Some(path) = self.waiting.pop_first() {
-            if !self.gone.contains(&path) {
-                self.evaluate(&path);
+            let problems = self.files.get_mut(&path).and_then(|state| state.problems.as_mut());
+            if let Some(problems) = problems.filter(|problems| !problems.contends.is_empty())
+                && !self.gone.contains(&path)
+            {
+                let documents = std::mem::take(&mut problems.documents);
+                self.forget_contender(&path);
+                self.evaluate(&path, documents);
             }
         }
     }

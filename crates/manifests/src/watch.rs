@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::num::NonZeroU64;
 use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,7 +13,6 @@ use std::time::{Duration, Instant, SystemTime};
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use translate::Change;
-use translate::collections::Table;
 
 use crate::index::{Content, FileFinding, Index, UNREADABLE};
 use crate::inotify::{Event, Watcher};
@@ -65,8 +63,6 @@ pub struct Directory {
     root: PathBuf,
     watcher: Option<Watcher>,
     index: Index,
-    /// The [`Signature::digest`] of each file when it was read.
-    signatures: Table<FilePath, Option<NonZeroU64>>,
     kind: Option<&'static str>,
     settling: Option<Settling>,
     missing: bool,
@@ -93,7 +89,6 @@ impl Directory {
             root: root.to_owned(),
             watcher,
             index: Index::default(),
-            signatures: Table::default(),
             kind: None,
             settling: None,
             missing: false,
@@ -243,14 +238,14 @@ impl Directory {
         };
         let mut stale = Vec::new();
         for path in &walk.files {
-            let known = self.signatures.get(path);
+            let known = self.index.signature(path);
             let signature = known.and_then(|_| Signature::read(&self.root.join(&**path)));
             if signature.is_some_and(|signature| signature.is_being_written(SystemTime::now())) {
                 // The close event will trigger the read.
                 continue;
             }
             let digest = signature.and_then(|signature| signature.digest());
-            if digest.is_none() || known != Some(&digest) || self.index.gone().contains(path) {
+            if digest.is_none() || known != Some(&digest) {
                 stale.push(path.clone());
             }
         }
@@ -303,8 +298,7 @@ impl Directory {
                     if let (Some(kind), Content::Documents(documents)) = (self.kind, &mut content) {
                         documents.retain(|document| document.may_be(kind));
                     }
-                    self.signatures.insert(path.clone(), signature);
-                    self.index.update(path.clone(), content);
+                    self.index.update_with_signature(path, content, signature);
                 }
                 None => self.gone(path, now),
             }
@@ -312,7 +306,6 @@ impl Directory {
     }
 
     fn gone(&mut self, path: &FilePath, now: Instant) {
-        self.signatures.remove(path);
         self.index.mark_gone(path);
         if !self.index.gone().is_empty() {
             let first = self.settling.map_or(now, |s| s.first);
@@ -366,7 +359,8 @@ mod tests {
         std::fs::write(root.path().join("a.yaml"), "kind: [").unwrap();
         let mut directory = Directory::open(root.path()).unwrap();
         let signature = Signature::read(&root.path().join("a.yaml")).unwrap();
-        directory.signatures.insert(Path::new("a.yaml").into(), signature.digest());
+        let (path, content) = (Path::new("a.yaml").into(), Content::Documents(Vec::new()));
+        directory.index.update_with_signature(&path, content, signature.digest());
         assert!(directory.rescan(Instant::now()).findings.is_empty());
         std::fs::write(root.path().join("a.yaml"), "kind: [[").unwrap();
         assert_eq!(directory.rescan(Instant::now()).findings.len(), 1);
