@@ -148,7 +148,7 @@ mod tests {
     fn expiry_raises_a_warning_and_renewal_clears_it() {
         let object = ObjectId::new("Ingress", NamespacedName::new("a", "web"));
         let (findings, conditions, fleets, certificate_requests) = Default::default();
-        let resources = vec![ending("tls", 0).0];
+        let resources = [ending("tls", 0).0].into();
         let draft = Draft {
             findings,
             conditions,

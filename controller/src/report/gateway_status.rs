@@ -84,7 +84,7 @@ impl Report {
         let mut status = CompleteStatus {
             generation: gateway.generation,
             draft: &gateway.status,
-            conditions: draft.conditions.clone(),
+            conditions: draft.conditions.to_vec(),
             listeners: Vec::new(),
             parents: Vec::new(),
             addresses: Vec::new(),
@@ -114,7 +114,7 @@ impl Report {
         let mut written = ["parents", "ancestors"].into_iter().flat_map(|field| list(&context.written[field]));
         let names_laggards = context.names_laggards || written.any(|it| has(it, APPLIED, "False", status.generation));
         for parent in parents {
-            let mut conditions = parent.conditions.clone();
+            let mut conditions = parent.conditions.to_vec();
             // A refused object has only claims, and its conditions already give the reason.
             let fleet =
                 parent.fleet.as_ref().filter(|_| draft.served != Served::Refused && !parent.resources.is_empty());

@@ -423,6 +423,13 @@ impl ClusterState {
         }
     }
 
+    /// Replaces the name of a Service with the stored copy, if there is one. The value is equal, so this is not a read.
+    pub(crate) fn share_service_name(&self, name: &mut NamespacedName) {
+        if let Some(stored) = self.services.key(name) {
+            name.clone_from(stored);
+        }
+    }
+
     pub(crate) fn slice(&self, key: &NamespacedName) -> Option<&EndpointSlice> {
         match self.slices.get(key).map(Arc::as_ref) {
             Some(Object::EndpointSlice(o)) => Some(o),

@@ -32,7 +32,7 @@ pub fn translate(cluster: &ClusterState) -> Translation {
         stages.ours().map(|(key, parsed)| (!parsed.canary_routes.is_empty(), key.clone())).collect();
     for (_, key) in &keys {
         let unit = Unit::Output(key.clone());
-        let Some(output) = output::output(&View::new(cluster, &stages, &unit), key) else { continue };
+        let Some((output, fragments)) = output::output(&View::new(cluster, &stages, &unit), key) else { continue };
         output
             .decisions
             .iter()
@@ -43,10 +43,10 @@ pub fn translate(cluster: &ClusterState) -> Translation {
         if let Some(name) = &output.fleet
             && let Some(fleet) = translation.fleets.get_mut(name)
         {
-            fleet.resources.extend(output.fragments.into_iter().map(|resource| (resource.id.clone(), resource)));
+            fleet.resources.extend(fragments.into_iter().map(|resource| (resource.id.clone(), resource)));
             add_shared(fleet, &stages, &output.shared);
         }
-        output.backends.iter().for_each(|backend| add_backend(&mut translation, &stages, backend));
+        output.backends.keys().for_each(|backend| add_backend(&mut translation, &stages, backend));
         let draft: Arc<Draft> = output.draft;
         translation.drafts.insert(ObjectId::new("Ingress", key.clone()), draft);
     }
@@ -282,13 +282,16 @@ fn gateway_outputs(cluster: &ClusterState, stages: &mut Stages, translation: &mu
         fleet.resources.extend(hosts.resources.iter().map(|resource| (resource.id.clone(), resource.clone())));
     }
     for id in gateway_ids(cluster, |kind| kind.ends_with("Route")) {
-        let Some(output) = prepared(cluster, stages, Unit::RouteOutput(id.clone())).route_output(&id) else { continue };
+        let Some((output, fragments)) = prepared(cluster, stages, Unit::RouteOutput(id.clone())).route_output(&id)
+        else {
+            continue;
+        };
         for (name, fleet) in &mut translation.fleets {
-            let fragments = output.fragments.iter().filter(|(of, _)| of == name);
+            let fragments = fragments.iter().filter(|(of, _)| of == name);
             fleet.resources.extend(fragments.map(|(_, resource)| (resource.id.clone(), resource.clone())));
             output.shared.iter().filter(|(of, _)| of == name).for_each(|(_, shared)| add_shared(fleet, stages, shared));
         }
-        output.backends.iter().for_each(|backend| add_backend(translation, stages, backend));
+        output.backends.keys().for_each(|backend| add_backend(translation, stages, backend));
         stages.gateway.count_route(&output, true);
         translation.drafts.insert(id, Arc::clone(&output.draft));
     }

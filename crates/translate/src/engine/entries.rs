@@ -130,6 +130,7 @@ impl Engine {
         let widest = suffix.and_then(|suffix| format!("**{}", suffix.trim_start_matches('*')).parse().ok());
         let widest = widest.map(|domain| host.with(&domain));
         let below = widest.iter().flat_map(|widest| self.subdomains.below(widest));
-        below.filter(|key| widest.as_ref() == Some(host) || key.parent().as_ref() == Some(host)).cloned().collect()
+        let is_child = |name: &Domain| !name.is_wildcard() && host.domain.covers(name.as_str());
+        below.filter(|key| widest.as_ref() == Some(host) || is_child(&key.domain)).cloned().collect()
     }
 }

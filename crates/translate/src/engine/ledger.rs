@@ -23,6 +23,8 @@ pub(crate) struct Ledger {
     written: BTreeSet<FleetName>,
     drafts: Tracked<ObjectId, Arc<Draft>>,
     backends: Tracked<BackendRef, Members>,
+    /// The names in the drafts of this step whose resources were not stored yet.
+    new_names: Table<ResourceId, ()>,
 }
 
 #[derive(Debug, Default)]
@@ -124,10 +126,15 @@ impl Ledger {
         self.fleets.get_mut(fleet)
     }
 
+    pub(crate) fn put(&mut self, fleet: &FleetName, resource: Resource) {
+        self.resource(fleet, &resource.id.clone(), Some(resource));
+    }
+
     pub(crate) fn resource(&mut self, fleet: &FleetName, id: &ResourceId, value: Option<Resource>) {
+        let shared = self.new_names.key(id).cloned();
         if let Some(fleet) = self.for_writing(fleet) {
             let contents = value.map(|Resource { bytes, secrets, .. }| Contents { bytes, secrets: secrets.into() });
-            fleet.resources.write(id, contents);
+            fleet.resources.write(shared.as_ref().unwrap_or(id), contents);
         }
     }
 
@@ -147,12 +154,14 @@ impl Ledger {
         self.drafts.write(object, value);
     }
 
-    /// Makes a new draft share the names of the resources that are already stored, instead of holding copies.
-    pub(crate) fn share_names(&self, draft: &mut Arc<Draft>) {
+    /// Makes a new draft share the names of its resources with the ledger, instead of holding copies.
+    pub(crate) fn share_names(&mut self, draft: &mut Arc<Draft>) {
         let Some(draft) = Arc::get_mut(draft) else { return };
-        let share = |fleet: &FleetName, id: &mut ResourceId| {
-            if let Some(stored) = self.fleets.get(fleet).and_then(|fleet| fleet.resources.now.key(id)) {
-                id.clone_from(stored);
+        let mut share = |fleet: &FleetName, id: &mut ResourceId| {
+            let stored = self.fleets.get(fleet).and_then(|fleet| fleet.resources.now.key(id));
+            match stored.or_else(|| self.new_names.key(id)) {
+                Some(stored) => id.clone_from(stored),
+                None => drop(self.new_names.insert(id.clone(), ())),
             }
         };
         draft.resources.iter_mut().for_each(|(fleet, id)| share(fleet, id));
@@ -181,6 +190,7 @@ impl Ledger {
 
     /// Finishes the step and returns its net changes.
     pub(crate) fn finish(&mut self) -> Delta {
+        self.new_names = Table::default();
         let ended = std::mem::take(&mut self.ended).into_iter().map(|name| (name, FleetDelta::ended()));
         let written = std::mem::take(&mut self.written).into_iter();
         let fleets = written.filter_map(|name| self.fleets.get_mut(&name).map(|fleet| (name, fleet.finish())));

@@ -208,7 +208,7 @@ fn draft(
     };
     Arc::new(Draft {
         findings,
-        conditions: vec![accepted, named],
+        conditions: [accepted, named].into(),
         served: if usable.is_some() { served } else { Served::Refused },
         fleets: usable.iter().map(|_| name.clone()).collect(),
         resources: resources.into_iter().map(|id| (name.clone(), id)).collect(),

@@ -153,7 +153,10 @@ pub(crate) fn draft<'a>(
             namespace: Some(gateway.namespace.clone()),
             ..ParentReference::default()
         },
-        conditions: vec![condition("Accepted", refusal), condition("ResolvedRefs", policy.unresolved.first())],
+        conditions: ParentDraft::share(vec![
+            condition("Accepted", refusal),
+            condition("ResolvedRefs", policy.unresolved.first()),
+        ]),
         fleet: None,
         resources: Vec::new(),
     });

@@ -45,7 +45,7 @@ impl Problem {
 
 /// Returns a condition that is true, with its type as the reason, unless there is a problem.
 pub(crate) fn condition(kind: &'static str, problem: Option<&Problem>) -> Condition {
-    problem.map_or_else(|| Condition::new(kind, true, kind, ""), |problem| problem.condition(kind))
+    problem.map_or_else(|| Condition::holds(kind), |problem| problem.condition(kind))
 }
 
 /// The parts of a draft that all kinds have.
@@ -79,7 +79,6 @@ impl DraftParts {
         };
         fleets.sort();
         fleets.dedup();
-        fleets.shrink_to_fit();
         let mut resources = Vec::new();
         let mut add = |fleet: Option<&FleetName>, ids: &[config::ResourceId]| {
             resources.extend(fleet.iter().flat_map(|fleet| ids.iter().map(|id| ((*fleet).clone(), id.clone()))));
@@ -95,14 +94,13 @@ impl DraftParts {
         }
         resources.sort();
         resources.dedup();
-        resources.shrink_to_fit();
         let gateway = Some(Box::new(GatewayDraft { generation, status }));
         Arc::new(Draft {
             findings,
-            conditions,
+            conditions: conditions.into(),
             served,
-            fleets,
-            resources,
+            fleets: fleets.into(),
+            resources: resources.into(),
             certificate_requests: Box::default(),
             gateway,
         })

@@ -30,7 +30,10 @@ pub(crate) struct Contender {
     pub(crate) number: u32,
 }
 
-/// The contenders for every path, by namespace.
+/// The contenders for paths, by namespace.
+///
+/// A path may be absent if it has one contender and no other Ingress claims its host. The engine omits these paths, and
+/// the full translation does not.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PathClaims {
     paths: Table<PathSlot, SmallMap<CompactString, SmallSet<Contender>>>,

@@ -43,6 +43,11 @@ impl Condition {
     ) -> Condition {
         Condition { kind, status, reason, message: message.into() }
     }
+
+    /// Creates a condition that is true, with its type as the reason.
+    pub(crate) const fn holds(kind: &'static str) -> Condition {
+        Condition { kind, status: true, reason: kind, message: Cow::Borrowed("") }
+    }
 }
 
 /// The status of an object as far as translation can determine it.
@@ -51,13 +56,13 @@ pub struct Draft {
     /// The findings to report as Events.
     pub findings: Vec<Finding>,
     /// The conditions of the object as a whole. Ingresses, routes and BackendTLSPolicies have none.
-    pub conditions: Vec<Condition>,
+    pub conditions: Box<[Condition]>,
     /// How much of the object is served.
     pub served: Served,
     /// The fleets that the object belongs to, sorted.
-    pub fleets: Vec<FleetName>,
+    pub fleets: Box<[FleetName]>,
     /// The resources that must be live for the object to be live, sorted.
-    pub resources: Vec<(FleetName, ResourceId)>,
+    pub resources: Box<[(FleetName, ResourceId)]>,
     /// The hosts that need an ACME certificate, sorted.
     pub certificate_requests: Box<[CertificateRequest]>,
     /// The rest of the status of a Gateway API object.
@@ -128,7 +133,7 @@ pub struct ParentDraft {
     /// The reference. For a route it is exactly as in the spec.
     pub reference: ParentReference,
     /// `Accepted` and `ResolvedRefs`, and `PartiallyInvalid` if it is true.
-    pub conditions: Vec<Condition>,
+    pub conditions: Cow<'static, [Condition]>,
     /// The fleet of the parent, if it has one.
     pub fleet: Option<FleetName>,
     /// The resources of `fleet` that must be live for the route to be live on this parent, sorted.
@@ -136,6 +141,12 @@ pub struct ParentDraft {
 }
 
 impl ParentDraft {
+    /// Stores conditions. All parents without a problem share one list.
+    pub(crate) fn share(conditions: Vec<Condition>) -> Cow<'static, [Condition]> {
+        static ACCEPTED: [Condition; 2] = [Condition::holds("Accepted"), Condition::holds("ResolvedRefs")];
+        if conditions == ACCEPTED { Cow::Borrowed(&ACCEPTED) } else { Cow::Owned(conditions) }
+    }
+
     /// Formats the reference of an object in `namespace` as `[Kind/]namespace/name[#section][:port]`, without the kind
     /// `Gateway`.
     pub fn name(&self, namespace: &str) -> String {

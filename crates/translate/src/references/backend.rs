@@ -32,6 +32,8 @@ pub(crate) struct BackendState {
 /// The part of a Service that routes depend on.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ServiceInfo {
+    /// Shared with the object.
+    pub(crate) name: NamespacedName,
     /// The target of an ExternalName Service.
     pub(crate) external: Option<String>,
     /// `None` if the Service is headless or its address is forbidden.
@@ -147,6 +149,7 @@ pub(crate) fn read<'a>(
 ) -> BackendState {
     let spec = &service.spec;
     let mut info = ServiceInfo {
+        name: service.metadata.key.clone(),
         external: (spec.kind == "ExternalName").then(|| spec.external_name.trim_end_matches('.').to_ascii_lowercase()),
         cluster_ip: None,
         ports: Arc::clone(&spec.ports),

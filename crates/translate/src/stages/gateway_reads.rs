@@ -81,7 +81,7 @@ pub(super) fn parent_status(stages: &Stages, id: &ObjectId) -> Vec<Key> {
     entries.map(|entry| Key::PortOwners(entry.host.clone())).chain([Key::Attached(id.clone())]).chain(ports).collect()
 }
 
-pub(super) fn route_output(route: &route::Route) -> Vec<Key> {
+pub(super) fn route_output(cluster: &ClusterState, route: &route::Route) -> Vec<Key> {
     let mut keys = vec![Key::ExceededCaps(route.id.clone())];
     for attachment in &route.attachments {
         keys.extend(attachment.fleet.clone().map(Key::Fleet));
@@ -90,7 +90,8 @@ pub(super) fn route_output(route: &route::Route) -> Vec<Key> {
     keys.extend(route.policy_references().into_iter().map(Key::RoutePolicy));
     keys.extend(route.policy_targets().into_iter().map(Key::PoliciesOf));
     keys.extend(route.entries().into_iter().map(|entry| Key::PortOwners(entry.host)));
-    for service in route.services().into_iter().filter(|_| !route.attachments.is_empty()) {
+    for mut service in route.services().into_iter().filter(|_| !route.attachments.is_empty()) {
+        cluster.share_service_name(&mut service);
         keys.extend(grants(route.id.key(), &service));
         keys.extend([Key::Backend(service.clone()), Key::TlsPolicies(service)]);
     }

@@ -89,7 +89,7 @@ impl GatewayStages {
 
     /// Adds or removes a route in the counts of its listeners and policies.
     pub(crate) fn count_route(&mut self, output: &RouteOutput, add: bool) {
-        output.attached.iter().for_each(|(parent, index)| self.attached_routes.count(parent, index, add));
+        output.attached.keys().for_each(|(parent, index)| self.attached_routes.count(parent, index, add));
         output.ancestors.iter().for_each(|(policy, gateway)| self.ancestors.count(policy, gateway, add));
     }
 }

@@ -17,7 +17,7 @@ use crate::gateway::parent::status::{self, AttachedView, OwnerView};
 use crate::gateway::parent::{self, Parent, ParentView};
 use crate::gateway::placement::Placement;
 use crate::gateway::route::backend::ClientCertificate;
-use crate::gateway::route::output::{self, RouteOutput, RouteView};
+use crate::gateway::route::output::{self, Fragments, RouteOutput, RouteView};
 use crate::gateway::route::policies::PolicyView;
 use crate::gateway::route::{self, Route};
 use crate::model::{Draft, HostKey};
@@ -55,8 +55,8 @@ impl View<'_> {
         route_policy::build(self, namespace, self.cluster.route_policies(namespace), previous)
     }
 
-    pub(crate) fn route_output(&self, id: &ObjectId) -> Option<Arc<RouteOutput>> {
-        output::output(self, self.stages.gateway.routes.get(id)?).map(Arc::new)
+    pub(crate) fn route_output(&self, id: &ObjectId) -> Option<(RouteOutput, Fragments)> {
+        output::output(self, self.stages.gateway.routes.get(id)?)
     }
 
     pub(crate) fn parent_draft(&self, id: &ObjectId) -> Option<Arc<Draft>> {

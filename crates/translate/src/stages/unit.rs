@@ -83,20 +83,17 @@ impl Key {
     }
 
     /// Returns whether this read must be stored in the reader index. Other readers are found through the key itself,
-    /// the claims for a host or path, or the classes of a fleet.
+    /// the claims for a host or path, the hosts below a wildcard, or another key that they read.
     pub(crate) fn is_indexed_for(&self, reader: &Unit) -> bool {
         match self {
             Key::Class(_) | Key::DefaultClass | Key::Backend(_) | Key::Certificate(_) => true,
             Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) | Key::AuthUsers(_) => true,
             Key::GatewayClass(_) | Key::Namespace(_) | Key::Grants(_) | Key::Addresses(_) | Key::Parent(_) => true,
-            Key::ClientCertificate(_) | Key::TlsPolicies(_) | Key::FleetTemplate(_) | Key::Ports(_) => true,
+            Key::ClientCertificate(_) | Key::FleetTemplate(_) | Key::Ports(_) => true,
             Key::RoutePolicy(_) | Key::PolicyAuthUsers(_) => true,
-            Key::PoliciesOf(_) => self.reader().is_none(),
-            // The later units of a route are found through its first.
-            Key::Fleet(_) => {
-                matches!(reader, Unit::Parent(_) | Unit::Route(_) | Unit::ClassStatus(_) | Unit::Challenge(_))
-            }
-            Key::Host(_) => matches!(reader, Unit::Host(..) | Unit::Alias(_)),
+            // Ingresses are found through their classes, and routes through their parents.
+            Key::Fleet(_) => matches!(reader, Unit::Parent(_) | Unit::ClassStatus(_) | Unit::Challenge(_)),
+            Key::Host(_) => matches!(reader, Unit::Alias(_)),
             _ => false,
         }
     }
@@ -170,7 +167,8 @@ impl Unit {
             }
             Unit::TlsPolicy(id) => keys = gateway_reads::policy(cluster, id),
             Unit::RouteOutput(id) => {
-                keys.extend(stages.gateway.routes.get(id).into_iter().flat_map(|one| gateway_reads::route_output(one)))
+                let route = stages.gateway.routes.get(id);
+                keys = route.map(|route| gateway_reads::route_output(cluster, route)).unwrap_or_default();
             }
             Unit::ParentStatus(_, id) => keys = gateway_reads::parent_status(stages, id),
             Unit::PolicyStatus(id) => keys = gateway_reads::policy_status(cluster, id),

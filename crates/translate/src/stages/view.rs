@@ -64,6 +64,8 @@ impl<'a> View<'a> {
         if let Some((dates, fleet)) = self.cluster.dates_of_ingress(key).zip(parsed.fleet.as_ref()) {
             parsed.domains.iter_mut().for_each(|(domain, claim)| claim.date = dates.get(fleet, domain, None));
         }
+        let routes = parsed.domains.iter_mut().flat_map(|(_, claim)| &mut claim.routes);
+        routes.filter_map(|route| route.service.as_mut()).for_each(|(name, _)| self.cluster.share_service_name(name));
         Some(Arc::new(parsed))
     }
 

@@ -110,6 +110,11 @@ impl HostClaims {
         self.all.keys()
     }
 
+    /// Returns the claim if there is exactly one.
+    pub(crate) fn only(&self) -> Option<&Claimant> {
+        self.first().filter(|_| self.all().nth(1).is_none())
+    }
+
     /// Returns whether more than one namespace claims the host.
     pub(crate) fn is_shared(&self) -> bool {
         self.by_namespace.keys().nth(1).is_some()

@@ -60,7 +60,7 @@ impl Engine {
         }
         let Some(new) = new else { return };
         for listener in &new.listeners {
-            self.ledger.resource(name, &listener.id, Some(listener.clone()));
+            self.ledger.put(name, listener.clone());
         }
         let old = old.map(|old| old.unmatched);
         if old.as_ref() != Some(&new.unmatched) {

@@ -128,25 +128,26 @@ impl Engine {
     }
 
     pub(super) fn route_output(&mut self, unit: &Unit, id: &ObjectId) {
-        let mut new = View::new(&self.cluster, &self.stages, unit).route_output(id);
-        new.iter_mut().filter_map(Arc::get_mut).for_each(|new| self.ledger.share_names(&mut new.draft));
+        let (mut new, fragments) = View::new(&self.cluster, &self.stages, unit).route_output(id).unzip();
+        fragments.into_iter().flatten().for_each(|(fleet, resource)| self.ledger.put(&fleet, resource));
+        new.iter_mut().for_each(|new| self.ledger.share_names(&mut new.draft));
+        let new = new.map(Arc::new);
         let Some(old) = replace(&mut self.stages.gateway.outputs, id, &new) else { return };
         new.iter().for_each(|new| self.count_route(new, true));
         old.iter().for_each(|old| self.count_route(old, false));
-        for (fleet, resource) in old.iter().flat_map(|old| &old.fragments) {
-            self.ledger.resource(fleet, &resource.id, None);
-        }
-        for (fleet, resource) in new.iter().flat_map(|new| &new.fragments) {
-            self.ledger.resource(fleet, &resource.id, Some(resource.clone()));
+        for fragment @ (fleet, resource) in old.iter().flat_map(|old| old.fragments.keys()) {
+            if new.as_ref().is_none_or(|new| !new.fragments.contains(fragment)) {
+                self.ledger.resource(fleet, resource, None);
+            }
         }
         self.ledger.draft(id, new.map(|new| new.draft.clone()));
     }
 
     fn count_route(&mut self, output: &RouteOutput, add: bool) {
         output.shared.iter().for_each(|(fleet, shared)| self.refcounts.update(fleet, shared, add));
-        output.backends.iter().for_each(|backend| self.refcounts.backend(backend, add));
+        output.backends.keys().for_each(|backend| self.refcounts.backend(backend, add));
         self.stages.gateway.count_route(output, add);
-        self.queue.extend(output.attached.iter().map(|(parent, _)| Unit::parent_status(parent.clone())));
+        self.queue.extend(output.attached.keys().map(|(parent, _)| Unit::parent_status(parent.clone())));
         let policies = output.ancestors.iter().map(|(policy, _)| ObjectId::new("BackendTLSPolicy", policy.clone()));
         self.queue.extend(policies.map(Unit::PolicyStatus));
     }

@@ -14,6 +14,7 @@ use crate::ingress::tls::TlsChoices;
 use crate::model::HostKey;
 use crate::objects::NamespacedName;
 use crate::stages::{DecidedHost, Key, Unit, View, emit};
+use crate::tenancy::claims::HostClaims;
 
 impl Engine {
     /// Updates the claim indexes for one Ingress.
@@ -42,6 +43,9 @@ impl Engine {
             }
         }
         for (host, claim) in &new.hosts {
+            if !old.hosts.contains_key(host) {
+                self.index_paths_of_only_claimant(host);
+            }
             if old.hosts.get(host) != Some(claim) {
                 self.stages.claims.add_host(host, &claim.0);
                 claim.1.iter().for_each(|request| self.stages.requests.add(host, &claim.0.claimant, request));
@@ -64,10 +68,23 @@ impl Engine {
                 self.invalidate(&Key::Path(slot.clone().into()));
             }
         }
-        for (slot, contender) in new.slots.iter().filter(|slot| old.slots.binary_search(slot).is_err()) {
-            if self.stages.paths.add_path(slot.clone(), contender.clone()) {
-                self.invalidate(&Key::Path(slot.clone().into()));
+        for contenders in new.slots.chunk_by(|(one, _), (other, _)| one == other) {
+            for entry @ (slot, contender) in contenders {
+                let has_rivals = || self.stages.claims.host(&slot.host).is_some_and(|claims| claims.only().is_none());
+                let is_due = contenders.len() > 1 || old.slots.binary_search(entry).is_err() && has_rivals();
+                if is_due && self.stages.paths.add_path(slot.clone(), contender.clone()) {
+                    self.invalidate(&Key::Path(slot.clone().into()));
+                }
             }
+        }
+    }
+
+    /// Indexes the paths of the only Ingress on a host, before a second one claims it.
+    fn index_paths_of_only_claimant(&mut self, host: &HostKey) {
+        let only = self.stages.claims.host(host).and_then(HostClaims::only);
+        let registered = only.and_then(|only| self.stages.ingresses.get(&only.source)?.registered.as_ref());
+        for (slot, contender) in registered.into_iter().flat_map(|(parsed, _)| parsed.slots_on(host.clone())) {
+            self.stages.paths.add_path(slot, contender);
         }
     }
 
@@ -157,8 +174,7 @@ impl Engine {
     /// Writes the resources of a host. For TLS passthrough it runs again once the Ingress has resolved its pool.
     pub(super) fn emit_host(&mut self, key: &HostKey) {
         for resource in emit::host(&self.stages, key) {
-            let id = resource.id.clone();
-            self.ledger.resource(&key.fleet, &id, Some(resource));
+            self.ledger.put(&key.fleet, resource);
         }
     }
 }

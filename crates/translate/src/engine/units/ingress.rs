@@ -2,6 +2,8 @@
 
 use std::sync::{Arc, LazyLock};
 
+use config::ResourceId;
+
 use crate::engine::Engine;
 use crate::ingress::output::{self, Output};
 use crate::ingress::parse::Parsed;
@@ -60,7 +62,10 @@ impl Engine {
     }
 
     pub(super) fn output(&mut self, unit: &Unit, key: &NamespacedName) {
-        let mut new = output::output(&View::new(&self.cluster, &self.stages, unit), key);
+        let (mut new, fragments) = output::output(&View::new(&self.cluster, &self.stages, unit), key).unzip();
+        if let Some(fleet) = new.as_ref().and_then(|new| new.fleet.as_ref()) {
+            fragments.into_iter().flatten().for_each(|resource| self.ledger.put(fleet, resource));
+        }
         new.iter_mut().for_each(|new| self.ledger.share_names(&mut new.draft));
         let ingress = self.stages.ingresses.or_default(key);
         if ingress.output.as_deref() == new.as_ref() {
@@ -78,8 +83,9 @@ impl Engine {
         if let Some(old) = &old
             && let Some(fleet) = &old.fleet
         {
-            let stays = |id| new.as_ref().is_some_and(|new| new.fleet == old.fleet && new.fragment(id).is_some());
-            for id in old.fragments.iter().map(|resource| &resource.id).filter(|id| !stays(id)) {
+            let stays =
+                |id: &ResourceId| new.as_ref().is_some_and(|new| new.fleet == old.fleet && new.fragments.contains(id));
+            for id in old.fragments.keys().filter(|id| !stays(id)) {
                 self.ledger.resource(fleet, id, None);
             }
         }
@@ -92,13 +98,6 @@ impl Engine {
         }
         let draft = new.as_ref().map(|new| Arc::clone(&new.draft));
         self.ledger.draft(&ObjectId::new("Ingress", key.clone()), draft);
-        if let Some(new) = &new
-            && let Some(fleet) = &new.fleet
-        {
-            for resource in &new.fragments {
-                self.ledger.resource(fleet, &resource.id, Some(resource.clone()));
-            }
-        }
         self.prune(key);
     }
 
@@ -107,7 +106,7 @@ impl Engine {
         if let Some(fleet) = &output.fleet {
             self.refcounts.update(fleet, &output.shared, add);
         }
-        output.backends.iter().for_each(|backend| self.refcounts.backend(backend, add));
+        output.backends.keys().for_each(|backend| self.refcounts.backend(backend, add));
     }
 
     /// Removes the entry of an Ingress once it is empty.

@@ -92,6 +92,22 @@ impl Engine {
             Key::Host(host) => {
                 let claimants = self.stages.claims.host(host).into_iter().flat_map(HostClaims::all);
                 self.queue.extend(claimants.map(|claimant| Unit::Output(claimant.source.clone())));
+                let covered = self.hosts_below(host);
+                self.queue.extend(covered.into_iter().map(Unit::host));
+            }
+            Key::TlsPolicies(service) => {
+                // The policies of a Service are always read together with the Service.
+                let readers = self.readers.get(&Key::Backend(service.clone())).into_iter().flat_map(SmallSet::keys);
+                let readers = readers.filter(|unit| matches!(unit, Unit::RouteOutput(_) | Unit::PolicyStatus(_)));
+                self.queue.extend(readers.cloned());
+            }
+            Key::PoliciesOf(parent) => {
+                let sets = self.readers_of(&Key::Parent(parent.clone())).filter_map(|unit| match unit {
+                    Unit::Parent(set) => Some(set),
+                    _ => None,
+                });
+                let routes: Vec<_> = sets.chain([parent]).flat_map(|parent| self.routes_of(parent)).cloned().collect();
+                self.queue.extend(routes.into_iter().map(Unit::RouteOutput));
             }
             Key::PortOwners(host) => {
                 let readers = self.readers_of_port_owners(host);
@@ -104,8 +120,9 @@ impl Engine {
                 self.queue.extend(claimants.map(|claimant| Unit::Output(claimant.source.clone())));
             }
             Key::Path(slot) => {
-                let contenders = self.stages.paths.contenders(slot);
-                self.queue.extend(contenders.map(|contender| Unit::Output(contender.claimant.source.clone())));
+                let contenders = self.stages.paths.contenders(slot).map(|contender| &contender.claimant);
+                let claimants = contenders.chain(self.stages.claims.host(&slot.host).and_then(HostClaims::only));
+                self.queue.extend(claimants.map(|claimant| Unit::Output(claimant.source.clone())));
             }
             _ => {}
         }
@@ -118,7 +135,7 @@ impl Engine {
     fn readers_of_fleet(&self, name: &FleetName) -> Vec<Unit> {
         let mut readers = Vec::new();
         let classes = class_reads(&self.cluster, name);
-        for unit in classes.iter().filter_map(|class| self.readers.get(class)).flat_map(SmallSet::keys) {
+        for unit in classes.iter().flat_map(|class| self.readers_of(class)) {
             let Unit::Parse(key) = unit else { continue };
             readers.push(unit.clone());
             if let Some(parsed) = self.stages.parsed(key).filter(|parsed| parsed.fleet.as_ref() == Some(name)) {
@@ -126,19 +143,27 @@ impl Engine {
                 readers.extend(parsed.hosts().map(Unit::host));
             }
         }
-        let routes = self.readers.get(&Key::Fleet(name.clone())).into_iter().flat_map(SmallSet::keys);
-        for unit in routes {
-            let Unit::Route(id) = unit else { continue };
-            readers.push(Unit::RouteOutput(id.clone()));
-            readers.extend(
-                self.stages.gateway.routes.get(id).into_iter().flat_map(|route| route.capped.clone()).map(Unit::Caps),
-            );
+        for unit in self.readers_of(&Key::Fleet(name.clone())) {
+            let Unit::Parent(parent) = unit else { continue };
+            for id in self.routes_of(parent) {
+                readers.extend([Unit::Route(id.clone()), Unit::RouteOutput(id.clone())]);
+                let capped = self.stages.gateway.routes.get(id).into_iter().flat_map(|route| &route.capped);
+                readers.extend(capped.cloned().map(Unit::Caps));
+            }
         }
         let any = HostKey::any(name);
         let hosts =
             self.subdomains.below(&any).chain([&any]).filter(|key| self.stages.gateway.claims.get(key).is_some());
         readers.extend(hosts.cloned().map(Unit::host));
         readers
+    }
+
+    /// Returns the routes that name a Gateway or ListenerSet as their parent.
+    fn routes_of<'a>(&'a self, parent: &ObjectId) -> impl Iterator<Item = &'a ObjectId> + use<'a> {
+        self.readers_of(&Key::Parent(parent.clone())).filter_map(|unit| match unit {
+            Unit::Route(id) => Some(id),
+            _ => None,
+        })
     }
 
     /// Returns the units of the listeners and routes that claim a host, and of the hosts that it covers.

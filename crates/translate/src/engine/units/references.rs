@@ -46,7 +46,7 @@ impl Engine {
             self.ledger.resource(&fleet, &id, None);
         }
         if let Some((fleet, resource)) = new {
-            self.ledger.resource(&fleet, &resource.id.clone(), Some(resource));
+            self.ledger.put(&fleet, resource);
         }
     }
 

@@ -95,6 +95,7 @@ impl<'a> Backends<'a> {
         grant::check(view, self.route, "Service", &name, field)?;
         let missing = || Problem::new("BackendNotFound", field, format!("Service {name} does not exist"));
         let info = view.backend(&name).ok_or_else(missing)?;
+        let name = info.name.clone();
         let transport = if traffic == Traffic::Udp { Transport::Udp } else { Transport::Tcp };
         let port = find_port(&name, info, transport, reference.port, field)?;
         self.ports.insert(BackendRef::new(&name, transport, port.port));

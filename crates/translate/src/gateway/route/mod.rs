@@ -53,7 +53,7 @@ pub(crate) struct Attachment {
     pub(crate) has_client_certificate: bool,
     claim: Claim,
     /// At least one listener, or why none admits the route.
-    sites: Result<Box<[Site]>, Problem>,
+    sites: Result<Box<[Site]>, Box<Problem>>,
 }
 
 /// A listener that admits the route.
@@ -168,7 +168,7 @@ pub(crate) fn attach(view: &dyn ParentView, id: &ObjectId, object: &Arc<Object>)
             gateway: parent.gateway.clone(),
             has_client_certificate: parent.client_certificate.is_some(),
             claim: parent.claim.attached(ClaimKind::Route, id.clone(), route.metadata.creation_timestamp),
-            sites: sites(view, route, &format!("spec.parentRefs[{index}]"), reference, parent),
+            sites: sites(view, route, &format!("spec.parentRefs[{index}]"), reference, parent).map_err(Box::new),
         })
     });
     let attachments: Box<[_]> = attachments.collect();

@@ -13,6 +13,7 @@ use super::rule::{self, Rules};
 use super::spec::RouteSpec;
 use super::{Attachment, Route, Site, stream};
 use crate::cluster::FleetName;
+use crate::collections::SmallSet;
 use crate::gateway::backend_tls::TlsPolicyView;
 use crate::gateway::class::GatewayClassView;
 use crate::gateway::parent::listener::hostname;
@@ -31,20 +32,23 @@ pub(crate) trait RouteView: TlsPolicyView + PolicyView + GatewayClassView {
     fn exceeded_cap(&self, route: &ObjectId, fleet: &FleetName) -> Option<&str>;
 }
 
-/// The translation of one route.
+/// The translation of one route, without the bodies of its fragments.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct RouteOutput {
-    pub(crate) fragments: Box<[(FleetName, Resource)]>,
+    pub(crate) fragments: SmallSet<(FleetName, ResourceId)>,
     /// The resources that the fragments refer to.
     pub(crate) shared: Box<[(FleetName, SharedResources)]>,
     /// All resolved Service ports, served or not.
-    pub(crate) backends: Box<[BackendRef]>,
+    pub(crate) backends: SmallSet<BackendRef>,
     /// The listeners whose `attachedRoutes` count the route, by parent and position.
-    pub(crate) attached: Box<[(ObjectId, usize)]>,
+    pub(crate) attached: SmallSet<(ObjectId, usize)>,
     /// BackendTLSPolicies, each with a Gateway through which the route uses one of its Services.
     pub(crate) ancestors: Box<[(NamespacedName, NamespacedName)]>,
     pub(crate) draft: Arc<Draft>,
 }
+
+/// The fragments of a route, each with its fleet.
+pub(crate) type Fragments = Vec<(FleetName, Resource)>;
 
 /// The rules and references of a route for the listeners that agree on fleet, client certificate, passthrough and
 /// policies.
@@ -77,7 +81,7 @@ struct Builder<'a> {
     findings: Vec<Finding>,
 }
 
-pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<RouteOutput> {
+pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<(RouteOutput, Fragments)> {
     let (spec, policies) = (route.spec()?, ListenerPolicies::new(view, route));
     let mut builder = Builder {
         view,
@@ -111,7 +115,7 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<RouteOutput>
         });
         let unresolved = variants().find_map(|variant| variant.backends.unresolved.first());
         let always = [condition("Accepted", outcome.as_ref().err()), condition("ResolvedRefs", unresolved)];
-        parents.push((attachment, always.into_iter().chain(dropped).collect(), outcome));
+        parents.push((attachment, ParentDraft::share(always.into_iter().chain(dropped).collect()), outcome));
     }
 
     let (fragments, ids) = builder.fragments(extent);
@@ -146,14 +150,15 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<RouteOutput>
         fleets: drafts.iter().filter_map(|parent| parent.fleet.clone()).collect(),
         status: GatewayStatus::Route(drafts),
     };
-    Some(RouteOutput {
-        fragments: fragments.into(),
+    let output = RouteOutput {
+        fragments: fragments.iter().map(|(fleet, resource)| ((fleet.clone(), resource.id.clone()), ())).collect(),
         shared: shared.collect(),
-        backends: variants.iter().flat_map(|variant| &variant.backends.ports).cloned().collect(),
-        attached: attached.into_iter().collect(),
+        backends: variants.iter().flat_map(|variant| &variant.backends.ports).map(|port| (port.clone(), ())).collect(),
+        attached: attached.into_iter().map(|listener| (listener, ())).collect(),
         ancestors: ancestors.into_iter().collect(),
         draft: parts.finish(),
-    })
+    };
+    Some((output, fragments))
 }
 
 impl Variant<'_> {
@@ -249,7 +254,7 @@ impl<'a> Builder<'a> {
         let field = format!("spec.parentRefs[{}]", attachment.index);
         let rejection = attachment.fleet.as_ref().and_then(|fleet| self.rejection(fleet, &field));
         let (mut placed, mut conflicts, first) = (Placed::default(), Vec::new(), self.findings.len());
-        for site in attachment.sites.as_ref().map_err(Clone::clone)? {
+        for site in attachment.sites.as_ref().map_err(|problem| Problem::clone(problem))? {
             let (before, variant) = (conflicts.len(), self.variant(attachment, Some(site)));
             for (domain, precedence) in &site.hostnames {
                 match self.decide(attachment.fleet.as_ref(), site, domain, &field) {
@@ -408,7 +413,7 @@ impl<'a> Builder<'a> {
     }
 
     /// Builds the fragments. Also returns the fragment of each slot.
-    fn fragments(&self, extent: Extent) -> (Vec<(FleetName, Resource)>, BTreeMap<Slot<'a>, ResourceId>) {
+    fn fragments(&self, extent: Extent) -> (Fragments, BTreeMap<Slot<'a>, ResourceId>) {
         let (mut fragments, mut ids) = (Vec::new(), BTreeMap::new());
         for ((fleet, host, domain, placement), ports) in self.groups() {
             let hostname = (domain != host).then(|| domain.clone());

@@ -61,7 +61,7 @@ impl Builder<'_> {
     }
 
     fn refers_to(&mut self, name: &NamespacedName, port: u16) {
-        self.backends.insert(BackendRef::new(name, Transport::Tcp, port));
+        self.backends.insert(BackendRef::new(name, Transport::Tcp, port), ());
     }
 
     fn find(&mut self, route: &Route) -> Result<Target, Finding> {

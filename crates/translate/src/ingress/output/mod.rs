@@ -28,7 +28,7 @@ use super::resolve::{self, ResolvedAnnotations};
 use super::rules::Rules;
 use super::tls::TlsChoices;
 use crate::cluster::FleetName;
-use crate::collections::SmallMap;
+use crate::collections::{SmallMap, SmallSet};
 use crate::model::{BackendRef, Draft, Finding, HostKey, Served, Severity, SharedResources, reasons};
 use crate::objects::{FINDINGS_MAX, NamespacedName};
 
@@ -37,39 +37,31 @@ pub(crate) trait OutputView: HostView {
     fn parsed(&self, key: &NamespacedName) -> Option<&Parsed>;
     fn tls(&self, key: &NamespacedName) -> Option<&TlsChoices>;
     fn alias(&self, key: &HostKey) -> Option<&AliasState>;
-    /// Returns the winner of a path on a host that `namespace` owns.
+    /// Returns the winner of a path on a host that `namespace` owns. `None` means that the path is not contested.
     fn path_winner(&self, slot: &PathSlot, namespace: &str) -> Option<&Contender>;
     /// Returns the canary routes in `namespace` that match `route`, oldest first.
     fn candidates(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&Candidate>;
     fn decisions(&self, canary: &NamespacedName) -> Option<&SmallMap<NamespacedName, Decisions>>;
 }
 
-/// The translation of one Ingress.
+/// The translation of one Ingress, without the bodies of its fragments.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Output {
     pub(crate) fleet: Option<FleetName>,
-    /// Sorted by ID.
-    pub(crate) fragments: Box<[Resource]>,
+    pub(crate) fragments: SmallSet<ResourceId>,
     /// The hosts with TLS passthrough.
     pub(crate) passthrough_hosts: BTreeMap<Domain, HostTls>,
     /// The resources that the fragments and passthrough hosts refer to.
     pub(crate) shared: SharedResources,
-    /// All resolved Service ports, served or not, sorted.
-    pub(crate) backends: Box<[BackendRef]>,
+    /// All resolved Service ports, served or not.
+    pub(crate) backends: SmallSet<BackendRef>,
     /// By canary.
     pub(crate) decisions: SmallMap<NamespacedName, Decisions>,
     pub(crate) draft: Arc<Draft>,
 }
 
-impl Output {
-    pub(crate) fn fragment(&self, id: &ResourceId) -> Option<&Resource> {
-        let at = self.fragments.binary_search_by(|resource| resource.id.cmp(id)).ok()?;
-        Some(&self.fragments[at])
-    }
-}
-
-/// Builds the output of an Ingress. Returns `None` if this controller does not serve it.
-pub(crate) fn output(view: &dyn OutputView, key: &NamespacedName) -> Option<Output> {
+/// Builds the output and the fragments of an Ingress. Returns `None` if this controller does not serve it.
+pub(crate) fn output(view: &dyn OutputView, key: &NamespacedName) -> Option<(Output, Vec<Resource>)> {
     let parsed = view.parsed(key)?;
     let mut builder = Builder {
         view,
@@ -79,7 +71,7 @@ pub(crate) fn output(view: &dyn OutputView, key: &NamespacedName) -> Option<Outp
         shared: SharedResources::default(),
         rules: parsed.fleet.as_ref().and_then(|fleet| view.rules(fleet)),
         resolved: view.tls(key).map_or(&resolve::NONE, |tls| tls.resolved()),
-        backends: BTreeSet::new(),
+        backends: SmallSet::default(),
         resources: BTreeSet::new(),
         passthrough_hosts: BTreeMap::new(),
         decisions: SmallMap::default(),
@@ -123,7 +115,7 @@ struct Builder<'a> {
     shared: SharedResources,
     rules: Option<&'a Rules>,
     resolved: &'a ResolvedAnnotations,
-    backends: BTreeSet<BackendRef>,
+    backends: SmallSet<BackendRef>,
     resources: BTreeSet<ResourceId>,
     passthrough_hosts: BTreeMap<Domain, HostTls>,
     decisions: SmallMap<NamespacedName, Decisions>,
@@ -172,7 +164,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn finish(mut self) -> Output {
+    fn finish(mut self) -> (Output, Vec<Resource>) {
         let fleet = self.parsed.fleet.clone();
         let blocked = self.blocked && !self.serves;
         if blocked {
@@ -198,21 +190,22 @@ impl<'a> Builder<'a> {
         let resources = fleet.iter().flat_map(|fleet| self.resources.iter().map(|id| (fleet.clone(), id.clone())));
         let draft = Draft {
             certificate_requests,
-            conditions: Vec::new(),
+            conditions: Box::default(),
             gateway: None,
             served,
             fleets: fleet.iter().cloned().collect(),
             resources: resources.collect(),
             findings: self.findings,
         };
-        Output {
+        let output = Output {
             fleet,
-            fragments: self.fragments.into_values().collect(),
+            fragments: self.fragments.keys().map(|id| (id.clone(), ())).collect(),
             passthrough_hosts: self.passthrough_hosts,
             shared: self.shared,
             decisions: self.decisions,
-            backends: self.backends.into_iter().collect(),
+            backends: self.backends,
             draft: Arc::new(draft),
-        }
+        };
+        (output, self.fragments.into_values().collect())
     }
 }

@@ -136,13 +136,15 @@ impl Parsed {
 
     /// Returns the claimed paths.
     pub(crate) fn slots(&self) -> impl Iterator<Item = (PathSlot, Contender)> {
-        self.fleet.iter().flat_map(move |fleet| {
-            self.domains.iter().flat_map(move |(domain, claim)| {
-                claim.routes.iter().map(move |route| {
-                    let host = HostKey { fleet: fleet.clone(), domain: domain.clone() };
-                    (route.slot(host), Contender { claimant: self.claimant(claim), number: route.number })
-                })
-            })
+        self.hosts().flat_map(|host| self.slots_on(host))
+    }
+
+    /// Returns the claimed paths of one host.
+    pub(crate) fn slots_on(&self, host: HostKey) -> impl Iterator<Item = (PathSlot, Contender)> {
+        let claim = self.domains.get(&host.domain);
+        let routes = claim.into_iter().flat_map(|claim| claim.routes.iter().map(move |route| (claim, route)));
+        routes.map(move |(claim, route)| {
+            (route.slot(host.clone()), Contender { claimant: self.claimant(claim), number: route.number })
         })
     }
 
