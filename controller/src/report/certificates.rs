@@ -111,7 +111,7 @@ impl Report {
     /// Returns the objects that are served with an expired certificate.
     pub(super) fn users_of_expired(&self) -> impl Iterator<Item = &ObjectId> {
         let expired = self.certificates.by_expiry.range(..self.certificates.now_s).flat_map(|(_, keys)| keys);
-        expired.flat_map(|(fleet, id)| self.users(fleet, id))
+        expired.flat_map(|(fleet, id)| self.users.of(fleet, id))
     }
 
     /// Counts the certificates in a state.

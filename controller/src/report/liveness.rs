@@ -140,8 +140,7 @@ impl Report {
     fn fleets_affected_by<'a>(&'a self, object: &ObjectId, draft: &'a Draft) -> BTreeSet<&'a FleetName> {
         if object.kind() == "RoutePolicy" {
             let ids = translate::route_policy_resources(object.key());
-            let is_user =
-                |fleet: &&FleetName| ids.iter().any(|id| self.users.contains_key(&((*fleet).clone(), id.clone())));
+            let is_user = |fleet: &&FleetName| ids.iter().any(|id| self.users.of(fleet, id).next().is_some());
             return self.fleets.keys().filter(is_user).collect();
         }
         let Some(GatewayStatus::Policy(ancestors)) = draft.gateway.as_ref().map(|gateway| &gateway.status) else {

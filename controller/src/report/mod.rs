@@ -18,6 +18,7 @@ mod object_log;
 pub(crate) mod provisioning;
 mod proxy_fleets;
 mod rejections;
+mod resource_users;
 mod root_history;
 mod search;
 mod shared;
@@ -33,7 +34,7 @@ use std::sync::Arc;
 use config::{Kind, Name, ObjectRef, ResourceId};
 use manifests::{FileFinding, display_path};
 use push::server_session::Role;
-use translate::collections::{SmallSet, Table};
+use translate::collections::Table;
 use translate::{BackendRef, Change, Delta, Draft, FleetName, GatewayStatus, Members, Object, ObjectId, Served};
 
 use crate::deletion_guard::ObjectCounts;
@@ -140,8 +141,7 @@ pub struct Report {
     files: BTreeMap<String, Vec<FileFinding>>,
     /// Files with a finding about an object.
     files_about: BTreeMap<ObjectId, BTreeSet<String>>,
-    /// The objects that use each resource.
-    users: Table<(FleetName, ResourceId), SmallSet<ObjectId>>,
+    users: resource_users::ResourceUsers,
     fleets: BTreeMap<FleetName, FleetReport>,
     proxy_fleets: BTreeSet<ObjectId>,
     /// `None` unless pods are watched.
@@ -297,7 +297,7 @@ impl Report {
                 None => self.drafts.remove(reference),
             };
             self.status_targets.mark_dirty(reference);
-            self.relink(reference, old.as_deref(), draft.as_deref());
+            self.users.redrafted(reference, old.as_deref(), draft.as_deref());
             self.acme.redrafted(reference, old.as_deref(), draft.as_deref());
             if reference.kind() == "Gateway" {
                 self.provisioning.redrafted(reference.key(), draft.as_deref());
@@ -354,20 +354,6 @@ impl Report {
                     fleet.redrafted.insert(object.clone(), fleet.version.generation);
                 }
             }
-        }
-    }
-
-    fn relink(&mut self, object: &ObjectId, old: Option<&Draft>, new: Option<&Draft>) {
-        if let (Some(old), Some(new)) = (old, new)
-            && old.resources == new.resources
-        {
-            return;
-        }
-        for key in old.iter().flat_map(|draft| &draft.resources) {
-            self.users.remove_nested(key, object);
-        }
-        for key in new.iter().flat_map(|draft| &draft.resources) {
-            self.users.or_default(key).insert(object.clone(), ());
         }
     }
 
@@ -467,11 +453,7 @@ impl Report {
             let kind: Kind = kind.parse().ok()?;
             Some(ResourceId { kind, name: Name::from_wire(name) })
         });
-        id.map(|id| self.users(fleet, &id)).into_iter().flatten()
-    }
-
-    fn users<'a>(&'a self, fleet: &FleetName, resource: &ResourceId) -> impl Iterator<Item = &'a ObjectId> + use<'a> {
-        self.users.get(&(fleet.clone(), resource.clone())).into_iter().flat_map(SmallSet::keys)
+        id.map(|id| self.users.of(fleet, &id)).into_iter().flatten()
     }
 
     /// Returns the objects that use any of these resources.
@@ -480,6 +462,6 @@ impl Report {
         fleet: &FleetName,
         resources: impl IntoIterator<Item = &'a ResourceId>,
     ) -> BTreeSet<ObjectId> {
-        resources.into_iter().flat_map(|id| self.users(fleet, id)).cloned().collect()
+        resources.into_iter().flat_map(|id| self.users.of(fleet, id)).cloned().collect()
     }
 }

@@ -1,0 +1,42 @@
+//! Finds the objects whose drafts list a resource.
+
+use std::hash::{BuildHasher, RandomState};
+
+use config::ResourceId;
+use translate::collections::{SmallSet, Table};
+use translate::{Draft, FleetName, ObjectId};
+
+/// The objects that use each resource.
+///
+/// The key is a 64-bit hash, which is a quarter of the size of the fleet and ID. Its seed is random, so that tenants
+/// cannot choose names that collide. A collision would attribute the resource to one more object in status and logs.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ResourceUsers {
+    hasher: RandomState,
+    users: Table<u64, SmallSet<ObjectId>>,
+}
+
+impl ResourceUsers {
+    fn key(&self, fleet: &FleetName, resource: &ResourceId) -> u64 {
+        self.hasher.hash_one((&fleet.namespace, &fleet.name, resource))
+    }
+
+    /// Records that the draft of an object was replaced.
+    pub(super) fn redrafted(&mut self, object: &ObjectId, old: Option<&Draft>, new: Option<&Draft>) {
+        let [old, new] = [old, new].map(|draft| draft.map_or(&[][..], |draft| &draft.resources));
+        if old == new {
+            return;
+        }
+        for (fleet, resource) in old {
+            self.users.remove_nested(&self.key(fleet, resource), object);
+        }
+        for (fleet, resource) in new {
+            self.users.or_default(&self.key(fleet, resource)).insert(object.clone(), ());
+        }
+    }
+
+    /// Returns the objects that use a resource, sorted.
+    pub(super) fn of<'a>(&'a self, fleet: &FleetName, id: &ResourceId) -> impl Iterator<Item = &'a ObjectId> + use<'a> {
+        self.users.get(&self.key(fleet, id)).into_iter().flat_map(SmallSet::keys)
+    }
+}
