@@ -1,7 +1,7 @@
 //! Encodes a delta once and shares its chunks between sessions.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use proto::v1::{Blob, Patch, Remove, change};
@@ -230,30 +230,30 @@ pub(super) enum FrameKey {
 /// Caches deltas to the current root.
 #[derive(Default)]
 pub(super) struct FrameCache {
-    frames: BTreeMap<FrameKey, Arc<Frames>>,
-    bytes: u64,
+    frames: BTreeMap<FrameKey, Weak<Frames>>,
+    /// Keeps the deltas of at most [`KEPT_CHUNKS`] alive. A larger one, which may list every resource, is shared only
+    /// while some session sends it.
+    small: Vec<Arc<Frames>>,
 }
 
 /// Maximum number of cached deltas. The agents of a fleet have few distinct roots.
 const CACHED: usize = 64;
-/// Maximum total size in bytes.
-const CACHED_BYTES: u64 = 256 * 1024 * 1024;
 
 impl FrameCache {
     pub(super) fn get(&self, key: &FrameKey) -> Option<Arc<Frames>> {
-        self.frames.get(key).cloned()
+        self.frames.get(key)?.upgrade()
     }
 
     pub(super) fn insert(&mut self, key: FrameKey, frames: &Arc<Frames>) {
-        if self.frames.len() >= CACHED || self.bytes + frames.len() > CACHED_BYTES {
+        if self.frames.len() >= CACHED {
             self.clear();
         }
-        self.bytes += frames.len();
-        self.frames.insert(key, Arc::clone(frames));
+        self.small.extend((frames.chunks <= KEPT_CHUNKS).then(|| Arc::clone(frames)));
+        self.frames.insert(key, Arc::downgrade(frames));
     }
 
     pub(super) fn clear(&mut self) {
-        self.bytes = 0;
         self.frames.clear();
+        self.small.clear();
     }
 }

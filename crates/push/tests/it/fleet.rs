@@ -114,6 +114,20 @@ fn sessions_share_an_encoded_delta() {
 }
 
 #[test]
+fn only_a_small_delta_outlives_its_sessions() {
+    for (length, is_kept) in [(10, true), (5_000, false)] {
+        let mut fleet = Fleet::new(1);
+        fleet.publish(puts((0..300).map(|n| put(&n.to_string(), &"1".repeat(length))).collect()));
+        let sessions = [(); 2].map(|()| fleet.delta(&fleet.empty_root()).unwrap());
+        assert!(Arc::ptr_eq(&sessions[0], &sessions[1]));
+        let (delta, sent) = (Arc::downgrade(&sessions[0]), messages(&sessions[0]));
+        drop(sessions);
+        assert_eq!(delta.upgrade().is_some(), is_kept, "bodies of {length} bytes");
+        assert_eq!(messages(&fleet.delta(&fleet.empty_root()).unwrap()), sent);
+    }
+}
+
+#[test]
 fn a_body_is_stored_once_however_large_the_transfer() {
     let mut fleet = Fleet::new(1);
     let items: Vec<_> = (0..300).map(|n| put(&format!("{n:03}"), &"1".repeat(5_000 + n))).collect();

@@ -94,8 +94,7 @@ impl Engine {
         let ingresses = self.stages.claims.host(host).into_iter().flat_map(|claims| claims.all());
         let mut entries: Vec<_> = ingresses.map(Entry::of_ingress).collect();
         for (port, claims) in self.stages.gateway.claims.get(host).into_iter().flat_map(SmallMap::iter) {
-            entries
-                .extend(claims.listeners.keys().map(|(claim, id)| Entry::on_listener(claim, *port, id, &host.domain)));
+            entries.extend(claims.listeners().map(|(claim, id, _)| Entry::on_listener(claim, *port, id, &host.domain)));
             for ((id, hostname), routes) in claims.routes.iter() {
                 entries.extend(routes.keys().map(|claim| Entry::on_listener(claim, *port, id, hostname)));
             }

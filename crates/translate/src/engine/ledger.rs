@@ -35,16 +35,24 @@ struct FleetLedger {
     members: Tracked<BackendRef, Members>,
 }
 
-/// A [`Resource`] without its ID.
+/// A [`Resource`] without its ID. Most have no secrets, and then need no more room than their bytes.
 #[derive(Debug, PartialEq)]
-struct Contents {
-    bytes: Bytes,
-    secrets: Box<[SecretDigest]>,
+enum Contents {
+    Plain(Bytes),
+    WithSecrets(Box<(Bytes, Vec<SecretDigest>)>),
 }
 
 impl Contents {
+    fn new(Resource { bytes, secrets, .. }: Resource) -> Contents {
+        if secrets.is_empty() { Contents::Plain(bytes) } else { Contents::WithSecrets(Box::new((bytes, secrets))) }
+    }
+
     fn resource(&self, id: &ResourceId) -> Resource {
-        Resource { id: id.clone(), bytes: self.bytes.clone(), secrets: self.secrets.to_vec() }
+        let (bytes, secrets) = match self {
+            Contents::Plain(bytes) => (bytes.clone(), Vec::new()),
+            Contents::WithSecrets(both) => (**both).clone(),
+        };
+        Resource { id: id.clone(), bytes, secrets }
     }
 }
 
@@ -133,8 +141,7 @@ impl Ledger {
     pub(crate) fn resource(&mut self, fleet: &FleetName, id: &ResourceId, value: Option<Resource>) {
         let shared = self.new_names.key(id).cloned();
         if let Some(fleet) = self.for_writing(fleet) {
-            let contents = value.map(|Resource { bytes, secrets, .. }| Contents { bytes, secrets: secrets.into() });
-            fleet.resources.write(shared.as_ref().unwrap_or(id), contents);
+            fleet.resources.write(shared.as_ref().unwrap_or(id), value.map(Contents::new));
         }
     }
 

@@ -26,8 +26,8 @@ pub(crate) fn build(
         let Some(claims) = claims.get(port) else { continue };
         let (mut origin, mut certificates, mut client_auth) = (vec![owner.claim.source.reference()], Vec::new(), None);
         // A Secret of any listener takes precedence over an ACME certificate.
-        let using_acme = |acme| claims.listeners.iter().filter(move |(_, listener)| listener.uses_acme == acme);
-        for ((claim, id), listener) in using_acme(false).chain(using_acme(true)) {
+        let using_acme = |acme| claims.listeners().filter(move |(.., listener)| listener.uses_acme == acme);
+        for (claim, id, listener) in using_acme(false).chain(using_acme(true)) {
             if owner.listeners.get(id) != Some(&Decision::Serves) {
                 continue;
             }
@@ -46,8 +46,8 @@ pub(crate) fn build(
         certificates.iter().for_each(|name| hosts.shared.certificate(name.clone()));
         client_auth.iter().for_each(|(_, ca_bundle)| hosts.shared.file(ca_bundle));
         let client_auth = client_auth.map(|(auth, _)| auth.clone());
-        let first = claims.listeners.iter().find(|((claim, _), _)| *claim == owner.claim);
-        let tls = first.and_then(|(_, listener)| match listener.mode {
+        let first = claims.listeners().find(|(claim, ..)| **claim == owner.claim);
+        let tls = first.and_then(|(.., listener)| match listener.mode {
             ListenerMode::Https => {
                 Some(HostTls::Terminate { certificates, fallback: UnknownName::Refuse, client_auth })
             }

@@ -57,7 +57,7 @@ impl Candidate {
     pub(crate) fn is_for(&self, main: &Route) -> bool {
         let (_, own) = &self.canary.canary_routes[self.at];
         match &main.expression {
-            None => own.kind == main.kind && own.fault.is_none(),
+            None => own.kind == main.kind && own.fault().is_none(),
             Some(expression) => own.written() == main.written() && (own.kind == main.kind || !expression.is_plain),
         }
     }

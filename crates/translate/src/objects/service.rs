@@ -63,7 +63,7 @@ pub struct ServiceSpec {
     pub kind: CompactString,
     /// The DNS name of an `ExternalName` Service.
     #[serde(default, deserialize_with = "or_default")]
-    pub external_name: String,
+    pub external_name: Box<str>,
     /// The ports.
     #[serde(default, deserialize_with = "or_default")]
     pub ports: Arc<[ServicePort]>,
@@ -79,9 +79,13 @@ pub struct ServiceSpec {
     /// Whether there is a `selector`, so that Kubernetes maintains the EndpointSlices.
     #[serde(default, rename = "selector", deserialize_with = "has_entries")]
     pub has_selector: bool,
-    /// `Cluster` or `Local`. Defaults to `Cluster`.
-    #[serde(default, deserialize_with = "or_default")]
-    pub internal_traffic_policy: CompactString,
+    /// Whether the `internalTrafficPolicy` is `Local` rather than `Cluster`.
+    #[serde(default, rename = "internalTrafficPolicy", deserialize_with = "is_local")]
+    pub is_node_local: bool,
+}
+
+fn is_local<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+    or_default(deserializer).map(|policy: CompactString| policy == "Local")
 }
 
 fn has_entries<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {

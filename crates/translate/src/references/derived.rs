@@ -41,7 +41,7 @@ impl DerivedSet {
 /// Returns the set with the cluster IP, unless it may not reach the same endpoints as the proxy does.
 pub(super) fn fallback(spec: &ServiceSpec, cluster_ip: IpAddr, port: u16) -> Option<(DerivedSet, Members)> {
     // kube-proxy ignores some hand-written slices that we accept. With `Local`, it drops traffic on most nodes.
-    let is_equivalent = spec.has_selector && spec.internal_traffic_policy != "Local";
+    let is_equivalent = spec.has_selector && !spec.is_node_local;
     is_equivalent.then(|| (DerivedSet::Fallback, [SocketAddr::new(cluster_ip, port).to_string().into()].into()))
 }
 

@@ -102,7 +102,7 @@ impl View<'_> {
             }
             for (port, of_port) in claims.into_iter().flat_map(SmallMap::iter) {
                 let Some(owner) = owners.get(port) else { continue };
-                let Some((claim, id)) = of_port.listeners.keys().find(|(claim, _)| *claim == owner.claim) else {
+                let Some((claim, id, _)) = of_port.listeners().find(|(claim, ..)| **claim == owner.claim) else {
                     continue;
                 };
                 owners.insert(*port, PortOwner { older_claim: older_claim(&owners, claim, Some(id)), ..owner.clone() });

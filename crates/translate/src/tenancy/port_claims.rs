@@ -150,16 +150,21 @@ pub(crate) struct ListenerClaim {
 /// The claims of the Gateway API for one host on one port.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PortClaims {
-    /// The listeners that have exactly this hostname.
-    pub(crate) listeners: SmallMap<(Claim, ListenerId), Box<ListenerClaim>>,
+    /// Boxed, because most hostnames are only on routes.
+    listeners: SmallMap<Box<(Claim, ListenerId)>, Box<ListenerClaim>>,
     /// The routes that serve exactly this hostname, by their listener and its hostname. See [`ClaimedBy::Route`].
     pub(crate) routes: SmallMap<(ListenerId, Domain), SmallMap<Claim, Option<u32>>>,
 }
 
 impl PortClaims {
+    /// Returns the listeners that have exactly this hostname, best first.
+    pub(crate) fn listeners(&self) -> impl Iterator<Item = (&Claim, &ListenerId, &ListenerClaim)> {
+        self.listeners.iter().map(|(key, listener)| (&key.0, &key.1, &**listener))
+    }
+
     /// Returns the objects with a claim, possibly more than once.
     pub(crate) fn claims(&self) -> impl Iterator<Item = &Claim> {
-        self.listeners.keys().map(|(claim, _)| claim).chain(self.routes.values().flat_map(SmallMap::keys))
+        self.listeners().map(|(claim, ..)| claim).chain(self.routes.values().flat_map(SmallMap::keys))
     }
 }
 
@@ -207,7 +212,7 @@ impl PortClaimIndex {
         let PortEntry { host, port, claim, listener, claimed_by } = entry.clone();
         let claims = self.0.or_default(&host).or_default(port);
         match claimed_by {
-            ClaimedBy::Listener(value) => drop(claims.listeners.insert((claim, listener), value)),
+            ClaimedBy::Listener(value) => drop(claims.listeners.insert(Box::new((claim, listener)), value)),
             ClaimedBy::Route { host, precedence } => {
                 claims.routes.or_default((listener, host)).insert(claim, precedence);
             }

@@ -146,7 +146,7 @@ impl Contest<'_> {
             })
         });
         let ingress = self.ingress.iter().map(|claim| (self.ingress_cover(claim), claim));
-        let listeners = self.claims.listeners.keys().map(|(claim, id)| (self.listener_cover(claim, id), claim));
+        let listeners = self.claims.listeners().map(|(claim, id, _)| (self.listener_cover(claim, id), claim));
         let others = ingress.chain(listeners).map(|(cover, claim)| (cover, claim, None));
         let (cover, claim, route) = others.chain(routes).min_by_key(|(cover, claim, _)| (cover.is_some(), *claim))?;
 
@@ -156,8 +156,8 @@ impl Contest<'_> {
         } else if let Some(listener) = route.and_then(|(listener, _)| self.successor(claim, listener)) {
             owner.claim = listener.clone();
         }
-        let first_listener = self.claims.listeners.iter().find(|((claim, _), _)| *claim == owner.claim);
-        self.decide_listeners(&mut owner, first_listener.map(|(_, listener)| &**listener));
+        let first_listener = self.claims.listeners().find(|(claim, ..)| **claim == owner.claim);
+        self.decide_listeners(&mut owner, first_listener.map(|(.., listener)| listener));
         for ((listener, host), decision) in &inherited {
             let decision = match route {
                 _ if !decision.holds_host() => decision.clone(),
@@ -231,14 +231,18 @@ impl Contest<'_> {
     fn successor(&self, route: &Claim, listener: &ListenerId) -> Option<&Claim> {
         let same_owner =
             |namespace| self.has_one_gateway || [route.namespace(), listener.namespace()].contains(&namespace);
-        let mut own = self.claims.listeners.keys().filter(|(claim, _)| same_owner(claim.namespace()));
+        let mut own = self
+            .claims
+            .listeners()
+            .map(|(claim, id, _)| (claim, id))
+            .filter(|(claim, _)| same_owner(claim.namespace()));
         own.find(|(claim, id)| self.listener_cover(claim, id).is_none()).map(|(claim, _)| claim)
     }
 
     /// Merges the listeners of the owner, at most one per Gateway. `first` is the winning one.
     fn decide_listeners(&self, owner: &mut PortOwner, first: Option<&ListenerClaim>) {
         let mut merged: Vec<&ListenerId> = Vec::new();
-        for ((claim, id), listener) in self.claims.listeners.iter() {
+        for (claim, id, listener) in self.claims.listeners() {
             // A stream has no paths that namespaces could share.
             let same_owner =
                 (self.shares_hosts && !listener.mode.is_stream()) || claim.namespace() == owner.claim.namespace();

@@ -130,7 +130,7 @@ fn path_faults(parsed: &Parsed) -> impl Iterator<Item = Finding> {
     let routes = parsed.domains.values().flat_map(|claim| &claim.routes).filter(|route| !route.merged);
     // The limit is exceeded only after invalid regexes or by an oversized Ingress, and those are reported.
     routes.filter(|route| !route.expression.as_ref().is_some_and(|one| one.is_over_limit())).filter_map(|route| {
-        let message = match &route.fault {
+        let message = match route.fault() {
             Some(why) => format!("no request can match {:?}: {}", shorten(route.written()), shorten(why)),
             None => format!("use-regex or rewrite-target makes this path a regex: {}", route.regex_fault()?),
         };

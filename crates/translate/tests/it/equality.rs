@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
+use serde_json::json;
 use translate::objects::{GatewayObject, GatewayObjectSpec};
 use translate::{Change, ClusterState, Engine, FleetName, Object, Settings, Translation, translate};
 
+use crate::support::gateway_api::manifest;
 use crate::support::{self, annotated_change, assert_consistent, change, settings};
 
 proptest! {
@@ -189,7 +191,7 @@ fn the_first_delta_holds_everything() {
 /// The host is unchanged, so only the Secret can invalidate the alias. Random changes rarely reach this case.
 #[test]
 fn an_alias_loses_a_certificate_that_no_longer_covers_it() {
-    let ingress = serde_json::json!({
+    let ingress = json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
         "metadata": {"namespace": "a", "name": "i", "annotations": {"nginx.ingress.kubernetes.io/server-alias": "h2.x.io"}},
         "spec": {"ingressClassName": "nginx", "rules": [{"host": "h1.x.io"}], "tls": [{"secretName": "t0"}]},
@@ -201,4 +203,57 @@ fn an_alias_loses_a_certificate_that_no_longer_covers_it() {
     let mut puts = delta.fleets.values().flat_map(|fleet| &fleet.puts);
     assert!(puts.any(|put| put.id.to_string() == "host/tcp/443/h2.x.io"), "the alias was not updated");
     assert_eq!(engine.translation(), translate(engine.cluster()));
+}
+
+/// The engine finds the readers of these objects without the reader index, and indexes only contested paths.
+#[test]
+fn removing_and_restoring_an_object_reaches_its_indirect_readers() {
+    let ingress = |namespace, name, created, host, paths: &[&str]| {
+        let backend = json!({"service": {"name": "web", "port": {"number": 80}}});
+        let paths =
+            Vec::from_iter(paths.iter().map(|path| json!({"path": path, "pathType": "Prefix", "backend": backend})));
+        let spec = json!({"ingressClassName": "nginx", "rules": [{"host": host, "http": {"paths": paths}}]});
+        let mut ingress = manifest("Ingress", namespace, name, created, spec);
+        ingress["apiVersion"] = json!("networking.k8s.io/v1");
+        ingress
+    };
+    let mut canary = ingress("a", "canary", 1, "main.y.io", &["/"]);
+    canary["metadata"]["annotations"] = support::prefixed(&json!({"canary": "true", "canary-weight": "10"}));
+    let listeners = |hostname| json!([{"name": "http", "port": 80, "protocol": "HTTP", "hostname": hostname}]);
+    let route = |name, kind| {
+        let rules = json!([{"backendRefs": [{"name": "web", "port": 80}]}]);
+        manifest("HTTPRoute", "a", name, 1, json!({"parentRefs": [{"kind": kind, "name": "edge"}], "rules": rules}))
+    };
+    let allowed = json!({"namespaces": {"from": "Same"}});
+    let gateway = json!({"gatewayClassName": "scalws", "listeners": listeners("g.z.io"), "allowedListeners": allowed});
+    let target = |group, kind, name| json!([{"group": group, "kind": kind, "name": name}]);
+    let validation = json!({"hostname": "web.io", "wellKnownCACertificates": "System"});
+    let access = json!({"targetRefs": target("gateway.networking.k8s.io", "Gateway", "edge"), "denySourceRanges": ["10.0.0.0/8"]});
+    let fleet = json!({"workload": {"kind": "Deployment", "name": "edge"}, "ingress": {"globalAuth": {"url": "http://auth.io/"}}});
+    let objects = [
+        json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "a", "name": "web"}, "spec": {"ports": [{"port": 80}]}}),
+        ingress("b", "wildcard", 0, "*.x.io", &["/"]),
+        ingress("a", "covered", 1, "h.x.io", &["/"]),
+        ingress("a", "older", 0, "shared.y.io", &["/"]),
+        ingress("a", "newer", 1, "shared.y.io", &["/"]),
+        ingress("a", "twice", 0, "twice.y.io", &["/", "/"]),
+        ingress("a", "main", 0, "main.y.io", &["/"]),
+        canary,
+        manifest("Gateway", "a", "edge", 0, gateway),
+        manifest("ListenerSet", "a", "edge", 0, json!({"parentRef": {"name": "edge"}, "listeners": listeners("s.z.io")})),
+        route("direct", "Gateway"),
+        route("through-set", "ListenerSet"),
+        manifest("BackendTLSPolicy", "a", "tls", 0, json!({"targetRefs": target("", "Service", "web"), "validation": validation})),
+        manifest("RoutePolicy", "a", "access", 0, access),
+        json!({"apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"namespace": "scalws", "name": "default"}, "spec": fleet}),
+    ]
+    .map(support::object);
+    let mut engine = Engine::new(Settings::local(80, 443));
+    engine.apply(objects.iter().cloned().map(Change::Put).collect());
+    for object in objects {
+        for change in [Change::Delete(object.reference()), Change::Put(object.clone())] {
+            assert!(!engine.apply(vec![change]).is_empty(), "{} has no effect", object.id());
+            assert_eq!(engine.translation(), translate(engine.cluster()), "after a change of {}", object.id());
+        }
+    }
 }

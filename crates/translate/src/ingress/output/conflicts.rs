@@ -129,7 +129,7 @@ impl Builder<'_> {
         let winner = self
             .view
             .path_winner(&route.slot(site.key.clone()), site.host.namespace())
-            .filter(|_| route.fault.is_none())?;
+            .filter(|_| route.fault().is_none())?;
         let other = &winner.claimant.source;
         let why = if *other == self.parsed.key {
             (winner.number != route.number).then(|| "is defined twice; the first one is used".to_owned())?

@@ -96,7 +96,7 @@ impl Builder<'_> {
     /// Returns the matches of a route, and `false` if they are placeholders for a path that cannot be served.
     fn matches(&mut self, site: ServedHost<'_>, route: &Route, at: RankContext<'_>) -> (Vec<Match>, bool) {
         let mut matches = order::matches(route, at);
-        let mut fault = route.fault.as_ref().map(|why| {
+        let mut fault = route.fault().map(|why| {
             format!(
                 "no request can match this path: {}; unmatched paths below {:?} return 503",
                 shorten(why),
@@ -113,7 +113,7 @@ impl Builder<'_> {
         let (reason, message) = match fault {
             // A placeholder is wider than the path, so that of a non-owner must not outrank an equal path.
             Some(_) if site.non_owner => {
-                let prefix = if route.fault.is_some() { route.path.to_string() } else { claimable(&route.path) };
+                let prefix = if route.fault().is_some() { route.path.to_string() } else { claimable(&route.path) };
                 order::rank_below(&mut matches, order::length(&prefix, at.regex_mode));
                 (
                     reasons::PATH_INVALID,

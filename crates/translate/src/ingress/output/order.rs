@@ -159,7 +159,7 @@ fn of_text(route: &Route, at: RankContext<'_>) -> Vec<Ranked> {
         return exact(text, &path, at);
     }
     // A trailing slash must not rank a path above the older one that it lost to.
-    if route.written().ends_with('/') && path != b"/" && route.fault.is_none() && !at.shadowed {
+    if route.written().ends_with('/') && path != b"/" && route.fault().is_none() && !at.shadowed {
         return vec![
             (PathMatch::Regex(format!("{text}/")), rank(&[&path[..], b"/"].concat(), TieBreak::Below, at)),
             (PathMatch::Regex(format!("{text}$")), rank(&path, TieBreak::Prefix, at)),

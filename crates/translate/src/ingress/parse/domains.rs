@@ -5,7 +5,7 @@ use std::sync::Arc;
 use compact_str::CompactString;
 use config::Domain;
 
-use super::{DomainClaim, Field, Route};
+use super::{DomainClaim, Field, OriginalPath, Route};
 use crate::collections::SmallMap;
 use crate::ingress::annotations::{Annotations, Routing};
 use crate::ingress::path_claims::PathKind;
@@ -59,25 +59,16 @@ pub(super) fn domains(
                 Some(_) => (PathKind::Prefix, written.into(), None),
                 None => read_path(written, &path.path_type),
             };
-            let written = (*text != *written).then(|| written.into());
+            let original =
+                (*text != *written || fault.is_some()).then(|| Box::new(OriginalPath { text: written.into(), fault }));
             let field = Field::Path(i, j);
             let service = service(&path.backend);
-            claim.routes.push(Route {
-                kind,
-                path: text,
-                written,
-                expression,
-                fault,
-                merged: false,
-                number,
-                service,
-                field,
-            });
+            claim.routes.push(Route { kind, path: text, original, expression, merged: false, number, service, field });
             number += 1;
         }
     }
     let routes = domains.iter_mut().flat_map(|(_, claim)| &mut claim.routes);
-    let mut faulty: Vec<&mut Route> = routes.filter(|route| route.fault.is_some()).collect();
+    let mut faulty: Vec<&mut Route> = routes.filter(|route| route.fault().is_some()).collect();
     faulty.sort_by_key(|route| route.number);
     for route in faulty {
         route.number = number;

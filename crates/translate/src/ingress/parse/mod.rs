@@ -90,12 +90,10 @@ pub(crate) struct Route {
     pub(crate) kind: PathKind,
     /// The claimed path: a prefix without trailing slashes, or the replacement of an invalid path.
     pub(crate) path: CompactString,
-    /// The path in the manifest, if it differs from `path`.
-    written: Option<Box<str>>,
+    /// Set if `path` differs from the manifest or is invalid.
+    original: Option<Box<OriginalPath>>,
     /// Set if the path is a regular expression.
     pub(crate) expression: Option<Arc<Expression>>,
-    /// Why no request can match the path. The route returns 503.
-    pub(crate) fault: Option<Box<str>>,
     /// Whether the route replaces all paths of an oversized Ingress on its host. `path` is their common prefix.
     pub(crate) merged: bool,
     /// The position in the Ingress. Invalid routes come last, so that they never win a path from a valid one.
@@ -103,6 +101,13 @@ pub(crate) struct Route {
     /// `None` if the backend is not a Service.
     pub(crate) service: Option<(NamespacedName, PortRef)>,
     pub(crate) field: Field,
+}
+
+/// A path as it is in the manifest.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct OriginalPath {
+    text: CompactString,
+    fault: Option<Box<str>>,
 }
 
 /// One entry of `spec.tls`.
@@ -172,22 +177,17 @@ impl Route {
     /// Returns a route for exactly `/`, without a backend.
     pub(crate) fn root() -> Route {
         let (kind, path, field) = (PathKind::Exact, "/".into(), Field::None);
-        Route {
-            kind,
-            path,
-            written: None,
-            expression: None,
-            fault: None,
-            merged: false,
-            number: 0,
-            service: None,
-            field,
-        }
+        Route { kind, path, original: None, expression: None, merged: false, number: 0, service: None, field }
     }
 
     /// Returns the path as written in the manifest, or `/` if it is omitted.
     pub(crate) fn written(&self) -> &str {
-        self.written.as_deref().unwrap_or(&self.path)
+        self.original.as_ref().map_or(&self.path, |original| &original.text)
+    }
+
+    /// Returns why no request can match the path. The route then returns 503.
+    pub(crate) fn fault(&self) -> Option<&str> {
+        self.original.as_ref()?.fault.as_deref()
     }
 
     pub(crate) fn backend_field(&self) -> String {
@@ -224,7 +224,7 @@ impl DomainClaim {
 
     /// Returns the route for `/`, or else the default backend.
     pub(crate) fn root(&self) -> Option<&Route> {
-        self.routes.iter().find(|route| &*route.path == "/" && route.fault.is_none())
+        self.routes.iter().find(|route| &*route.path == "/" && route.fault().is_none())
     }
 }
 
