@@ -213,8 +213,8 @@ fn cold(options: &Options) -> Result<()> {
         );
     }
     if let Some(dir) = &options.plots {
-        let aims = [(1_000, 0.2), (10_000, 0.7), (50_000, 3.0)].map(|(size, s)| point(size, s)).to_vec();
-        let series = vec![Series::measured("every agent current", points), Series::aim("aim", aims)];
+        let aims = [(5_000, 0.8), (50_000, 4.0)].map(|(size, s)| point(size, s)).to_vec();
+        let series = vec![Series::measured("every agent current", points), Series::aim("target", aims)];
         let title = "From the start of a controller until every agent is current".to_owned();
         Plot { title, x: options.api.plural().to_owned(), y: "s".to_owned(), series }.write(dir, "fleet-cold")?;
     }

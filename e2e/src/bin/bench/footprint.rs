@@ -108,8 +108,10 @@ fn controller(options: &Options) -> Result<()> {
         println!("| {routes} | {} | {} | {} | {} |", 2 * routes, mib(&resident), mib(&peak), mib(&later));
     }
     if let Some(dir) = &options.plots {
-        let series =
-            vec![Series::measured("controller", points), Series::aim("aim", vec![(5_000.0, 40.0), (50_000.0, 300.0)])];
+        let series = vec![
+            Series::measured("controller", points),
+            Series::aim("target", vec![(5_000.0, 50.0), (50_000.0, 300.0)]),
+        ];
         let title = "Memory of a controller".to_owned();
         Plot { title, x: "routes".to_owned(), y: "MiB".to_owned(), series }.write(dir, "footprint-controller")?;
     }
@@ -165,8 +167,8 @@ fn proxy(options: &Options) -> Result<()> {
         );
     }
     if let Some(dir) = &options.plots {
-        let aims = vec![(5_000.0, 25.0), (10_000.0, 45.0), (50_000.0, 200.0)];
-        let series = vec![Series::measured("proxy and agent", points), Series::aim("aim", aims)];
+        let aims = vec![(5_000.0, 50.0), (50_000.0, 250.0)];
+        let series = vec![Series::measured("proxy and agent", points), Series::aim("target", aims)];
         let title = "Memory of a proxy with its agent".to_owned();
         Plot { title, x: "routes".to_owned(), y: "MiB".to_owned(), series }.write(dir, "footprint-proxy")?;
     }

@@ -22,6 +22,9 @@ use crate::stats::median_of;
 /// Each API, and the flag that hides the other from the controller. One cluster holds both, with the same Services.
 const APIS: [(&str, &str); 2] = [("Ingresses", "--gateway-api=false"), ("HTTPRoutes", "--ingress=false")];
 
+/// The numeric columns of the table.
+type Figures = [f64; 7];
+
 /// Alternates with the binaries in `baseline` in one cluster, because creating the objects takes minutes.
 pub(super) fn run(options: &Options, baseline: Option<&Path>) -> Result<()> {
     let what = "bench cluster --only cold-start";
@@ -46,8 +49,8 @@ pub(super) fn run(options: &Options, baseline: Option<&Path>) -> Result<()> {
 
     let sides: Vec<_> = baseline.map(|dir| ("baseline", Some(dir))).into_iter().chain([("current", None)]).collect();
     println!(
-        "\n| routes | binaries | controller ready s | proxy serves s | controller CPU s | RSS MiB |\n|{}",
-        " --- |".repeat(6)
+        "\n| routes | binaries | controller ready s | proxy serves s | controller CPU s | RSS MiB | scalwsd MiB | agent MiB | volume MiB |\n|{}",
+        " --- |".repeat(9)
     );
     for (api, flag) in APIS {
         replica.set_args(vec![flag.to_owned()]);
@@ -57,7 +60,8 @@ pub(super) fn run(options: &Options, baseline: Option<&Path>) -> Result<()> {
                 rounds.push(process::with_programs(*dir, || measure(environment, &mut replica))?);
             }
         }
-        let median = |rounds: &Vec<[f64; 4]>| [0, 1, 2, 3].map(|at| median_of(rounds.iter().map(|round| round[at])));
+        let median =
+            |rounds: &Vec<Figures>| -> Figures { std::array::from_fn(|at| median_of(rounds.iter().map(|it| it[at]))) };
         let mut rows: Vec<_> = sides.iter().map(|(name, _)| *name).zip(rounds.iter().map(median)).collect();
         if let [(_, before), (_, after)] = rows[..] {
             rows.push(("ratio", std::array::from_fn(|at| after[at] / before[at])));
@@ -69,8 +73,8 @@ pub(super) fn run(options: &Options, baseline: Option<&Path>) -> Result<()> {
     Ok(())
 }
 
-/// Starts the controller, and a proxy with an empty volume as soon as it is ready. Returns the columns of the table.
-fn measure(environment: &Environment, replica: &mut Replica) -> Result<[f64; 4]> {
+/// Starts the controller, and a proxy with an empty volume as soon as it is ready.
+fn measure(environment: &Environment, replica: &mut Replica) -> Result<Figures> {
     let runtime = &environment.runtime;
     let status = || runtime.block_on(get(HTTP, workload::STILL, "/")).map(|reply| reply.status);
     until(LIMIT, "the previous proxy is gone", || Ok(status().is_err()))?;
@@ -84,8 +88,10 @@ fn measure(environment: &Environment, replica: &mut Replica) -> Result<[f64; 4]>
         .with_context(|| proxy.logs())?;
     let serves = began.elapsed();
     let (cpu, memory) = (Cpu::of(replica.process()?).total(), usage::memory(replica.process()?)?);
+    let [scalwsd, agent, volume] = proxy.memory()?;
     drop(proxy);
     // A graceful exit releases the Lease for the next round.
     replica.end()?;
-    Ok([ready.as_secs_f64(), serves.as_secs_f64(), cpu.as_secs_f64(), memory.resident as f64 / 1024.0])
+    let [ready, serves, cpu] = [ready, serves, cpu].map(|time| time.as_secs_f64());
+    Ok([ready, serves, cpu, memory.resident as f64 / 1024.0, scalwsd, agent, volume])
 }

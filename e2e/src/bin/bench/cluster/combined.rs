@@ -137,6 +137,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         traffic.responses() + traffic.failed.len(),
         traffic.failed.len()
     );
+    for (name, mib) in ["scalwsd", "its agent", "their volume"].into_iter().zip(proxy.memory()?) {
+        println!("| {name}, MiB | {mib:.0} |");
+    }
     if let Some(dir) = &options.plots {
         plot(&lags, &failover, format!("Push lag: {routes} routes, {agents} agents, {rate} changes per second"), dir)?;
     }

@@ -227,7 +227,7 @@ impl System {
 }
 
 /// The target median latency in milliseconds, by number of agents.
-const AIMS: [(usize, f64); 5] = [(1, 0.3), (10, 0.5), (100, 1.2), (1_000, 10.0), (5_000, 60.0)];
+const AIMS: [(usize, f64); 2] = [(1_000, 22.0), (5_000, 110.0)];
 
 fn agents(options: &Options) -> Result<()> {
     let mut systems = Vec::new();
@@ -274,7 +274,7 @@ fn agents(options: &Options) -> Result<()> {
         let names = ["endpoint p50", "endpoint p99", "route p50", "route p99"];
         let mut series: Vec<Series> =
             names.into_iter().zip(lines).map(|(name, points)| Series::measured(name, points)).collect();
-        series.push(Series::aim("aim (endpoint p50)", AIMS.iter().map(|(count, ms)| point(*count, *ms)).collect()));
+        series.push(Series::aim("target (endpoint p50)", AIMS.iter().map(|(count, ms)| point(*count, *ms)).collect()));
         let title = "From the rename of a manifest to the last acknowledgement".to_owned();
         Plot { title, x: "agents".to_owned(), y: "ms".to_owned(), series }.write(dir, "push-agents")?;
     }
