@@ -25,9 +25,9 @@ controller:
   replicas: 3
   # `repository` replaces REGISTRY/scalws-controller, and `tag` replaces image.tag. `digest` has the form sha256:HEX.
   image: {repository: "", tag: "", digest: ""}
-  # Per replica. Memory grows with the cluster: about 120 MiB at 5,000 Ingresses, 930 MiB at 50,000 (docs/performance.md).
+  # Per replica. The memory request covers 10,000 routes, and the limit 50,000 (docs/performance.md#sizing).
   resources:
-    requests: {cpu: 100m, memory: 256Mi}
+    requests: {cpu: 100m, memory: 160Mi}
     limits: {memory: 1Gi}
   # Leader election timing, as in client-go. Followers also probe the leader: they replace it at once if it has exited, and
   # after 1.5 times retryPeriod (at least 3s) if it neither responds nor renews (docs/guides/replicas.md#failover).
@@ -156,10 +156,11 @@ fleet:
   # Forward to the cluster IPs of Services while a proxy has no controller (docs/guides/controller-outage.md). Disable this if proxy
   # pods cannot reach cluster IPs.
   serviceFallback: true
-  # After the initial load, 10,000 routes use 120 MiB in scalwsd and 55 MiB in the agent (docs/performance.md).
+  # The memory requests cover 10,000 routes, and the limits 50,000 (docs/performance.md#sizing). The rest of the limit of scalwsd
+  # is for connections and buffered bodies. The limit of the agent includes volumeSize.
   resources:
     scalwsd:
-      requests: {cpu: 250m, memory: 192Mi}
+      requests: {cpu: 250m, memory: 128Mi}
       limits: {memory: 1Gi}
     agent:
       requests: {cpu: 50m, memory: 64Mi}

@@ -222,7 +222,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 250m
-            memory: 192Mi
+            memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:

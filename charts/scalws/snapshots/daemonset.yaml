@@ -411,7 +411,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 250m
-            memory: 192Mi
+            memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -587,7 +587,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 100m
-            memory: 256Mi
+            memory: 160Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:

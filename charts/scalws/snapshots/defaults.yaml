@@ -504,7 +504,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 100m
-            memory: 256Mi
+            memory: 160Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -626,7 +626,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 250m
-            memory: 192Mi
+            memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:

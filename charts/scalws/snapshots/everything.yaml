@@ -830,7 +830,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 100m
-            memory: 256Mi
+            memory: 160Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -1044,7 +1044,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 250m
-            memory: 192Mi
+            memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -1741,7 +1741,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 250m
-            memory: 192Mi
+            memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
