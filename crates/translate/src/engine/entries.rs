@@ -125,11 +125,6 @@ impl Engine {
 
     /// Returns the claimed hosts that a wildcard covers, and none for the catch-all.
     pub(super) fn hosts_below(&self, host: &HostKey) -> Vec<HostKey> {
-        let suffix = host.domain.as_str().strip_prefix('*').filter(|_| !host.domain.is_any());
-        let widest = suffix.and_then(|suffix| format!("**{}", suffix.trim_start_matches('*')).parse().ok());
-        let widest = widest.map(|domain| host.with(&domain));
-        let below = widest.iter().flat_map(|widest| self.subdomains.below(widest));
-        let is_child = |name: &Domain| !name.is_wildcard() && host.domain.covers(name.as_str());
-        below.filter(|key| widest.as_ref() == Some(host) || is_child(&key.domain)).cloned().collect()
+        if host.domain.is_any() { Vec::new() } else { self.subdomains.covered_by(host).cloned().collect() }
     }
 }

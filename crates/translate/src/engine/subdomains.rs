@@ -39,16 +39,26 @@ impl Subdomains {
 
     /// Returns the other hosts below `*` or `**.x`, and none for any other name.
     pub(super) fn below<'a>(&'a self, wildcard: &'a HostKey) -> impl Iterator<Item = &'a HostKey> {
-        let text = wildcard.domain.as_str();
-        let suffix = if wildcard.domain.is_any() { Some("") } else { text.strip_prefix("**") };
+        (!is_single_label(&wildcard.domain)).then(|| self.covered_by(wildcard)).into_iter().flatten()
+    }
+
+    /// Like [`Subdomains::below`], and for `*.x` returns the exact names with one more label than `x`.
+    pub(super) fn covered_by<'a>(&'a self, wildcard: &'a HostKey) -> impl Iterator<Item = &'a HostKey> {
+        let domain = &wildcard.domain;
+        let suffix = domain.is_wildcard().then(|| domain.as_str().trim_start_matches('*'));
         // `*` sorts before every other character of a name.
         let first = suffix.and_then(|suffix| format!("*{suffix}").parse::<Domain>().ok());
         let hosts =
             first.into_iter().flat_map(|first| self.0.range(BySuffix(wildcard.with(&first))..)).map(|key| &key.0);
+        let is_child = |name: &Domain| !name.is_wildcard() && domain.covers(name.as_str());
         hosts
             .take_while(move |key| {
                 key.fleet == wildcard.fleet && key.domain.as_str().ends_with(suffix.unwrap_or_default())
             })
-            .filter(move |key| *key != wildcard)
+            .filter(move |key| *key != wildcard && (!is_single_label(domain) || is_child(&key.domain)))
     }
+}
+
+fn is_single_label(wildcard: &Domain) -> bool {
+    wildcard.as_str().starts_with("*.")
 }

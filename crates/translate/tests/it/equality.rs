@@ -208,7 +208,10 @@ fn an_alias_loses_a_certificate_that_no_longer_covers_it() {
 /// The engine finds the readers of these objects without the reader index, and indexes only contested paths.
 #[test]
 fn removing_and_restoring_an_object_reaches_its_indirect_readers() {
-    let ingress = |namespace, name, created, host, paths: &[&str]| {
+    // A host name has at most 253 characters.
+    let [longest_wildcard, longest_covered] =
+        ["*", "h"].map(|label| label.to_owned() + &format!(".{:062}", 0).repeat(4));
+    let ingress = |namespace, name, created, host: &str, paths: &[&str]| {
         let backend = json!({"service": {"name": "web", "port": {"number": 80}}});
         let paths =
             Vec::from_iter(paths.iter().map(|path| json!({"path": path, "pathType": "Prefix", "backend": backend})));
@@ -234,6 +237,8 @@ fn removing_and_restoring_an_object_reaches_its_indirect_readers() {
         json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "a", "name": "web"}, "spec": {"ports": [{"port": 80}]}}),
         ingress("b", "wildcard", 0, "*.x.io", &["/"]),
         ingress("a", "covered", 1, "h.x.io", &["/"]),
+        ingress("b", "longest-wildcard", 0, &longest_wildcard, &["/"]),
+        ingress("a", "longest-covered", 1, &longest_covered, &["/"]),
         ingress("a", "older", 0, "shared.y.io", &["/"]),
         ingress("a", "newer", 1, "shared.y.io", &["/"]),
         ingress("a", "twice", 0, "twice.y.io", &["/", "/"]),
