@@ -15,6 +15,8 @@ pub use batch::{MemberBatch, UpdateSize};
 const PAST: usize = 4;
 /// Maximum number of deleted sets to remember.
 const TOMBSTONES: usize = 65_536;
+/// Number of recent member roots that identify a version. They cover 40 s of 100 publications per second.
+const ROOTS: usize = 4_096;
 
 /// A delta between two states of a set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -153,6 +155,8 @@ pub struct MemberSets {
     by_version: BTreeMap<u64, usize>,
     tree: MemberTree,
     root: Option<Digest>,
+    /// The roots of recent publications and their versions, oldest first.
+    roots: VecDeque<(Digest, u64)>,
     version: u64,
     at_root: u64,
     /// Sets that have [`MemberSet::with_root`].
@@ -280,7 +284,11 @@ impl MemberSets {
             }
         }
         if self.root.is_none() {
-            self.root = Some(self.tree.root());
+            let root = *self.root.insert(self.tree.root());
+            if self.roots.len() == ROOTS {
+                self.roots.pop_front();
+            }
+            self.roots.push_back((root, self.version));
         }
     }
 
@@ -307,6 +315,12 @@ impl MemberSets {
     /// Returns the member root.
     pub fn root(&self) -> Digest {
         self.root.unwrap_or_else(|| self.tree.root_after(&BTreeMap::new()))
+    }
+
+    /// Returns the latest member version with this root, if it is the current or a recent one.
+    pub fn version_of(&self, root: Digest) -> Option<u64> {
+        let recent = || self.roots.iter().rev().find(|(earlier, _)| *earlier == root).map(|(_, version)| *version);
+        (root == self.root()).then_some(self.version).or_else(recent)
     }
 
     /// Returns the digest tree.

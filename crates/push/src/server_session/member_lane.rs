@@ -88,10 +88,10 @@ impl MemberLane {
     pub(super) fn new(agent_root: Digest, fleet: &Fleet, batches: bool) -> MemberLane {
         let sets = fleet.members();
         let began_empty = agent_root == proxy_api::MemberTree::default().root();
-        let (cursor, baseline) = if agent_root == sets.root() {
-            (sets.version(), Baseline::Known)
-        } else if began_empty {
+        let (cursor, baseline) = if began_empty && agent_root != sets.root() {
             (0, Baseline::Known)
+        } else if let Some(version) = sets.version_of(agent_root) {
+            (version, Baseline::Known)
         } else {
             (sets.version(), Baseline::NeedBuckets)
         };

@@ -23,13 +23,15 @@ struct Pair {
     agent: AgentSession,
     volume: Volume,
     replies: Vec<AgentMessage>,
+    has_listed_sets: bool,
 }
 
 impl Pair {
     /// Connects an agent that supports protocols up to `protocol`, and brings it up to date.
     fn connect(fleet: &mut Fleet, volume: Volume, protocol: u32) -> Pair {
         let server = ServerSession::new(Agent { uid: "uid".into(), name: "agent".to_owned() }, Role::Leading, 0);
-        let mut pair = Pair { now: 0, server, agent: AgentSession::new(1 << 20), volume, replies: Vec::new() };
+        let agent = AgentSession::new(1 << 20);
+        let mut pair = Pair { now: 0, server, agent, volume, replies: Vec::new(), has_listed_sets: false };
         let facts = pair.volume.facts(1);
         pair.step_agent(agent_session::Input::Connected(facts));
         let Some(Up::Hello(hello)) = &mut pair.replies[0].message else { panic!("Hello comes first") };
@@ -62,6 +64,7 @@ impl Pair {
                     agent_session::Input::MembersApplied { seq, root: self.volume.member_tree.root() }
                 }
                 Effect::Send(message) => {
+                    self.has_listed_sets |= matches!(message.message, Some(Up::MemberSets(_)));
                     self.replies.push(message);
                     continue;
                 }
@@ -257,4 +260,25 @@ fn an_agent_of_protocol_1_gets_one_message_per_set() {
     let messages = old.send(&mut fleet);
     assert!(messages.len() == 5 && messages.iter().all(|message| matches!(message, Down::Members(_))), "{messages:?}");
     assert_eq!(old.settle(&mut fleet), (0, 5));
+}
+
+/// Comparing the sets costs time for every set in a differing bucket, which is most of them after a few hundred changes.
+#[test]
+fn an_agent_with_a_recent_member_root_gets_what_it_missed_without_listing_its_sets() {
+    for (missed, is_recent) in [(0, true), (1, true), (500, true), (4_093, true), (4_094, false)] {
+        // The follower reached the agent's state in other steps, so the two do not agree on versions.
+        let (mut leader, mut follower) = (fleet(), fleet());
+        follower.publish(endpoint(0, 9_999));
+        for fleet in [&mut leader, &mut follower] {
+            fleet.publish(endpoint(0, 1));
+        }
+        let volume = Pair::new(&mut leader).volume;
+        for serial in 0..missed {
+            follower.publish(endpoint(serial % 50, serial + 2));
+        }
+        follower.publish(endpoint(SETS, 1));
+        follower.publish(FleetChange { members: vec![("shop/app-99:80/tcp".into(), None)], ..FleetChange::default() });
+        let pair = Pair::connect(&mut follower, volume, limits::PROTOCOL.1);
+        assert_eq!(pair.has_listed_sets, !is_recent, "after {missed} changes");
+    }
 }
