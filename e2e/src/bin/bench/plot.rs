@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 const WIDTH: f64 = 720.0;
 const HEIGHT: f64 = 440.0;
@@ -83,8 +83,9 @@ fn start(title: &str, height: f64) -> String {
 }
 
 fn save(dir: &Path, name: &str, svg: &str) -> Result<()> {
-    fs::create_dir_all(dir)?;
-    Ok(fs::write(dir.join(format!("{name}.svg")), svg)?)
+    let path = dir.join(format!("{name}.svg"));
+    let written = fs::create_dir_all(dir).and_then(|()| fs::write(&path, svg));
+    written.with_context(|| format!("--plots: failed to write {}", path.display()))
 }
 
 /// A chart of horizontal bars, labeled with their values. Each group is scaled so that its first bar has the same length.

@@ -58,7 +58,7 @@ fn free_ports() -> Result<[u16; 2]> {
 pub(super) fn keep_cpus_awake() -> Result<Vec<ChildGuard>> {
     let spin = |cpu: &str| {
         let until_parent_exits = "while kill -0 $PPID; do :; done";
-        ChildGuard::spawn(Command::new("chrt").args([
+        ChildGuard::spawn(Command::new(installed("chrt", "util-linux")?).args([
             "--idle",
             "0",
             "taskset",
