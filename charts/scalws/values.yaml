@@ -149,7 +149,7 @@ fleet:
   addresses: []
   # A terminating proxy accepts connections for delaySeconds, so that load balancers can react, and then drains for up to timeoutSeconds.
   drain: {delaySeconds: 10, timeoutSeconds: 30}
-  # Size of the tmpfs for configuration and keys. It counts as pod memory: about 1 KiB per route, twice that during compaction.
+  # Size of the tmpfs for configuration and keys. It counts as pod memory: about 1.4 KiB per route, twice that during compaction.
   volumeSize: 256Mi
   # Node disk space per proxy for request bodies that are being buffered. One namespace can use up to 3/8 of it (docs/reference/http.md).
   requestBufferMiB: 4096
