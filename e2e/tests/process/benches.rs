@@ -29,7 +29,7 @@ fn most(rows: &[Vec<String>], word: &str, column: usize) -> Result<u64> {
     numbers.into_iter().max().with_context(|| format!("no row for {word}"))
 }
 
-/// The budgets per change and agent, including framing and TLS; slightly above docs/performance.md.
+/// The budgets per change and agent, including framing and TLS; slightly above what `bench push` measures.
 const ENDPOINT_BYTES: u64 = 100;
 const ROUTE_BYTES: u64 = 400;
 
