@@ -55,12 +55,14 @@ impl AgentGroup {
 
     /// Like [`AgentGroup::start`], but waits until all agents are current with `sets` member sets. Only one downloads the
     /// configuration, which they share until it changes, so that many agents with many routes fit on one machine.
+    /// Agents after the first `decoding_agents` look up member updates in a shared cache.
     pub fn start_current(
         runtime: &Handle,
         controllers: u8,
         ca_file: &Path,
         tokens: &[PathBuf],
         sets: usize,
+        decoding_agents: usize,
         limit: Duration,
     ) -> Result<AgentGroup> {
         let current = |group: AgentGroup| {
@@ -73,7 +75,7 @@ impl AgentGroup {
         drop(group);
         let mut first = first.blocking_lock();
         current(AgentGroup::spawn(runtime, controllers, ca_file, tokens, |number, progress| {
-            first.copy(number, progress)
+            first.copy(number, progress, number < decoding_agents)
         })?)
     }
 

@@ -7,11 +7,13 @@ use std::time::Duration;
 use agent::connection::Ended;
 use agent::connection::backoff::Backoff;
 use anyhow::{Context, Result};
+use bytes::Bytes;
 use prost::Message;
 use proto::v1::ControllerMessage;
 use proto::v1::controller_message::Message as ToAgent;
-use proxy_api::{Digest, MemberTree};
-use push::agent_session::{AgentSession, Effect, HelloFacts, Input, Timings, Transfer};
+use proxy_api::packed::Digests;
+use proxy_api::{Digest, Key, MemberTree};
+use push::agent_session::{AgentSession, Effect, HelloFacts, Input, LocalState, MembersChange, Timings, Transfer};
 use push::grpc::client::{self, Credentials, Link};
 use push::{Version, limits};
 use rand::SeedableRng;
@@ -28,7 +30,7 @@ use super::volume::MemoryVolume;
 
 #[derive(Clone, Default)]
 struct Volume {
-    /// The configuration, and the digest tree of `members`.
+    /// The configuration.
     stored: MemoryVolume,
     members: SwarmMembers,
     applied: Option<(Version, Digest)>,
@@ -40,9 +42,23 @@ impl Volume {
         self.applied = Some((transfer.version, transfer.root));
         self.stored.apply(transfer);
     }
+}
 
-    fn update_member_tree(&mut self) {
-        self.members.update_tree(&mut self.stored.members);
+impl LocalState for Volume {
+    fn tree(&self) -> &dyn Digests<Key> {
+        self.stored.tree()
+    }
+
+    fn members(&self) -> &dyn Digests<Arc<str>> {
+        &self.members
+    }
+
+    fn has_secret(&self, digest: &Digest) -> bool {
+        self.stored.has_secret(digest)
+    }
+
+    fn body(&self, key: &Key) -> Option<Bytes> {
+        self.stored.body(key)
     }
 }
 
@@ -58,8 +74,8 @@ pub(crate) struct SwarmAgent {
     changed_sets: Vec<(u64, u64)>,
     /// The sequence number of the last member update that is not yet reported to the session.
     member_seq: Option<u64>,
-    /// If set, this receives the member messages instead of the session.
-    cached_lane: Option<CachedLane>,
+    /// Whether the session decodes member updates. Otherwise a [`CachedLane`] receives them.
+    decodes: bool,
 }
 
 /// An enrolled agent that connects to whichever controller the supervisor runs.
@@ -88,8 +104,8 @@ impl Enrolled {
     }
 
     /// Reconnects forever, with the real agent's backoff.
-    pub(super) async fn run(mut self, cached_lane: Option<CachedLane>) {
-        self.member.cached_lane = cached_lane;
+    pub(super) async fn run(mut self, decodes: bool) {
+        self.member.decodes = decodes;
         let mut rng = StdRng::seed_from_u64(self.member.number as u64);
         let mut backoff = Backoff::default();
         loop {
@@ -152,16 +168,20 @@ impl SwarmAgent {
             newly_applied: None,
             changed_sets: Vec::new(),
             member_seq: None,
-            cached_lane: None,
+            decodes: true,
         }
     }
 
-    /// Returns a new agent with a copy of this one's volume.
-    pub(crate) fn copy(&mut self, number: usize, progress: Arc<Progress>) -> SwarmAgent {
+    /// Returns a new agent with a copy of this one's volume. Unless it `decodes`, it uses a [`CachedLane`].
+    pub(crate) fn copy(&mut self, number: usize, progress: Arc<Progress>, decodes: bool) -> SwarmAgent {
         self.volume.stored.share();
-        self.volume.update_member_tree();
         progress.member_batch(number, &[], self.volume.members.len());
-        SwarmAgent { volume: self.volume.clone(), member_root: self.member_root, ..SwarmAgent::new(number, progress) }
+        SwarmAgent {
+            volume: self.volume.clone(),
+            member_root: self.member_root,
+            decodes,
+            ..SwarmAgent::new(number, progress)
+        }
     }
 
     /// Runs until the stream closes or is replaced.
@@ -190,14 +210,13 @@ impl SwarmAgent {
             ..HelloFacts::default()
         };
         self.member_seq = None;
-        self.cached_lane.iter_mut().for_each(CachedLane::restart);
-        self.volume.update_member_tree();
+        let mut cached_lane = (!self.decodes).then(CachedLane::default);
         let mut inputs = vec![Input::Connected(hello)];
         // sleep: the session's timer.
         let mut timer = std::pin::pin!(tokio::time::sleep_until(begun));
         loop {
             while let Some(input) = inputs.pop().or_else(|| self.members_applied()) {
-                for effect in session.step(now(), input, &self.volume.stored) {
+                for effect in session.step(now(), input, &self.volume) {
                     match effect {
                         Effect::Send(message) => {
                             if link.send.send(message).await.is_err() {
@@ -238,9 +257,9 @@ impl SwarmAgent {
             };
             let Ok(Some(mut message)) = received else { return };
             ended.responded = true;
-            self.prepare_for(&message);
-            let lane = self.cached_lane.as_mut();
-            match lane.map_or(Ok(None), |lane| lane.receive(&mut message, &mut self.changed_sets)) {
+            self.count(&message);
+            let (members, changed) = (&mut self.volume.members, &mut self.changed_sets);
+            match cached_lane.as_mut().map_or(Ok(None), |lane| lane.receive(&mut message, members, changed)) {
                 Ok(None) => inputs.push(Input::Received(message)),
                 Ok(Some(ack)) => {
                     if link.send.send(ack).await.is_err() {
@@ -252,13 +271,12 @@ impl SwarmAgent {
         }
     }
 
-    fn prepare_for(&mut self, message: &ControllerMessage) {
+    fn count(&self, message: &ControllerMessage) {
         let is_members = match &message.message {
             Some(ToAgent::Members(_) | ToAgent::MembersBatch(_)) => true,
             Some(ToAgent::Begin(_) | ToAgent::Chunk(_) | ToAgent::Commit(_)) => false,
-            Some(ToAgent::Drop(_)) => return,
-            // The session may read the member tree.
-            _ => return self.volume.update_member_tree(),
+            Some(ToAgent::SendMemberSets(_)) => return self.progress.count(|counts| counts.set_listings += 1),
+            _ => return,
         };
         self.progress.count(|counts| {
             counts.payload += message.encoded_len() as u64;
@@ -268,7 +286,7 @@ impl SwarmAgent {
 
     fn members_applied(&mut self) -> Option<Input> {
         let seq = self.member_seq.take()?;
-        self.member_root = self.volume.members.root(&mut self.volume.stored.members);
+        self.member_root = self.volume.members.current_root();
         Some(Input::MembersApplied { seq, root: self.member_root })
     }
 
@@ -277,8 +295,7 @@ impl SwarmAgent {
             self.progress.applied(self.number, version);
         }
         if !self.changed_sets.is_empty() {
-            let sets = self.cached_lane.as_ref().map_or_else(|| self.volume.members.len(), CachedLane::len);
-            self.progress.member_batch(self.number, &self.changed_sets, sets);
+            self.progress.member_batch(self.number, &self.changed_sets, self.volume.members.len());
             self.changed_sets.clear();
         }
         if let Some((_, root)) = self.volume.applied {
@@ -307,12 +324,18 @@ impl SwarmAgent {
                 self.volume.highest_epoch = epoch;
                 None
             }
+            Effect::Members { seq, set, change: MembersChange::Drop, .. } => {
+                self.member_seq = Some(seq);
+                self.volume.members.remove(&set);
+                self.changed_sets.push((0, 0));
+                None
+            }
             Effect::Members { seq, set, change, digest } => {
                 self.member_seq = Some(seq);
-                let Some(serials) = self.volume.members.change(&set, &change, digest) else {
+                let Some(result) = self.volume.members.verify(&set, &change, digest) else {
                     return Some(Input::MembersBaseUnknown { set });
                 };
-                self.changed_sets.push(serials);
+                self.changed_sets.push(self.volume.members.insert(result));
                 None
             }
             Effect::Send(_) | Effect::Close(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure => None,

@@ -1,126 +1,214 @@
 //! Holds the member sets of a swarm agent.
 //!
 //! One thread runs thousands of agents, and all of them pass through the same states. The result of each update and
-//! each root is therefore computed and verified once, and shared.
+//! each root is therefore computed and verified once, and one digest tree serves whichever agent needs it.
 
-use std::cell::RefCell;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use foldhash::HashMap;
+use parking_lot::Mutex;
 use proxy_api::members::MemberSet;
+use proxy_api::packed::{Digests, KeyRef};
 use proxy_api::{Digest, MemberTree};
 use push::Prefix;
 use push::agent_session::MembersChange;
 
 use super::manifest_set;
 
-/// A verified set and the highest serial number among its members.
-struct SharedSet {
+/// The number of entries at which a cache is cleared.
+pub(super) const CACHED: usize = 131_072;
+
+/// A verified state of a set.
+pub(super) struct SharedSet {
+    name: Arc<str>,
+    /// The position of this name in every agent's list of sets.
+    slot: usize,
     set: MemberSet,
+    /// The highest serial number among the members.
     serial: u64,
+}
+
+impl SharedSet {
+    pub(super) fn digest(&self) -> Digest {
+        self.set.digest
+    }
 }
 
 /// The digest of the previous set, if there was one, and that of the result.
 type Transition = (Option<Digest>, Prefix);
 
-thread_local! {
-    static RESULTS: RefCell<HashMap<Transition, (MembersChange, Arc<SharedSet>)>> = RefCell::default();
+/// What the agents of this process share.
+#[derive(Default)]
+struct Cache {
+    slots: HashMap<Arc<str>, usize>,
+    results: HashMap<Transition, (MembersChange, Arc<SharedSet>)>,
     /// Member roots by [`SwarmMembers::checksum`].
-    static ROOTS: RefCell<HashMap<[u8; 32], Digest>> = RefCell::default();
+    roots: HashMap<[u8; 32], Digest>,
+    tree: MemberTree,
+    /// The sets that `tree` currently describes.
+    in_tree: SwarmMembers,
 }
 
-/// The number of entries at which a cache is cleared.
-const CACHED: usize = 131_072;
+static CACHE: LazyLock<Mutex<Cache>> = LazyLock::new(Mutex::default);
 
-/// The member sets of one agent. Its digest tree is updated only on demand.
+impl Cache {
+    /// Applies a change and verifies the digest, unless another agent applied the same change to the same set.
+    fn result(
+        &mut self,
+        members: &SwarmMembers,
+        name: &Arc<str>,
+        change: &MembersChange,
+        digest: Prefix,
+    ) -> Option<Arc<SharedSet>> {
+        let next = self.slots.len();
+        let slot = *self.slots.entry(Arc::clone(name)).or_insert(next);
+        let old = members.get(slot).map(|old| &old.set);
+        let transition = (old.map(|old| old.digest), digest);
+        if let Some((known, shared)) = self.results.get(&transition)
+            && known == change
+            && shared.slot == slot
+        {
+            return Some(Arc::clone(shared));
+        }
+        let set = change.result(name, old).filter(|set| digest.fits(&set.digest))?;
+        let shared =
+            Arc::new(SharedSet { name: Arc::clone(name), slot, serial: manifest_set::highest_serial(&set), set });
+        if self.results.len() >= CACHED {
+            self.results.clear();
+        }
+        self.results.insert(transition, (change.clone(), Arc::clone(&shared)));
+        Some(shared)
+    }
+
+    /// Updates the tree to describe `members`.
+    fn tree_of(&mut self, members: &SwarmMembers) -> &MemberTree {
+        if self.in_tree.checksum != members.checksum {
+            for slot in 0..self.in_tree.sets.len().max(members.sets.len()) {
+                match (self.in_tree.get(slot), members.get(slot)) {
+                    (Some(old), Some(new)) if Arc::ptr_eq(old, new) => continue,
+                    (None, None) => continue,
+                    (_, Some(new)) => self.tree.insert(Arc::clone(&new.name), new.digest()),
+                    (Some(old), None) => self.tree.remove(&old.name),
+                };
+                self.in_tree.replace(slot, members.get(slot).cloned());
+            }
+            self.tree.root();
+        }
+        &self.tree
+    }
+}
+
+/// The member sets of one agent.
 #[derive(Clone, Default)]
 pub(super) struct SwarmMembers {
-    /// Each set, and whether it is in `changed`.
-    sets: HashMap<Arc<str>, (Arc<SharedSet>, bool)>,
-    /// The sets whose leaves in the tree are outdated.
-    changed: Vec<Arc<str>>,
+    /// Indexed by [`SharedSet::slot`].
+    sets: Vec<Option<Arc<SharedSet>>>,
+    len: usize,
     /// The XOR of the digests of all sets.
     checksum: [u8; 32],
 }
 
 impl SwarmMembers {
     pub(super) fn len(&self) -> usize {
-        self.sets.len()
+        self.len
     }
 
-    /// Returns the set's old and new serial numbers, or `None` if the base or the digest does not match.
-    pub(super) fn change(&mut self, name: &Arc<str>, change: &MembersChange, digest: Prefix) -> Option<(u64, u64)> {
-        if *change == MembersChange::Drop {
-            if let Some((old, _)) = self.sets.remove(name) {
-                toggle(&mut self.checksum, &old);
-                self.changed.push(Arc::clone(name));
-            }
-            return Some((0, 0));
-        }
-        let entry = self.sets.get_mut(name);
-        let new = result(name, entry.as_ref().map(|(old, _)| &old.set), change, digest)?;
-        toggle(&mut self.checksum, &new);
+    fn get(&self, slot: usize) -> Option<&Arc<SharedSet>> {
+        self.sets.get(slot)?.as_ref()
+    }
+
+    /// Returns the digest of the set that `new` would replace.
+    pub(super) fn base_of(&self, new: &SharedSet) -> Option<Digest> {
+        self.get(new.slot).map(|old| old.digest())
+    }
+
+    /// Returns the digest of a set.
+    pub(super) fn digest_of(&self, name: &str) -> Option<Digest> {
+        self.get(*CACHE.lock().slots.get(name)?).map(|set| set.digest())
+    }
+
+    /// Returns the result of a change other than a drop, or `None` if the base or the digest does not match.
+    pub(super) fn verify(&self, name: &Arc<str>, change: &MembersChange, digest: Prefix) -> Option<Arc<SharedSet>> {
+        CACHE.lock().result(self, name, change, digest)
+    }
+
+    /// Stores a set, and returns its old and new serial numbers.
+    pub(super) fn insert(&mut self, new: Arc<SharedSet>) -> (u64, u64) {
         let now = new.serial;
-        let (was, is_listed) = match entry {
-            Some(entry) => {
-                let (old, is_listed) = std::mem::replace(entry, (new, true));
-                toggle(&mut self.checksum, &old);
-                (old.serial, is_listed)
-            }
-            None => {
-                self.sets.insert(Arc::clone(name), (new, true));
-                (0, false)
-            }
-        };
-        if !is_listed {
-            self.changed.push(Arc::clone(name));
-        }
-        Some((was, now))
+        (self.replace(new.slot, Some(new)).map_or(0, |old| old.serial), now)
     }
 
-    /// Brings `tree` up to date and returns its root.
-    pub(super) fn update_tree(&mut self, tree: &mut MemberTree) -> Digest {
-        for name in std::mem::take(&mut self.changed) {
-            match self.sets.get_mut(&name) {
-                Some((shared, is_listed)) => {
-                    *is_listed = false;
-                    tree.insert(name, shared.set.digest)
-                }
-                None => tree.remove(&name),
-            };
+    pub(super) fn remove(&mut self, name: &str) {
+        if let Some(slot) = CACHE.lock().slots.get(name) {
+            self.replace(*slot, None);
         }
-        tree.root()
     }
 
-    /// Returns the member root. `tree` is updated only if no other agent has been in this state.
-    pub(super) fn root(&mut self, tree: &mut MemberTree) -> Digest {
-        ROOTS.with_borrow_mut(|roots| {
-            if roots.len() >= CACHED {
-                roots.clear();
-            }
-            *roots.entry(self.checksum).or_insert_with(|| self.update_tree(tree))
-        })
+    fn replace(&mut self, slot: usize, new: Option<Arc<SharedSet>>) -> Option<Arc<SharedSet>> {
+        self.sets.resize(self.sets.len().max(slot + 1), None);
+        self.len += usize::from(new.is_some());
+        let old = std::mem::replace(&mut self.sets[slot], new);
+        self.len -= usize::from(old.is_some());
+        for set in old.iter().chain(&self.sets[slot]) {
+            self.checksum.iter_mut().zip(set.digest().0).for_each(|(sum, byte)| *sum ^= byte);
+        }
+        old
     }
 }
 
-fn toggle(checksum: &mut [u8; 32], shared: &SharedSet) {
-    checksum.iter_mut().zip(shared.set.digest.0).for_each(|(sum, byte)| *sum ^= byte);
+impl Digests<Arc<str>> for SwarmMembers {
+    fn current_root(&self) -> Digest {
+        let mut cache = CACHE.lock();
+        if let Some(root) = cache.roots.get(&self.checksum) {
+            return *root;
+        }
+        if cache.roots.len() >= CACHED {
+            cache.roots.clear();
+        }
+        let root = cache.tree_of(self).current_root();
+        cache.roots.insert(self.checksum, root);
+        root
+    }
+
+    fn current_buckets(&self) -> Vec<Digest> {
+        CACHE.lock().tree_of(self).current_buckets()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    fn leaf(&self, name: &Arc<str>) -> Option<Digest> {
+        self.digest_of(name)
+    }
+
+    fn for_each_leaf(&self, bucket: u8, visit: &mut dyn FnMut(KeyRef<'_>, Digest)) {
+        CACHE.lock().tree_of(self).for_each_leaf(bucket, visit);
+    }
 }
 
-/// Applies a change and verifies the digest, unless another agent applied the same change to the same set.
-fn result(name: &str, old: Option<&MemberSet>, change: &MembersChange, digest: Prefix) -> Option<Arc<SharedSet>> {
-    RESULTS.with_borrow_mut(|results| {
-        let transition = (old.map(|old| old.digest), digest);
-        if let Some((_, shared)) = results.get(&transition).filter(|(known, _)| known == change) {
-            return Some(Arc::clone(shared));
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn agents_in_different_states_each_report_their_own_digests() {
+        let mut agents = [(); 3].map(|()| (SwarmMembers::default(), MemberTree::default()));
+        for step in 0..200_usize {
+            let (members, tree) = &mut agents[step % 3];
+            let name: Arc<str> = format!("set-{}", step % 7).into();
+            if step % 5 == 0 {
+                members.remove(&name);
+                tree.remove(&name);
+            } else {
+                let change = MembersChange::Full(vec![manifest_set::member_of(step as u64 % 4).into()]);
+                let digest = change.result(&name, None).unwrap().digest;
+                assert!(members.verify(&"other".into(), &change, Prefix::of(&digest)).is_none());
+                members.insert(members.verify(&name, &change, Prefix::of(&digest)).unwrap());
+                tree.insert(name, digest);
+            }
+            assert_eq!((members.len(), members.current_root()), (tree.len(), tree.root()));
+            assert_eq!(members.current_buckets(), tree.current_buckets());
         }
-        let set = change.result(name, old).filter(|set| digest.fits(&set.digest))?;
-        let serial = manifest_set::highest_serial(&set);
-        let shared = Arc::new(SharedSet { set, serial });
-        if results.len() >= CACHED {
-            results.clear();
-        }
-        results.insert(transition, (change.clone(), Arc::clone(&shared)));
-        Some(shared)
-    })
+    }
 }

@@ -15,12 +15,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 use agent::Enrolled;
-use cached_lane::{CachedLane, UpdateCache};
 use controller::Supervisor;
 use metered::Meter;
 use progress::Progress;
@@ -38,9 +36,8 @@ pub struct Swarm {
     progress: Arc<Progress>,
     meter: Meter,
     agents: Vec<JoinHandle<()>>,
-    /// The number of agents whose sessions decode member updates. The others use `updates`.
+    /// The number of agents whose sessions decode member updates.
     decoding_agents: usize,
-    updates: Arc<Mutex<UpdateCache>>,
 }
 
 impl Drop for Swarm {
@@ -67,12 +64,11 @@ impl Swarm {
             meter: Meter::default(),
             agents: Vec::new(),
             decoding_agents: usize::MAX,
-            updates: Arc::default(),
         })
     }
 
     /// Lets only the first `count` agents decode member updates in their sessions. The others look them up in a shared
-    /// cache and store no sets, so they receive all sets again when they reconnect.
+    /// cache.
     pub fn with_decoding_agents(mut self, count: usize) -> Swarm {
         self.decoding_agents = count;
         self
@@ -106,8 +102,8 @@ impl Swarm {
     /// Enrolls and starts agents until there are `count`.
     pub fn grow(&mut self, supervisor: &Arc<Supervisor>, count: usize) -> Result<()> {
         for member in self.enroll(supervisor, count)? {
-            let lane = (self.agents.len() >= self.decoding_agents).then(|| CachedLane::new(Arc::clone(&self.updates)));
-            self.agents.push(self.runtime.spawn(member.run(lane)));
+            let decodes = self.agents.len() < self.decoding_agents;
+            self.agents.push(self.runtime.spawn(member.run(decodes)));
         }
         Ok(())
     }

@@ -56,6 +56,8 @@ pub struct Counts {
     pub transfers: u64,
     /// Bytes of transfers and member updates.
     pub payload: u64,
+    /// Requests of a controller to list member sets, because it did not recognize the member root.
+    pub set_listings: u64,
     /// Streams accepted.
     pub welcomes: u64,
     /// Streams closed.

@@ -44,6 +44,9 @@ pub(crate) struct Options {
     /// Simulated agents; they share one address, from which a controller accepts 1,024 connections [default: 1000]
     #[arg(long)]
     agents: Option<usize>,
+    /// Agents that decode member updates themselves. The others look up each update's verified result in a shared cache
+    #[arg(long, default_value_t = 10)]
+    decoding_agents: usize,
     /// Endpoint changes per second [default: 100]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
@@ -90,6 +93,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let proxy = environment.start_proxy(CONTROLLERS)?;
     let responds = || Ok(runtime.block_on(get(HTTP, workload::STILL, "/")).is_ok_and(|reply| reply.status == 200));
     until(LIMIT, "the proxy responds", responds).with_context(|| proxy.logs())?;
+    // Real agents have a subscriber. Without one, every span of `h2` is also offered to the `log` crate.
+    tracing::subscriber::set_global_default(tracing::subscriber::NoSubscriber::new())?;
     // On their own thread, the agents delay neither the API writes nor the controllers' relays to the API server.
     let swarm = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -97,7 +102,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         .enable_all()
         .build()?;
     let (tokens, sets) = (&environment.tokens[..agents], usize::try_from(services)? + 1);
-    let group = AgentGroup::start_current(swarm.handle(), CONTROLLERS, &environment.ca_file, tokens, sets, LIMIT)?;
+    let (ca_file, decoding) = (&environment.ca_file, options.decoding_agents);
+    let group = AgentGroup::start_current(swarm.handle(), CONTROLLERS, ca_file, tokens, sets, decoding, LIMIT)?;
     report(&format!("{agents} agents are current"));
 
     let progress = group.progress();
@@ -117,6 +123,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let own_cores = Cpu::of(std::process::id()).since(&own_cpu).div_duration_f64(churn_began.elapsed());
     let complete = || Ok(progress.staleness_samples() >= changes * agents as u64);
     until(LIMIT, "every agent acknowledges every change", complete).with_context(|| progress.describe())?;
+    progress.check_updates()?;
     let (traffic, counts, lags) = (traffic.stop()?, progress.counts(), progress.take_lags());
     ensure!(counts.back == 0, "an agent went back to an older version");
 
@@ -131,6 +138,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     );
     println!("| from the kill until all agents are connected, ms | {} |", millis(failover.recovered - failover.killed));
     println!("| cores of the simulated agents and the writer | {own_cores:.2} |");
+    println!("| agents that listed their member sets | {} |", counts.set_listings);
     println!("| streams that ended | {} |\n| configuration transfers | {} |", counts.ends, counts.transfers);
     println!(
         "| requests | {} |\n| failed requests | {} |",
