@@ -36,6 +36,12 @@ enum Benchmark {
 }
 
 #[derive(Args)]
+#[command(after_help = "Examples:
+  cargo xtask bench proxy --short          checks the setup in seconds
+  cargo xtask bench push --parts churn     one part of a benchmark
+  cargo xtask bench push -- --help         the options of a benchmark
+
+The first run builds the release binaries, which takes about half an hour on two cores.")]
 pub(crate) struct Options {
     benchmark: Benchmark,
     /// Arguments passed to the benchmark

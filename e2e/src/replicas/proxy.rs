@@ -76,13 +76,17 @@ impl Proxy {
         children.find(|child| child.is(program) && child.command.contains(&volume)).context("it does not run")
     }
 
+    /// Returns the child process of `scalwsd` that serves traffic.
+    pub fn worker(&self) -> Result<Process> {
+        children_of(self.process("scalwsd")?.pid).pop().context("scalwsd has no worker")
+    }
+
     /// Returns the RSS of the `scalwsd` worker, the RSS of the agent and the size of the files on the volume, in MiB.
     pub fn memory(&self) -> Result<[f64; 3]> {
-        let worker = children_of(self.process("scalwsd")?.pid).pop().context("scalwsd has no worker")?;
         let resident = |process: Process| anyhow::Ok(usage::memory(process.pid.cast_unsigned())?.resident);
         let files = fs::read_dir(self.volume())?.filter_map(|entry| entry.ok()?.metadata().ok());
         let volume = files.map(|file| file.len()).sum::<u64>() / 1024;
-        Ok([resident(worker)?, resident(self.process("scalws-agent")?)?, volume].map(|kib| kib as f64 / 1024.0))
+        Ok([resident(self.worker()?)?, resident(self.process("scalws-agent")?)?, volume].map(|kib| kib as f64 / 1024.0))
     }
 
     /// Returns the `IP:PORT` of the metrics endpoint, or fails if the agent has not logged it yet.

@@ -113,7 +113,7 @@ impl Bars<'_> {
                 let (y, width, colour) = (top + bar * at as f64, unit * ratio(values, at), COLOURS[at % COLOURS.len()]);
                 writeln!(out, r#"<rect x="{left}" y="{y}" width="{width:.1}" height="12" fill="{colour}"/>"#)?;
                 let (x, y) = (left + width + 5.0, y + 10.0);
-                writeln!(out, r#"<text x="{x:.1}" y="{y}">{} {value:.1}</text>"#, escape(name))?;
+                writeln!(out, r#"<text x="{x:.1}" y="{y}">{} {value:.2}</text>"#, escape(name))?;
             }
         }
         save(dir, name, &(out + "</svg>\n"))

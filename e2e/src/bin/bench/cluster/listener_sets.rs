@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use e2e::cluster::gateway_api_crds;
-use e2e::process::children_of;
 use e2e::replicas::agents::AgentGroup;
 use e2e::replicas::controller::Replica;
 use e2e::replicas::environment::Environment;
@@ -182,7 +181,7 @@ fn serve(sets: u64, routes: u64, spare: u64, changes: &Receiver<(Change, u64)>, 
     super::served(&agent).with_context(|| replica.logs())?;
     let served = began.elapsed().as_secs_f64();
     let complete = fixture.wait_for_status(&replica)?.duration_since(began).as_secs_f64();
-    let worker = children_of(proxy.process("scalwsd")?.pid).pop().context("scalwsd has no worker")?;
+    let worker = proxy.worker()?;
     let pids = [replica.process()?, proxy.process("scalws-agent")?.pid.cast_unsigned(), worker.pid.cast_unsigned()];
     let memory = pids.map(|pid| {
         let memory = usage::memory(pid).unwrap_or_default();

@@ -159,7 +159,8 @@ pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> 
             }
         }
         if let Some(dir) = &options.plots {
-            let groups = rows.iter().map(|(row, proxies)| (row.name(), proxies.iter().map(|it| it[0]).collect()));
+            let ratio = columns.iter().position(|name| name.ends_with("/ nginx")).unwrap_or(0);
+            let groups = rows.iter().map(|(row, proxies)| (row.name(), proxies.iter().map(|it| it[ratio]).collect()));
             let title = format!("{}, relative to nginx; shorter is better", columns[0]);
             Bars { title, names: &names, groups: groups.collect() }.write(dir, plot)?;
         }

@@ -57,7 +57,7 @@ pub(crate) fn run(options: &Options, swarm: SwarmOptions, plots: Option<&Path>) 
         series.push(Series::measured(format!("{agents} agents"), points));
     }
     println!(
-        "\n| agents | changes/s asked | made | messages/s | updates per message | staleness p50 ms | p99 ms | max ms | controller cores | swarm cores | sustained |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |"
+        "\n| agents | changes/s asked | made | messages/s | updates per message | staleness p50 ms | p99 ms | max ms | controller cores | agents' cores | keeps up within 150 ms |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |"
     );
     for (agents, rate, row) in &rows {
         let share = row.updates as f64 / row.messages.max(1) as f64;

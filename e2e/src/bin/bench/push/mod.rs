@@ -247,7 +247,7 @@ fn agents(options: &Options) -> Result<()> {
         println!("round {} of {} done (load {})", round + 1, options.rounds, usage::load());
     }
     println!(
-        "\n| agents | change | p50 ms | p90 ms | p99 ms | bytes down | bytes up | controller CPU us per change | per agent | swarm CPU us per agent |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |"
+        "\n| agents | change | p50 ms | p90 ms | p99 ms | bytes down | bytes up | controller CPU us per change | per agent | CPU us in each agent |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |"
     );
     let mut lines = [const { Vec::new() }; 4];
     for (system, endpoint, route) in &systems {
