@@ -43,6 +43,13 @@ impl Outcome {
     }
 }
 
+/// Returns the first lines of the innermost error or last panic, which a truncated CI log would otherwise lose.
+fn root_cause(output: &str) -> String {
+    let start = ["\nCaused by:", "\nError: ", " panicked at ", "\ntimed out after "].map(|marker| output.rfind(marker));
+    let cause = start.into_iter().flatten().max().map_or("", |at| output[at..].trim_start());
+    cause.split_inclusive('\n').take(12).collect::<String>().trim_end().to_owned() + "\n"
+}
+
 impl Runner<'_> {
     /// Runs `tests`, printing a line for each and then a summary.
     ///
@@ -73,7 +80,7 @@ impl Runner<'_> {
                 Outcome::Passed => passed += 1,
                 Outcome::NotRun(reason) => skipped += &format!("{line}: {reason}\n"),
                 Outcome::Failed(output) => {
-                    eprintln!("\n---- {line}\n{output}");
+                    eprintln!("\n---- {line}\n{}---- full output\n{output}", root_cause(&output));
                     failed += &format!("{line}\n");
                 }
             }
@@ -107,7 +114,14 @@ impl Runner<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::Outcome;
+    use super::{Outcome, root_cause};
+
+    #[test]
+    fn the_root_cause_omits_earlier_output_and_outer_context() {
+        assert_eq!(root_cause("step 1\nError: refused\n"), "Error: refused\n");
+        assert_eq!(root_cause("step 1\nError: pod logs\n\nCaused by:\n    refused\n"), "Caused by:\n    refused\n");
+        assert_eq!(root_cause("step 1\nthread 'a' panicked at a.rs:1:\nleft\n"), "panicked at a.rs:1:\nleft\n");
+    }
 
     #[test]
     fn a_test_that_could_not_run_never_passes_and_fails_in_ci() {
