@@ -268,6 +268,7 @@ fn reason(close: &Close) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::leader::election::Term;
 
     #[test]
     fn an_agent_that_stays_behind_is_recorded_once_per_interval_and_a_current_one_at_once() {
@@ -276,5 +277,21 @@ mod tests {
         assert_eq!(recorded.collect::<Vec<_>>(), [1, 6, 11]);
         assert_eq!(throttle.deferred, Some(12));
         assert_eq!((throttle.acknowledged(13, 13, 600_001), throttle.deferred), (Some(13), None));
+    }
+
+    #[test]
+    fn a_heartbeat_reply_records_a_deferred_member_ack() {
+        let (fleet, registry) = (FleetName::new("edge", "public"), &mut Registry::default());
+        let (publisher, sent) = (Publisher::new([fleet.clone()], 1, registry), SentBytes::new(registry));
+        let (role, epochs) = (watch::Sender::new(Role::Leading), Epochs::Lease(watch::Sender::new(0)));
+        let lead = Leadership { role, term: Arc::new(Term::endless()), epochs, heartbeat_ms: None };
+        let sessions = Sessions::new(publisher.clone(), lead, None, sent);
+        let agent = AgentIdentity::new(pki::FleetId::new("edge", "public"), "proxy", "uid").unwrap();
+        let context = sessions.admit(&agent).unwrap().context;
+        let hello = AgentEvent::Hello { session: 1, uid: "uid".to_owned(), scalwsd_version: String::new() };
+        publisher.report.record(&fleet, "proxy", hello);
+        context.member_acks.lock().deferred = Some(7);
+        sessions.event(&agent, &context, 1, Event::HeartbeatReply { proxy_down: false });
+        assert_eq!(publisher.report.read(|report| report.fleets()[&fleet].agents["proxy"].member_version), 7);
     }
 }
