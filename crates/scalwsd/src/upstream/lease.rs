@@ -68,8 +68,8 @@ impl Pool {
         let stream = self.connect_tcp(load, connect_ms).await?;
         let address = load.member().address;
         let refused = |why: String| ConnectError::Refused { address, why };
-        if key.http2 {
-            // gRPC streams often have a read timeout of hours.
+        if key.http2 || !upgrade {
+            // Once a request is acknowledged, only probes detect a lost node before the read timeout, which may be hours.
             enable_keepalive(&stream, Duration::from_secs(5)).map_err(|e| refused(e.to_string()))?;
         }
         let stream = MemberStream::new(stream, upgrade).map_err(|e| refused(e.to_string()))?;

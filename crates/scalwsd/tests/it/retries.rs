@@ -1,8 +1,11 @@
 //! Tests upstream retries and timeouts.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use config::{Balancing, ForwardAction, Retry, Timeouts};
+use socket2::{SockFilter, SockRef};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::backend::{Backend, read_head, refusing, responding, scripted};
@@ -33,7 +36,7 @@ async fn exhausted_retries_are_502() {
 }
 
 /// The first `good` connections serve one request and close on the second. Later ones never respond.
-async fn dies_when_used_again(good: usize) -> (String, std::sync::Arc<std::sync::atomic::AtomicUsize>) {
+async fn dies_when_used_again(good: usize) -> (String, Arc<AtomicUsize>) {
     scripted(move |number, mut stream| async move {
         read_head(&mut stream).await;
         if number < good {
@@ -53,7 +56,7 @@ async fn a_stale_connection_is_retried_for_idempotent_requests() {
     for _ in 0..2 {
         assert_eq!(send(&mut stream, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await.status, 200);
     }
-    assert_eq!(connections.load(std::sync::atomic::Ordering::SeqCst), 2);
+    assert_eq!(connections.load(Ordering::SeqCst), 2);
 }
 
 #[tokio::test]
@@ -68,7 +71,7 @@ async fn a_non_idempotent_or_streamed_request_is_not_resent() {
         let mut stream = connect(fixture.http).await;
         assert_eq!(send(&mut stream, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await.status, 200);
         assert_eq!(send(&mut stream, request).await.status, 502, "{request}");
-        assert_eq!(connections.load(std::sync::atomic::Ordering::SeqCst), 1);
+        assert_eq!(connections.load(Ordering::SeqCst), 1);
     }
 }
 
@@ -78,7 +81,32 @@ async fn a_failed_new_connection_is_not_retried_on_the_same_member() {
     let (address, connections) = dies_when_used_again(0).await;
     fixture.serve("a.example", &[&address], |_| {}).await;
     assert_eq!(get(fixture.http, "a.example", "/").await.status, 502);
-    assert_eq!(connections.load(std::sync::atomic::Ordering::SeqCst), 1);
+    assert_eq!(connections.load(Ordering::SeqCst), 1);
+}
+
+/// The member's kernel has acknowledged the request, so no retransmission reveals the loss. This takes 11 s.
+#[tokio::test]
+async fn a_request_is_retried_if_the_node_is_lost_before_the_response() {
+    /// `BPF_RET | BPF_K` with 0 drops every packet (socket(7), `SO_ATTACH_FILTER`).
+    const DROP_ALL: [SockFilter; 1] = [SockFilter::new(0x06, 0, 0, 0)];
+    let is_first = Arc::new(AtomicBool::new(true));
+    let member = || {
+        let is_first = Arc::clone(&is_first);
+        scripted(move |_, mut stream| {
+            let is_lost = is_first.swap(false, Ordering::SeqCst);
+            async move {
+                read_head(&mut stream).await;
+                if is_lost {
+                    SockRef::from(&stream).attach_filter(&DROP_ALL).unwrap();
+                    std::future::pending::<()>().await;
+                }
+                stream.write_all(OK).await.unwrap();
+            }
+        })
+    };
+    let (mut fixture, (one, _), (two, _)) = (Fixture::new().await, member().await, member().await);
+    fixture.serve("a.example", &[&one, &two], limits(3_600_000, 0)).await;
+    assert_eq!(get(fixture.http, "a.example", "/").await.status, 200);
 }
 
 fn limits(idle_ms: u64, request_ms: u64) -> impl FnOnce(&mut ForwardAction) {
