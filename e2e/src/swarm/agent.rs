@@ -13,7 +13,9 @@ use proto::v1::ControllerMessage;
 use proto::v1::controller_message::Message as ToAgent;
 use proxy_api::packed::Digests;
 use proxy_api::{Digest, Key, MemberTree};
-use push::agent_session::{AgentSession, Effect, HelloFacts, Input, LocalState, MembersChange, Timings, Transfer};
+use push::agent_session::{
+    AgentSession, Close, Effect, HelloFacts, Input, LocalState, MembersChange, Timings, Transfer,
+};
 use push::grpc::client::{self, Credentials, Link};
 use push::{Version, limits};
 use rand::SeedableRng;
@@ -224,6 +226,9 @@ impl SwarmAgent {
                             }
                         }
                         Effect::Close(close) => {
+                            if let Close::Protocol(what) = &close {
+                                self.progress.invalid_update(format!("agent {}: {what}", self.number));
+                            }
                             ended.close = Some(close);
                             return;
                         }

@@ -23,8 +23,9 @@ use super::members::{CACHED, SharedSet, SwarmMembers};
 /// A decoded update.
 #[derive(Default)]
 struct KnownUpdate {
-    /// The set ID and name, if the update introduces them.
-    name: Option<(usize, Arc<str>)>,
+    set_id: usize,
+    /// The name, if the update introduces the set ID.
+    name: Option<Arc<str>>,
     /// The result for each base that the update was applied to.
     results: Vec<(Option<Digest>, Arc<SharedSet>)>,
 }
@@ -102,9 +103,10 @@ impl CachedLane {
                 Some((_, set)) => Arc::clone(set),
                 None => self.verify(Members::decode(encoded)?, members, known)?,
             };
-            if let Some((id, name)) = &known.name {
-                self.names.resize(self.names.len().max(id + 1), None);
-                self.names[*id] = Some(Arc::clone(name));
+            self.names.resize(self.names.len().max(known.set_id + 1), None);
+            match &known.name {
+                Some(name) => self.names[known.set_id] = Some(Arc::clone(name)),
+                None => ensure!(self.names[known.set_id].is_some(), "unknown member set ID"),
             }
             changed.push(members.insert(set));
         }
@@ -114,10 +116,10 @@ impl CachedLane {
 
     /// Returns the result of an update that no agent has applied to this base yet, and adds it to `known`.
     fn verify(&self, update: Members, members: &SwarmMembers, known: &mut KnownUpdate) -> Result<Arc<SharedSet>> {
-        let id = update.set_id as usize;
+        known.set_id = update.set_id as usize;
         let name = match update.set_name.as_str() {
-            "" => self.names.get(id).cloned().flatten().context("unknown member set ID")?,
-            name => Arc::clone(&known.name.insert((id, name.into())).1),
+            "" => self.names.get(known.set_id).cloned().flatten().context("unknown member set ID")?,
+            name => Arc::clone(known.name.insert(name.into())),
         };
         let base = members.digest_of(&name);
         let shared = |members: Vec<String>| members.into_iter().map(Arc::from).collect();
@@ -175,6 +177,12 @@ mod tests {
             let changed: Vec<_> = batches.iter().flat_map(|batch| receive(&mut agent, batch).unwrap()).collect();
             assert_eq!((changed, agent.1.current_root()), (vec![(0, 1), (1, 2), (2, 3)], fleet.members().root()));
         }
+        // A new stream keeps the sets, but not their IDs.
+        let mut agent = Agent::default();
+        receive(&mut agent, &batches[0]).unwrap();
+        agent.0 = CachedLane::default();
+        let error = receive(&mut agent, &MembersBatch { seq: 1, ..batches[1].clone() }).unwrap_err();
+        assert_eq!(error.to_string(), "unknown member set ID");
         for (seq, error) in [(3, "member message 3 follows 1"), (2, "the update of set does not produce its digest")] {
             let mut agent = Agent::default();
             receive(&mut agent, &batches[0]).unwrap();
