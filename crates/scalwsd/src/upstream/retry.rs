@@ -83,7 +83,7 @@ enum Decision {
     Stop,
     /// Only on a member that has not been tried, unless `sameMember` is set.
     RetryOtherMember,
-    /// The request was never sent, so even the same member is safe.
+    /// The request was never sent or is idempotent, so even the same member is safe.
     RetryAnyMember,
     /// The member closed an idle connection as it was reused, and may be healthy (RFC 9112 section 9.3.1).
     RetryStaleConnection,
@@ -240,6 +240,7 @@ impl Attempts<'_> {
         sender.timer = timer;
         match &sent {
             Ok(Ok(response)) => pending.responded(response),
+            Ok(Err(failure)) if failure.is_unreachable => pending.failed(Some(Failure::Timeout)),
             // A healthy member may close an idle connection as it is reused.
             Ok(Err(_)) => pending.failed((!reused).then_some(Failure::Reset)),
             Err(_) => pending.failed(Some(Failure::Timeout)),
@@ -255,7 +256,13 @@ impl Attempts<'_> {
                     .only_if(replayable && self.retry.on_status.contains(&response.status().as_u16()));
                 return (Ok(UpstreamResponse { response, lease: Lease { load, key, sender }, deadline }), decision);
             }
-            Ok(Err(SendFailure { error, is_unsent, is_malformed })) => {
+            Ok(Err(SendFailure { error, is_unsent: false, is_unreachable: true, .. })) => {
+                // A firewall may have forgotten a reused connection, in which case the member is healthy.
+                let decision = if reused && idempotent { Decision::RetryAnyMember } else { Decision::RetryOtherMember };
+                let error = SendError::new(StatusCode::GATEWAY_TIMEOUT, format!("{}: {error}", member.address));
+                (error, decision.only_if(replayable && (self.retry.on_error || self.retry.on_timeout)))
+            }
+            Ok(Err(SendFailure { error, is_unsent, is_malformed, .. })) => {
                 let decision = match is_unsent {
                     true if reused => Decision::RetryStaleConnection,
                     true => Decision::RetryAnyMember.only_if(self.retry.on_error),

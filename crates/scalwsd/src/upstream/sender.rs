@@ -1,6 +1,7 @@
 //! Performs the HTTP handshake with a member and sends requests on the connection.
 
 use std::future::poll_fn;
+use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::task::{Poll, ready};
 use std::time::Duration;
@@ -66,18 +67,31 @@ pub(super) struct SendFailure {
     pub(super) is_unsent: bool,
     /// Whether the member sent something that is not a valid response.
     pub(super) is_malformed: bool,
+    /// Whether TCP gave up because the member's node stopped responding.
+    pub(super) is_unreachable: bool,
 }
 
 impl SendFailure {
     fn new(error: BodyError, is_malformed: bool) -> SendFailure {
-        SendFailure { error, is_unsent: false, is_malformed }
+        SendFailure { error, is_unsent: false, is_malformed, is_unreachable: false }
+    }
+}
+
+/// When TCP times out, Linux reports the last ICMP error instead, if there was one (tcp(7)).
+fn is_unreachable(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable)
+}
+
+impl From<io::Error> for SendFailure {
+    fn from(error: io::Error) -> SendFailure {
+        SendFailure { is_unreachable: is_unreachable(&error), ..SendFailure::new(BodyError::http(error), false) }
     }
 }
 
 impl From<h2::Error> for SendFailure {
     fn from(error: h2::Error) -> SendFailure {
-        let is_malformed = error.is_library();
-        SendFailure::new(BodyError::http(error), is_malformed)
+        let (is_malformed, is_unreachable) = (error.is_library(), error.get_io().is_some_and(is_unreachable));
+        SendFailure { is_unreachable, ..SendFailure::new(BodyError::http(error), is_malformed) }
     }
 }
 
@@ -122,8 +136,7 @@ impl Sender {
                 upload = None;
                 is_written = result.map_err(|error| SendFailure::new(error, false))?;
             }
-            let head = ready!(connection.poll_head(cx, head_bytes, |input, max| parse_response(input, max, method)));
-            let head = head.map_err(|error| SendFailure::new(BodyError::http(error), false))?;
+            let head = ready!(connection.poll_head(cx, head_bytes, |input, max| parse_response(input, max, method)))?;
             Poll::Ready(head.map_err(|why| SendFailure::new(BodyError::Http(why.into()), true)))
         });
         let ResponseHead { response, framing, keep_alive: is_persistent } = head.await?;

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use config::{Balancing, ForwardAction, Retry, Timeouts};
+use futures_util::future::join_all;
 use socket2::{SockFilter, SockRef};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -84,29 +85,57 @@ async fn a_failed_new_connection_is_not_retried_on_the_same_member() {
     assert_eq!(connections.load(Ordering::SeqCst), 1);
 }
 
-/// The member's kernel has acknowledged the request, so no retransmission reveals the loss. This takes 11 s.
-#[tokio::test]
-async fn a_request_is_retried_if_the_node_is_lost_before_the_response() {
+/// Returns the status of a request whose member goes silent after its kernel has acknowledged the request, and the number
+/// of retries. An earlier request has used the connection if `reused`.
+async fn lose_the_node(method: &str, retry: Retry, reused: bool) -> (u16, u64) {
     /// `BPF_RET | BPF_K` with 0 drops every packet (socket(7), `SO_ATTACH_FILTER`).
     const DROP_ALL: [SockFilter; 1] = [SockFilter::new(0x06, 0, 0, 0)];
-    let is_first = Arc::new(AtomicBool::new(true));
+    let is_lost = Arc::new(AtomicBool::new(false));
     let member = || {
-        let is_first = Arc::clone(&is_first);
+        let is_lost = Arc::clone(&is_lost);
         scripted(move |_, mut stream| {
-            let is_lost = is_first.swap(false, Ordering::SeqCst);
+            let is_lost = Arc::clone(&is_lost);
             async move {
-                read_head(&mut stream).await;
-                if is_lost {
-                    SockRef::from(&stream).attach_filter(&DROP_ALL).unwrap();
-                    std::future::pending::<()>().await;
+                while let head = read_head(&mut stream).await
+                    && !head.is_empty()
+                {
+                    if head.contains("/lose") && !is_lost.swap(true, Ordering::SeqCst) {
+                        SockRef::from(&stream).attach_filter(&DROP_ALL).unwrap();
+                        std::future::pending::<()>().await;
+                    }
+                    stream.write_all(OK).await.unwrap();
                 }
-                stream.write_all(OK).await.unwrap();
             }
         })
     };
     let (mut fixture, (one, _), (two, _)) = (Fixture::new().await, member().await, member().await);
-    fixture.serve("a.example", &[&one, &two], limits(3_600_000, 0)).await;
-    assert_eq!(get(fixture.http, "a.example", "/").await.status, 200);
+    let change = |f: &mut ForwardAction| (f.options.retry, f.timeouts.idle_ms) = (retry, Some(3_600_000));
+    fixture.serve("a.example", &[&one, &two], change).await;
+    let mut stream = connect(fixture.http).await;
+    // Both members get a connection.
+    for _ in 0..if reused { 20 } else { 0 } {
+        assert_eq!(send(&mut stream, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await.status, 200);
+    }
+    let reply = send(&mut stream, &format!("{method} /lose HTTP/1.1\r\nHost: a.example\r\n\r\n")).await;
+    (reply.status, fixture.worker.proxy.metrics().retries.get())
+}
+
+/// No retransmission reveals this loss. The cases run concurrently, because keepalive probes take 11 s.
+#[tokio::test]
+async fn a_node_that_is_lost_before_the_response_is_a_timeout_and_retried_as_configured() {
+    let cases = [
+        ("GET", true, true, (200, 1)),
+        ("GET", false, true, (200, 1)),
+        ("GET", true, false, (200, 1)),
+        ("GET", false, false, (504, 0)),
+        ("POST", true, true, (504, 0)),
+    ];
+    let cases = [false, true].into_iter().flat_map(|reused| cases.map(|case| (reused, case)));
+    join_all(cases.map(async |(reused, (method, on_error, on_timeout, expected))| {
+        let retry = Retry { on_error, on_timeout, ..Retry::default() };
+        assert_eq!(lose_the_node(method, retry, reused).await, expected, "{method} {on_error} {on_timeout} {reused}");
+    }))
+    .await;
 }
 
 fn limits(idle_ms: u64, request_ms: u64) -> impl FnOnce(&mut ForwardAction) {
