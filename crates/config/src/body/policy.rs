@@ -93,7 +93,8 @@ pub struct ExternalAuth {
     /// The digest of a JSON file with more subrequest headers, in the form of `requestHeaders`, which they override.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_headers: Option<SecretDigest>,
-    /// Response headers to copy to the backend request. Client headers with these names are always removed.
+    /// Response headers to copy to the backend request. Client headers with these names are always removed. With
+    /// `extAuthz`, an empty list copies all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub response_headers: Vec<String>,
     /// Turns a 401 into a 302 redirect to this URL.

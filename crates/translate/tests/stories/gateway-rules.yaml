@@ -104,7 +104,7 @@ stories:
                 retry: {onStatus: [503], sameMember: true, backoffMs: 100}
                 balancing: {cookie: {name: s, maxAge: 3600, absoluteTimeout: 3600}}
       resources:
-        "policy/a/r/HTTPRoute:0.0:": {external: {target: [{text: /check}, target], responseHeaders: [x-user]}}
+        "policy/a/r/HTTPRoute:0.0:": {external: {target: [{text: /check/}, target], responseHeaders: [x-user]}}
         "policy/a/r/HTTPRoute:0.1": {cors: {origins: ["https://*.x.io"], gatewayApi: true}}
       findings: ["HTTPRoute/a/r Warning ReferenceInvalid: spec.rules[0].backendRefs[1] ... Service a/none does not exist"]
 

@@ -1,9 +1,10 @@
 //! Implements the Gateway API's `ExternalAuth` filter (GEP-1494) over HTTP and gRPC.
 
 use bytes::Bytes;
+use config::limits::HEADER_CHANGES_MAX;
 use config::text::changeable_header;
 use config::{ExtAuthz, Piece, Template};
-use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, TE};
+use http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HOST, TE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use router::RequestInfo;
@@ -92,12 +93,31 @@ impl External {
         let (response, body) = for_client(pool.send(request, TIMEOUT).await.map_err(failed)?).into_parts();
         if response.status == StatusCode::OK {
             body.discard();
-            let replaced = self.identity(&response.headers).map(|(name, _)| (name, None));
-            let copied = self.identity(&response.headers).map(|(name, value)| (name, Some(value)));
-            return Ok(Allowed { edits: replaced.chain(copied).collect(), for_client: Vec::new() });
+            return Ok(Allowed { edits: self.copy_headers(&response.headers)?, for_client: Vec::new() });
         }
         let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(failed)?.to_bytes();
         Err(denial(response.status, &response.headers, body))
+    }
+
+    /// Returns the edits that replace the client's headers with those of the service (`allowedResponseHeaders`). An
+    /// empty value only removes the header.
+    fn copy_headers(&self, response: &HeaderMap) -> Result<Vec<(HeaderName, Option<HeaderValue>)>, Denial> {
+        let copied = if self.copies_all_headers {
+            // These describe the service's response body, and would make the backend misread the request body.
+            select(response, |name| name != CONTENT_TYPE && name != CONTENT_ENCODING)
+        } else {
+            select(response, |name| self.response_headers.contains(name))
+        };
+        if copied.len() > HEADER_CHANGES_MAX {
+            return Err(failed(format_args!("the service returned more than {HEADER_CHANGES_MAX} headers to copy")));
+        }
+        let mut edits: Vec<_> = copied.keys().map(|name| (name.clone(), None)).collect();
+        for (name, value) in &copied {
+            if !value.is_empty() {
+                edits.push((name.clone(), Some(value.clone())));
+            }
+        }
+        Ok(edits)
     }
 }
 

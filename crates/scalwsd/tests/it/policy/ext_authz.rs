@@ -39,13 +39,43 @@ async fn the_service_gets_the_routed_path_and_only_the_allowed_headers() {
             sent,
             ["authorization: a", "content-length: 0", "host: a.example", "x-allowed: 1", "x-real-ip: 127.0.0.1"]
         );
-        assert_eq!((reply.upstream_header("x-user"), lines(&reply, "set-cookie")), (vec![], vec![]));
+        assert_eq!(lines(&reply, "set-cookie"), [""; 0]);
     }
     for path in ["/../admin", "/..%2Fadmin", "/..;/admin", "/%2e%2e/admin", "/..%5Cadmin"] {
         guarded.fetch(1, &format!("GET {path}"), &[]).await;
         let head = guarded.requested.try_recv().ok();
         assert!(head.as_ref().is_none_or(|head| head.starts_with("GET /check/admin ")), "{path}: {head:?}");
     }
+}
+
+#[tokio::test]
+async fn a_prefix_that_ends_in_a_slash_is_followed_by_the_whole_path() {
+    let mut guarded = Guarded::new().await;
+    let mut settings = ext_authz(json!({}), &[]);
+    settings["external"]["target"][0]["text"] = json!("/check/");
+    guarded.set_policy(settings).await;
+    for path in ["/", "/admin", "/@public.example/x"] {
+        assert_eq!(guarded.fetch(1, &format!("GET {path}"), &[]).await.status, 200);
+        let head = guarded.requested.try_recv().unwrap();
+        assert!(head.starts_with(&format!("GET /check/{path} ")), "{head}");
+    }
+}
+
+#[tokio::test]
+async fn without_a_list_all_headers_of_the_service_replace_those_of_the_client() {
+    let mut guarded = Guarded::new().await;
+    guarded.listen(json!({"underscoresInHeaders": true})).await;
+    guarded.set_policy(ext_authz(json!({}), &[])).await;
+    let response = "HTTP/1.1 200 OK\r\nX-User: guest\r\nX-Groups:\r\nHost: b.example\r\nContent-Type: text/plain\r\n\
+                    Connection: close\r\nContent-Length: 2\r\n\r\nok";
+    guarded.fixture.members("auth", &[&responding(response).await]);
+    let reply = guarded.get(&["X-User: root", "X_User: root", "X-Groups: root", "Content-Type: a/b", "X-Own: 1"]).await;
+    let received = ["x-user", "x_user", "x-groups", "host", "content-type", "content-length", "x-own"];
+    assert_eq!(received.map(|name| reply.upstream_header(name).concat()), ["guest", "", "", "a.example", "a/b", "", "1"]);
+
+    let many: String = (0..=config::limits::HEADER_CHANGES_MAX).map(|number| format!("X-{number}: 1\r\n")).collect();
+    guarded.fixture.members("auth", &[&responding(format!("HTTP/1.1 200 OK\r\n{many}\r\n")).await]);
+    assert_eq!(guarded.get(&[]).await.status, 500);
 }
 
 #[tokio::test]

@@ -281,7 +281,10 @@ fn external_auth(spec: &gateway_types::ExternalAuth, request_headers: HeaderChan
     let allowed_headers: Vec<_> = allowed.iter().map(|name| name.to_ascii_lowercase()).collect();
     allowed_headers.iter().try_for_each(|name| text::header_name(name))?;
     let mut target = Template::default();
-    if let Some(prefix) = Some(http.path.trim_matches('/')).filter(|prefix| !prefix.is_empty()) {
+    // A trailing slash is kept. Services such as Authelia remove exactly the prefix and append the rest to the host
+    // name, so without the path's own slash the client would choose the host.
+    let prefix = http.path.trim_start_matches('/');
+    if !prefix.is_empty() {
         let prefix = format!("/{prefix}");
         text::sent_path(&prefix)?;
         target.push(Piece::Text(prefix));
