@@ -13,6 +13,7 @@ use tokio::sync::{Notify, watch};
 use crate::protocol::headers::{CertificateHeaders, ForwardingOptions, Origin};
 use crate::protocol::validate::Authority;
 use crate::tls::client_auth::PresentedChain;
+use crate::upstream::PinnedConnection;
 
 /// The client side of a connection.
 #[derive(Debug)]
@@ -30,6 +31,7 @@ pub struct Peer {
     /// The SNI without a trailing dot. Empty if there is none.
     pub(crate) server_name: Box<str>,
     pub(crate) proxy_protocol_port: Option<u16>,
+    pub(crate) pinned: PinnedConnection,
     pub(crate) shutdown_requested: Notify,
     pub(crate) _open: ConnectionGuard,
 }

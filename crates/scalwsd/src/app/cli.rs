@@ -8,6 +8,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::telemetry::access_log::{Destination, FIELDS};
 use crate::telemetry::route_metrics::RouteMetrics;
+use crate::upstream::member_sets::Members;
 
 /// The ScalWS proxy.
 ///
@@ -69,6 +70,11 @@ pub(super) struct Common {
     /// Maximum total size of those files in MiB. One namespace can use up to 3/8 of it.
     #[arg(long, value_name = "MIB", default_value_t = 4096)]
     pub buffer_size_mib: u32,
+    /// How long an endpoint may acknowledge no packet before its requests fail, in seconds. Once it is removed from
+    /// its Service, the limit is at most 10.
+    #[arg(long, value_name = "SECONDS", env = "SCALWS_TCP_TIMEOUT", default_value_t = Members::TCP_TIMEOUT_SECONDS)]
+    #[arg(value_parser = clap::value_parser!(u16).range(2..=3600))]
+    pub tcp_timeout: u16,
     /// Format of the log on standard error.
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub log: LogFormat,

@@ -119,6 +119,7 @@ pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
     if options.service_fallback {
         worker.members.freshness.track();
     }
+    worker.members.set_tcp_timeout(Duration::from_secs(common.tcp_timeout.into()));
     worker.members.set_locality(Locality { node: options.node.clone(), zone: options.zone.clone() });
     loader.get_or_init(|| Arc::clone(&worker.loader));
     worker.loader.set_quarantine(startup.quarantine.clone().unwrap_or_default()).await;
@@ -142,6 +143,7 @@ pub(super) async fn run_standalone(file: &Path, common: &Common) -> anyhow::Resu
     let keys = Keys::Memory(Default::default());
     let rules = AddressRules::for_this_host(common.allow_loopback);
     let worker = Worker::new(source, keys, Sockets::Own, rules, telemetry, buffers(common), common.drain_timeout)?;
+    worker.members.set_tcp_timeout(Duration::from_secs(common.tcp_timeout.into()));
     let admin = open_admin(common.admin.as_deref())?;
     let response = worker.loader.reload(&ReloadRequest::default()).await?;
     for fault in response.not_live {

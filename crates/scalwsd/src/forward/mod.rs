@@ -12,6 +12,8 @@ mod response;
 mod response_rewrite;
 mod upgrade;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use config::UpstreamProtocol;
 use http::header::{CONNECTION, CONTENT_LENGTH, HOST, TRAILER};
@@ -25,7 +27,7 @@ use crate::protocol::body::{Account, BodyError, RequestBody, ResponseBody, Unrea
 use crate::protocol::headers::{self, Origin};
 use crate::telemetry::RequestRecord;
 use crate::telemetry::route_metrics::FragmentSeries;
-use crate::upstream::{Attempts, SendError, UpstreamResponse};
+use crate::upstream::{Attempts, Client, SendError, UpstreamResponse};
 pub use action::Forward;
 use action::ShareChanges;
 use destination::Destination;
@@ -80,7 +82,7 @@ impl<'a> ForwardContext<'a> {
         let result = {
             let mut request = Request::new(body);
             match self.prepare(head, &mut request, origin, &mut plan, &mut record) {
-                Ok(()) => self.send(&mut request, &plan, &mut record).await,
+                Ok(()) => self.send(&mut request, &plan, origin, &mut record).await,
                 Err(error) => Err(error),
             }
         };
@@ -202,6 +204,7 @@ impl<'a> ForwardContext<'a> {
         &self,
         request: &mut Request<RequestBody>,
         plan: &Plan<'_>,
+        origin: &Origin<'_>,
         record: &mut RequestRecord,
     ) -> Result<UpstreamResponse, SendError> {
         let Forward { timeouts, retries, stream_request, .. } = self.forward;
@@ -218,7 +221,10 @@ impl<'a> ForwardContext<'a> {
         }
         let options = self.forward.options();
         let (strategy, retry, head_bytes) = (plan.destination.strategy, &options.retry, options.head_bytes);
-        let attempts = Attempts { pool, strategy, timeouts, deadline, retry, retries: *retries, head_bytes, progress };
+        let peer = Arc::clone(&record.peer);
+        let client = Some(Client { address: origin.client, pinned: &peer.pinned });
+        let retries = *retries;
+        let attempts = Attempts { pool, strategy, timeouts, deadline, retry, retries, head_bytes, progress, client };
         attempts.run(request, record).await
     }
 }

@@ -114,6 +114,7 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
         server_name,
         local,
         proxy_protocol_port,
+        pinned: Default::default(),
         shutdown_requested: Notify::new(),
         _open: open,
     });

@@ -57,18 +57,23 @@ pub fn check(head: &Parts, tls: bool) -> Result<Authority, Rejection> {
 pub fn normalize_framing(response: &mut Response<impl Body>) -> Result<(), &'static str> {
     let is_single_number = |headers: &HeaderMap| {
         let mut lengths = headers.get_all(CONTENT_LENGTH).iter();
-        lengths.next().is_some_and(|first| !first.as_bytes().contains(&b',')) && lengths.next().is_none()
+        let is_number = |value: &[u8]| !value.is_empty() && value.iter().all(u8::is_ascii_digit);
+        lengths.next().is_some_and(|first| is_number(first.as_bytes())) && lengths.next().is_none()
     };
     if response.headers().contains_key(TRANSFER_ENCODING) {
         if has_unsupported_coding(response.headers()) {
             return Err("the response has an unsupported Transfer-Encoding");
         }
         response.headers_mut().remove(CONTENT_LENGTH);
-    } else if let Some(length @ 1..) = response.body().size_hint().exact()
-        && !is_single_number(response.headers())
-    {
+    } else if response.status() == StatusCode::NO_CONTENT {
+        // HTTP/2 clients reject the response otherwise (RFC 9110 section 8.6).
+        response.headers_mut().remove(CONTENT_LENGTH);
+    } else if !is_single_number(response.headers()) {
         // The member may have sent a list, such as `2, 2`.
-        response.headers_mut().insert(CONTENT_LENGTH, length.into());
+        match response.body().size_hint().exact() {
+            Some(length @ 1..) => response.headers_mut().insert(CONTENT_LENGTH, length.into()),
+            _ => response.headers_mut().remove(CONTENT_LENGTH),
+        };
     }
     Ok(())
 }

@@ -54,6 +54,8 @@ pub struct Metrics {
     pub rejected: Counter,
     /// Upstream retries.
     pub retries: Counter,
+    /// Retries that the retry budget prevented.
+    pub retries_refused: Counter,
     /// Failed upstream connection attempts.
     pub connect_errors: Counter,
     /// Upstream responses aborted before their end.
@@ -167,6 +169,7 @@ impl Metrics {
             ),
             rejected: counter(r, "requests_rejected", "Requests rejected as malformed or ambiguous"),
             retries: counter(r, "upstream_retries", "Retries of upstream requests"),
+            retries_refused: counter(r, "upstream_retries_refused", "Retries that a backend's retry budget prevented"),
             connect_errors: counter(r, "upstream_connect_errors", "Failed upstream connection attempts"),
             responses_aborted: counter(
                 r,

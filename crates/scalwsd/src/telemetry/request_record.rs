@@ -269,6 +269,10 @@ impl AttemptObserver for RequestRecord {
         self.telemetry.metrics.retries.inc();
     }
 
+    fn on_retry_refused(&self) {
+        self.telemetry.metrics.retries_refused.inc();
+    }
+
     fn on_fallback(&mut self, cluster_ip: SocketAddr) {
         self.member = Some(cluster_ip);
         self.telemetry.metrics.service_fallbacks.inc();

@@ -1,9 +1,10 @@
-//! Keeps a member's idle connections for reuse.
+//! Keeps a member's idle connections for reuse, and tells its open connections when it is removed.
 //!
 //! A connection carries one request at a time, also with HTTP/2. Streams that share a connection share its flow control
 //! window, its stream limit and its errors, so one client could stall or reset the requests of others.
 
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
 use super::sender::{ConnectionKey, Sender};
 use crate::clock;
@@ -24,9 +25,14 @@ impl ReuseLimits {
     pub(super) const DEFAULT: ReuseLimits = ReuseLimits { idle_ms: 60_000, age_ms: u64::MAX };
 }
 
-/// A member's idle connections by key, most recently used last.
+/// The connections of a member.
 #[derive(Debug, Default)]
-pub(crate) struct Connections(Mutex<Vec<(ConnectionKey, Vec<Idle>)>>);
+pub(crate) struct Connections {
+    /// By key, most recently used last.
+    idle: Mutex<Vec<(ConnectionKey, Vec<Idle>)>>,
+    /// One sender for each open connection. Dropping it signals the removal.
+    open: Mutex<Vec<oneshot::Sender<()>>>,
+}
 
 #[derive(Debug)]
 struct Idle {
@@ -55,14 +61,14 @@ impl Connections {
 
     fn take(&self, key: ConnectionKey, limits: ReuseLimits) -> Option<Sender> {
         let now_ms = clock::now_ms();
-        let mut all = self.0.lock();
+        let mut all = self.idle.lock();
         let (_, idle) = all.iter_mut().find(|(theirs, _)| *theirs == key)?;
         std::iter::from_fn(|| idle.pop()).find(|idle| idle.is_usable(now_ms, limits)).map(|idle| idle.sender)
     }
 
     pub(super) fn put(&self, key: ConnectionKey, sender: Sender) {
         let new = Idle { sender, used_ms: clock::now_ms() };
-        let mut all = self.0.lock();
+        let mut all = self.idle.lock();
         match all.iter_mut().find(|(theirs, _)| *theirs == key) {
             Some((_, idle)) if idle.len() < IDLE_MAX => idle.push(new),
             Some(_) => {}
@@ -70,10 +76,29 @@ impl Connections {
         }
     }
 
+    /// Returns a receiver for a new connection, which completes when the member is removed from its endpoints.
+    pub(super) fn removal(&self) -> oneshot::Receiver<()> {
+        let (sender, receiver) = oneshot::channel();
+        let mut open = self.open.lock();
+        if open.len() == open.capacity() {
+            open.retain(|sender| !sender.is_closed());
+            // Leaves room for as many again, so that the cost per connection is constant.
+            let length = open.len();
+            open.reserve(length);
+        }
+        open.push(sender);
+        receiver
+    }
+
+    /// Completes the receivers from [`Connections::removal`].
+    pub(super) fn signal_removal(&self) {
+        self.open.lock().clear();
+    }
+
     /// Drops expired idle connections.
     pub(crate) fn sweep(&self) {
         let now_ms = clock::now_ms();
-        self.0.lock().retain_mut(|(_, idle)| {
+        self.idle.lock().retain_mut(|(_, idle)| {
             idle.retain(|idle| idle.is_usable(now_ms, ReuseLimits::DEFAULT));
             !idle.is_empty()
         });

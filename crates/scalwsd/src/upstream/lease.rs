@@ -1,16 +1,14 @@
 //! Opens connections for a pool and leases them to requests.
 
-use std::time::Duration;
-
 use config::UpstreamProtocol;
 
 use super::Pool;
 use super::member::{ConnectError, Load, Member};
 use super::member_stream::MemberStream;
 use super::sender::{ConnectionKey, Sender, handshake};
+use super::sharing::Sharing;
 use crate::protocol::body::BodyObserver;
 use crate::protocol::http1::Connection;
-use crate::protocol::http2::enable_keepalive;
 
 /// The default and minimum size limit for a response head.
 const HEAD_BYTES: u32 = 64 * 1024;
@@ -21,6 +19,7 @@ pub struct Lease {
     pub(super) load: Load,
     pub(super) key: ConnectionKey,
     pub(super) sender: Sender,
+    pub(super) sharing: Sharing,
 }
 
 impl Lease {
@@ -37,7 +36,7 @@ impl Lease {
     /// Returns the connection for reuse. The request and the response must be complete.
     pub fn release(self) {
         if self.sender.allows_reuse() {
-            self.load.member().connections().put(self.key, self.sender);
+            self.sharing.keep(self.load.member(), self.key, self.sender);
         }
     }
 }
@@ -68,11 +67,11 @@ impl Pool {
         let stream = self.connect_tcp(load, connect_ms).await?;
         let address = load.member().address;
         let refused = |why: String| ConnectError::Refused { address, why };
-        if key.http2 || !upgrade {
-            // Once a request is acknowledged, only probes detect a lost node before the read timeout, which may be hours.
-            enable_keepalive(&stream, Duration::from_secs(5)).map_err(|e| refused(e.to_string()))?;
+        let mut stream = MemberStream::new(stream, load.member().connections().removal());
+        // After an upgrade, a healthy peer may stop reading.
+        if !upgrade {
+            stream.set_timeout(self.tcp_timeout).map_err(|e| refused(e.to_string()))?;
         }
-        let stream = MemberStream::new(stream, upgrade).map_err(|e| refused(e.to_string()))?;
         let sender = match &self.tls {
             None => handshake(stream, key).await,
             Some(tls) => {

@@ -161,6 +161,13 @@ impl Member {
         }
     }
 
+    /// Tells the open connections that this member has left its endpoints.
+    pub(super) fn signal_removal(&self) {
+        if let Some(connections) = self.connections.get() {
+            connections.signal_removal();
+        }
+    }
+
     pub(crate) fn connections(&self) -> &Connections {
         self.connections.get_or_init(Box::default)
     }

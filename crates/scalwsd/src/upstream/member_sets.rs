@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
@@ -14,6 +15,7 @@ use tokio::sync::SetOnce;
 use super::freshness::Freshness;
 use super::locality::Locality;
 use super::member::Member;
+use super::retry_budget::RetryBudget;
 use super::ring::Ring;
 
 /// The current members of a pool. Updates take effect immediately.
@@ -25,6 +27,7 @@ pub struct Targets {
     pools: AtomicUsize,
     /// Locked while a member is compared with the others, so that concurrent ejections cannot exceed the limit.
     pub(super) next_comparison_ms: Mutex<u64>,
+    pub(super) retry_budget: RetryBudget,
 }
 
 /// The DNS name of an ExternalName pool.
@@ -135,6 +138,11 @@ impl Targets {
         addresses.sort_unstable();
         addresses.dedup();
         let old = self.load();
+        for member in old.iter() {
+            if addresses.binary_search(&member.address).is_err() {
+                member.signal_removal();
+            }
+        }
         let members = addresses.into_iter().map(|address| match old.binary_search_by_key(&address, |m| m.address) {
             Ok(at) => Arc::clone(&old[at]),
             Err(_) => Arc::new(Member::new(address)),
@@ -164,6 +172,7 @@ struct Inner {
     sets: BTreeMap<Arc<str>, Set>,
     tree: MemberTree,
     locality: Locality,
+    tcp_timeout: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -196,6 +205,18 @@ pub enum MembersError {
 }
 
 impl Members {
+    /// The default of [`Members::set_tcp_timeout`], which outlasts a short network outage.
+    pub const TCP_TIMEOUT_SECONDS: u16 = 30;
+
+    /// Sets how long a member may acknowledge nothing. It applies to the pools that are loaded afterwards.
+    pub fn set_tcp_timeout(&self, timeout: Duration) {
+        self.lock().tcp_timeout = Some(timeout);
+    }
+
+    pub(crate) fn tcp_timeout(&self) -> Duration {
+        self.lock().tcp_timeout.unwrap_or(Duration::from_secs(Members::TCP_TIMEOUT_SECONDS.into()))
+    }
+
     /// Sets where this proxy runs. It applies to the sets that are stored afterwards.
     pub fn set_locality(&self, locality: Locality) {
         self.lock().locality = locality;

@@ -13,8 +13,10 @@ pub mod member_sets;
 mod member_stream;
 mod outliers;
 mod retry;
+mod retry_budget;
 pub(crate) mod ring;
 mod sender;
+mod sharing;
 mod stream;
 mod stream_budget;
 mod timeouts;
@@ -41,6 +43,7 @@ use member_sets::Targets;
 pub use outliers::OutlierMetrics;
 use retry::DEFAULT_RETRIES;
 pub use retry::{AttemptObserver, Attempts, UpstreamResponse};
+pub use sharing::{Client, PinnedConnection};
 pub(crate) use stream::STREAM_KEEPALIVE;
 pub use stream_budget::StreamBudget;
 pub use timeouts::Timeouts;
@@ -64,6 +67,8 @@ pub struct Pool {
     pub tls: Option<Box<MemberTls>>,
     /// Charged for the buffered bodies of requests to this pool.
     pub account: Account,
+    /// How long a member may acknowledge nothing before its HTTP connections fail.
+    pub tcp_timeout: Duration,
     /// Counts the ejections of members.
     pub outliers: Arc<OutlierMetrics>,
 }
@@ -153,6 +158,7 @@ impl Pool {
             retries: DEFAULT_RETRIES,
             head_bytes: None,
             progress: None,
+            client: None,
         };
         attempts.run(&mut request.map(RequestBody::from), &mut ()).await
     }

@@ -2,6 +2,7 @@
 //!
 //! A request that reached no member is safe to retry. Any other is retried only if its body can be sent again and its
 //! method is idempotent (or `nonIdempotent` is set). The route's [`Retry`] selects which failures qualify.
+//! Retries that add load to a backend also need room in its retry budget.
 //!
 //! `Attempts::attempt` maps each outcome to a `Decision`. The tests are in `tests/it/retries.rs`.
 
@@ -19,7 +20,8 @@ use super::connections::ReuseLimits;
 use super::health::Failure;
 use super::member::{ConnectError, Load};
 use super::outliers::PendingAttempt;
-use super::sender::SendFailure;
+use super::sender::{SendFailure, Sender};
+use super::sharing::{Client, Sharing};
 use super::{Lease, Pool, SendError, Strategy, Timeouts};
 use crate::clock;
 use crate::protocol::body::{BodyError, Progress, ReceivedBody, RequestBody, Stage};
@@ -50,6 +52,8 @@ pub struct Attempts<'a> {
     pub head_bytes: Option<u32>,
     /// The progress of the request body, if there is one.
     pub progress: Option<&'a Progress>,
+    /// `None` for a request of the proxy itself.
+    pub client: Option<Client<'a>>,
 }
 
 /// A response from a member.
@@ -71,6 +75,8 @@ pub trait AttemptObserver {
     fn on_fallback(&mut self, _cluster_ip: SocketAddr) {}
     /// Called before each attempt but the first.
     fn on_retry(&self) {}
+    /// Called when the retry budget prevents a retry.
+    fn on_retry_refused(&self) {}
     /// Called when connecting to a member fails.
     fn on_connect_error(&self) {}
 }
@@ -87,6 +93,14 @@ enum Decision {
     RetryAnyMember,
     /// The member closed an idle connection as it was reused, and may be healthy (RFC 9112 section 9.3.1).
     RetryStaleConnection,
+}
+
+/// The connection for an attempt.
+enum ConnectionChoice {
+    IdleOrNew,
+    New,
+    /// The one on which the client has logged in.
+    Pinned(Box<Sender>),
 }
 
 impl Decision {
@@ -133,14 +147,16 @@ impl Attempts<'_> {
         if self.retry.replay_bytes > 0 && self.may_resend(request) {
             request.body_mut().keep_for_replay(&self.pool.account, self.retry.replay_bytes as usize);
         }
-        let until_ms = (self.retry.within_ms > 0).then(|| clock::now_ms() + self.retry.within_ms);
+        let began_ms = clock::now_ms();
+        let until_ms = (self.retry.within_ms > 0).then(|| began_ms + self.retry.within_ms);
+        self.pool.targets.retry_budget.record_request(began_ms);
         let is_idempotent = request.method().is_idempotent();
         let (mut tried, mut left, mut fresh) = (Vec::new(), self.retries, false);
         loop {
-            let load = self.pool.select(self.strategy, &tried).ok_or_else(SendError::no_member)?;
+            let (load, connection) = self.select(&tried, fresh).ok_or_else(SendError::no_member)?;
             let address = load.member().address;
             observer.on_attempt(address);
-            let (result, decision) = self.attempt(request, load, fresh, observer).await;
+            let (result, decision) = self.attempt(request, load, connection, observer).await;
             if decision == Decision::Stop || self.is_timed_out(until_ms) {
                 return result;
             }
@@ -161,6 +177,11 @@ impl Attempts<'_> {
             if left == 0 || !request.body().rewind() {
                 return result;
             }
+            // Failed connects and stale connections are exempt, so that a scale-down loses no request.
+            if decision == Decision::RetryOtherMember && !self.pool.targets.retry_budget.try_retry(clock::now_ms()) {
+                observer.on_retry_refused();
+                return result;
+            }
             left -= 1;
             drop(result);
             if self.retry.backoff_ms > 0 && decision != Decision::RetryStaleConnection {
@@ -168,6 +189,16 @@ impl Attempts<'_> {
             }
             observer.on_retry();
         }
+    }
+
+    /// Selects the member and the connection for an attempt.
+    fn select(&self, tried: &[SocketAddr], fresh: bool) -> Option<(Load, ConnectionChoice)> {
+        let key = self.pool.connection_key(self.head_bytes);
+        if let Some((load, sender)) = self.client.and_then(|client| client.take_pinned(self.pool, key)) {
+            return Some((load, ConnectionChoice::Pinned(Box::new(sender))));
+        }
+        let load = self.pool.select(self.strategy, tried)?;
+        Some((load, if fresh { ConnectionChoice::New } else { ConnectionChoice::IdleOrNew }))
     }
 
     fn may_resend(&self, request: &Request<RequestBody>) -> bool {
@@ -193,19 +224,24 @@ impl Attempts<'_> {
         members.iter().filter(|member| !tried.contains(&member.address)).take(u8::MAX.into()).count() as u8
     }
 
-    /// Makes one attempt, on a new connection if `fresh`. `request` stays intact if a retry is possible.
+    /// Makes one attempt. `request` stays intact if a retry is possible.
     async fn attempt(
         &self,
         request: &mut Request<RequestBody>,
         mut load: Load,
-        fresh: bool,
+        connection: ConnectionChoice,
         observer: &mut impl AttemptObserver,
     ) -> (Result<UpstreamResponse, SendError>, Decision) {
         let (key, limits) = (self.pool.connection_key(self.head_bytes), self.pool.reuse_limits());
         let deadline = self.timeouts.attempt_deadline(self.deadline);
         let upgrade = request.headers().contains_key(UPGRADE);
         let pending = PendingAttempt::begin(self.pool, load.member(), self.progress);
-        let idle = if fresh || upgrade { None } else { load.member().connections().reuse(key, limits).await };
+        let sharing = Sharing::after(request, self.client, matches!(connection, ConnectionChoice::Pinned(_)));
+        let idle = match connection {
+            ConnectionChoice::Pinned(sender) => Some(*sender),
+            ConnectionChoice::IdleOrNew if !upgrade => load.member().connections().reuse(key, limits).await,
+            ConnectionChoice::IdleOrNew | ConnectionChoice::New => None,
+        };
         let (mut sender, reused) = match idle {
             Some(sender) => (sender, true),
             None => {
@@ -254,7 +290,8 @@ impl Attempts<'_> {
                 }
                 let decision = Decision::RetryOtherMember
                     .only_if(replayable && self.retry.on_status.contains(&response.status().as_u16()));
-                return (Ok(UpstreamResponse { response, lease: Lease { load, key, sender }, deadline }), decision);
+                let lease = Lease { load, key, sender, sharing };
+                return (Ok(UpstreamResponse { response, lease, deadline }), decision);
             }
             Ok(Err(SendFailure { error, is_unsent: false, is_unreachable: true, .. })) => {
                 // A firewall may have forgotten a reused connection, in which case the member is healthy.

@@ -140,7 +140,8 @@ impl Sender {
             Poll::Ready(head.map_err(|why| SendFailure::new(BodyError::Http(why.into()), true)))
         });
         let ResponseHead { response, framing, keep_alive: is_persistent } = head.await?;
-        *keep_alive = is_persistent && is_written;
+        // A member that responds early may not read the rest of the body, and parse it as the next request instead.
+        *keep_alive = is_persistent && is_written && upload.is_none();
         let body = ReceivedBody::http1(connection.body(framing, false));
         // The response has come early, and the upload continues beside its body.
         self.upload = upload.map(|upload| spawn(upload.map(|result| matches!(result, Ok(true)))));

@@ -72,9 +72,9 @@ impl Pool {
         let stream = self.connect_tcp(load, connect_ms).await?;
         let address = load.member().address;
         load.member().record_success();
-        let stream = enable_keepalive(&stream, STREAM_KEEPALIVE)
-            .and_then(|()| MemberStream::new(stream, true))
+        enable_keepalive(&stream, STREAM_KEEPALIVE)
             .map_err(|error| ConnectError::Refused { address, why: error.to_string() })?;
+        let stream = MemberStream::new(stream, load.member().connections().removal());
         Ok(match self.tls.as_deref().filter(|_| with_tls) {
             None => Either::Left(stream),
             Some(tls) => Either::Right(Box::new(tls.connect(stream, address, connect_ms).await?)),

@@ -6,8 +6,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
-use crate::backend::{Backend, read_head, scripted};
-use crate::client::{connect, get, raw, send, until, within};
+use crate::backend::{Backend, read_head, responding, scripted};
+use crate::client::{H2, connect, get, raw, send, until, within};
 use crate::fixture::Fixture;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n";
@@ -35,6 +35,109 @@ async fn bytes_beyond_a_response_never_reach_another_client() {
         assert!(!text.contains("secret"), "{text}");
         assert_eq!(get(fixture.http, "a.example", "/").await.body, "ok", "{first}");
         assert_eq!(connections.load(Ordering::SeqCst), 2, "{first}");
+    }
+}
+
+/// Starts a backend that ignores request bodies and responds with the path, and with the connection's login.
+async fn forgetful_backend(first_status: &'static str) -> String {
+    let script = move |_, mut stream: TcpStream| async move {
+        let mut login = String::new();
+        while let head = read_head(&mut stream).await.to_lowercase()
+            && let Some(path) = head.split(' ').nth(1)
+        {
+            if let Some(user) = head.lines().find_map(|line| line.strip_prefix("authorization: ")) {
+                login = format!(" as {user}");
+            }
+            let status = if path == "/first" { first_status } else { "200 OK" };
+            let response = format!("HTTP/1.1 {status}\r\nX-Seen: {path}{login}\r\nContent-Length: 0\r\n\r\n");
+            stream.write_all(response.as_bytes()).await.unwrap();
+        }
+    };
+    scripted(script).await.0
+}
+
+#[tokio::test]
+async fn a_body_that_the_backend_may_ignore_never_reaches_the_next_request() {
+    let body = "GET /from-the-body HTTP/1.1\r\nX-Rest: ";
+    let length = format!("Content-Length: {}", body.len());
+    for (line, fields, rest) in [
+        ("POST /first", "Connection: upgrade\r\nUpgrade: foo\r\n", ""),
+        ("GET /first", "", ""),
+        // The backend responds before the body is sent.
+        ("POST /first", "", body),
+    ] {
+        let mut fixture = Fixture::new().await;
+        fixture.serve("a.example", &[&forgetful_backend("200 OK").await], |_| {}).await;
+        let mut first = connect(fixture.http).await;
+        let early = if rest.is_empty() { body } else { "" };
+        let request = format!("{line} HTTP/1.1\r\nHost: a.example\r\n{fields}{length}\r\n\r\n{early}");
+        assert_eq!(send(&mut first, &request).await.status, 200);
+        let _closed = first.write_all(rest.as_bytes()).await;
+        assert_eq!(get(fixture.http, "a.example", "/second").await.header("x-seen"), Some("/second"), "{request}");
+    }
+}
+
+#[tokio::test]
+async fn a_connection_is_not_reused_after_a_204_that_announces_a_body() {
+    for (field, connections) in [("Content-Length: 2", 2), ("Transfer-Encoding: chunked", 2), ("Content-Length: 0", 1)]
+    {
+        let (address, opened) = scripted(move |_, mut stream: TcpStream| async move {
+            while !read_head(&mut stream).await.is_empty() {
+                stream.write_all(format!("HTTP/1.1 204 OK\r\n{field}\r\n\r\n").as_bytes()).await.unwrap();
+            }
+        })
+        .await;
+        let mut fixture = Fixture::new().await;
+        fixture.serve("a.example", &[&address], |_| {}).await;
+        let mut client = connect(fixture.http).await;
+        for _ in 0..2 {
+            assert_eq!(send(&mut client, GET).await.status, 204);
+        }
+        assert_eq!(opened.load(Ordering::SeqCst), connections, "{field}");
+    }
+}
+
+#[tokio::test]
+async fn a_login_that_is_bound_to_a_connection_stays_with_its_client() {
+    for scheme in ["ntlm", "Negotiate", "KERBEROS"] {
+        let mut fixture = Fixture::new().await;
+        let members = [forgetful_backend("401 No").await, forgetful_backend("401 No").await];
+        fixture.serve("a.example", &[&members[0], &members[1]], |_| {}).await;
+        fixture.serve("b.example", &[&forgetful_backend("200 OK").await], |_| {}).await;
+        let mut owner = connect(fixture.http).await;
+        send(&mut owner, &format!("GET /first HTTP/1.1\r\nHost: a.example\r\nAuthorization: {scheme} a\r\n\r\n")).await;
+        let logged_in = format!("/ as {} a", scheme.to_lowercase());
+        for _ in 0..4 {
+            assert_eq!(get(fixture.http, "a.example", "/").await.header("x-seen"), Some("/"), "another client");
+            let elsewhere = send(&mut owner, "GET / HTTP/1.1\r\nHost: b.example\r\n\r\n").await;
+            assert_eq!(elsewhere.header("x-seen"), Some("/"), "another backend");
+            assert_eq!(send(&mut owner, GET).await.header("x-seen"), Some(&*logged_in));
+        }
+        drop(owner);
+        within(fixture.worker.proxy.connections.all_closed()).await;
+        for _ in 0..4 {
+            assert_eq!(
+                get(fixture.http, "a.example", "/").await.header("x-seen"),
+                Some("/"),
+                "after the owner has left"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_http_2_client_gets_no_content_length_that_it_would_reject() {
+    for (response, expected) in [
+        ("204 No Content\r\nContent-Length: 2\r\n\r\n{}", (204, None)),
+        ("200 OK\r\nContent-Length: 0\r\nContent-Length: 0\r\n\r\n", (200, None)),
+        ("200 OK\r\nContent-Length: 0, 0\r\n\r\n", (200, None)),
+        ("200 OK\r\nContent-Length: 2, 2\r\n\r\n{}", (200, Some("2"))),
+        ("304 Not Modified\r\nContent-Length: x\r\n\r\n", (304, None)),
+    ] {
+        let mut fixture = Fixture::new().await;
+        fixture.serve("a.example", &[&responding(format!("HTTP/1.1 {response}")).await], |_| {}).await;
+        let reply = H2::over(connect(fixture.http).await).await.get("http://a.example/").await;
+        assert_eq!((reply.status, reply.header("content-length")), expected, "{response}");
     }
 }
 
@@ -99,8 +202,7 @@ async fn an_idle_connection_that_the_member_closed_is_released_and_not_reused() 
 #[tokio::test]
 async fn an_early_response_is_relayed_while_the_upload_continues() {
     let (address, connections) = scripted(|_, mut stream: TcpStream| async move {
-        for _ in 0..2 {
-            read_head(&mut stream).await;
+        while !read_head(&mut stream).await.is_empty() {
             stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n").await.unwrap();
             let mut body = [0; 4];
             stream.read_exact(&mut body).await.unwrap();
@@ -118,7 +220,7 @@ async fn an_early_response_is_relayed_while_the_upload_continues() {
         within(client.read_exact(&mut echo)).await.unwrap();
         assert_eq!(&echo, b"abcd");
     }
-    assert_eq!(connections.load(Ordering::SeqCst), 1);
+    assert_eq!(connections.load(Ordering::SeqCst), 2, "the proxy cannot know that the member has read the body");
 }
 
 #[tokio::test]

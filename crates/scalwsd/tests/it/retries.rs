@@ -14,6 +14,8 @@ use crate::client::{connect, get, send, within};
 use crate::fixture::Fixture;
 
 const OK: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
+/// `BPF_RET | BPF_K` with 0 drops every packet (socket(7), `SO_ATTACH_FILTER`).
+const DROP_ALL: [SockFilter; 1] = [SockFilter::new(0x06, 0, 0, 0)];
 
 #[tokio::test]
 async fn a_refused_connection_is_retried_even_with_a_body() {
@@ -88,8 +90,6 @@ async fn a_failed_new_connection_is_not_retried_on_the_same_member() {
 /// Returns the status of a request whose member goes silent after its kernel has acknowledged the request, and the number
 /// of retries. An earlier request has used the connection if `reused`.
 async fn lose_the_node(method: &str, retry: Retry, reused: bool) -> (u16, u64) {
-    /// `BPF_RET | BPF_K` with 0 drops every packet (socket(7), `SO_ATTACH_FILTER`).
-    const DROP_ALL: [SockFilter; 1] = [SockFilter::new(0x06, 0, 0, 0)];
     let is_lost = Arc::new(AtomicBool::new(false));
     let member = || {
         let is_lost = Arc::clone(&is_lost);
@@ -109,6 +109,7 @@ async fn lose_the_node(method: &str, retry: Retry, reused: bool) -> (u16, u64) {
         })
     };
     let (mut fixture, (one, _), (two, _)) = (Fixture::new().await, member().await, member().await);
+    fixture.worker.members.set_tcp_timeout(Duration::from_secs(3));
     let change = |f: &mut ForwardAction| (f.options.retry, f.timeouts.idle_ms) = (retry, Some(3_600_000));
     fixture.serve("a.example", &[&one, &two], change).await;
     let mut stream = connect(fixture.http).await;
@@ -120,7 +121,7 @@ async fn lose_the_node(method: &str, retry: Retry, reused: bool) -> (u16, u64) {
     (reply.status, fixture.worker.proxy.metrics().retries.get())
 }
 
-/// No retransmission reveals this loss. The cases run concurrently, because keepalive probes take 11 s.
+/// No retransmission reveals this loss. The cases run concurrently, because keepalive probes take 3 s.
 #[tokio::test]
 async fn a_node_that_is_lost_before_the_response_is_a_timeout_and_retried_as_configured() {
     let cases = [
@@ -136,6 +137,71 @@ async fn a_node_that_is_lost_before_the_response_is_a_timeout_and_retried_as_con
         assert_eq!(lose_the_node(method, retry, reused).await, expected, "{method} {on_error} {on_timeout} {reused}");
     }))
     .await;
+}
+
+/// Both cases take 12 s, so they run concurrently.
+#[tokio::test]
+async fn a_silent_member_fails_its_requests_early_only_if_it_has_left_the_endpoints() {
+    let outcome = async |is_removed: bool| {
+        let (sender, mut requests) = tokio::sync::mpsc::unbounded_channel();
+        let script = move |_, mut stream| {
+            let sender = sender.clone();
+            async move {
+                read_head(&mut stream).await;
+                sender.send(stream).unwrap();
+            }
+        };
+        let mut fixture = Fixture::new().await;
+        if is_removed {
+            fixture.worker.members.set_tcp_timeout(Duration::from_secs(3_600));
+        }
+        fixture.serve("a.example", &[&scripted(script).await.0], |f| f.timeouts.idle_ms = Some(3_600_000)).await;
+        let mut client = connect(fixture.http).await;
+        let backend = async {
+            let mut stream = requests.recv().await.unwrap();
+            SockRef::from(&stream).attach_filter(&DROP_ALL).unwrap();
+            if is_removed {
+                fixture.members("a.example", &[]);
+            } else {
+                // sleep: this is the network outage.
+                tokio::time::sleep(Duration::from_secs(12)).await;
+                SockRef::from(&stream).detach_filter().unwrap();
+                stream.write_all(OK).await.unwrap();
+            }
+            stream
+        };
+        tokio::join!(send(&mut client, "POST / HTTP/1.1\r\nHost: a.example\r\n\r\n"), backend).0.status
+    };
+    assert_eq!(tokio::join!(outcome(false), outcome(true)), (200, 504));
+}
+
+#[tokio::test]
+async fn retries_to_a_failing_backend_are_limited_but_failed_connects_are_not() {
+    const BUSY: &str = "HTTP/1.1 503 Busy\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
+    let mut fixture = Fixture::new().await;
+    let retry = |forward: &mut ForwardAction| {
+        forward.options.retry = Retry { on_status: vec![503], same_member: true, ..Retry::default() };
+        forward.retries = 2;
+    };
+    for host in ["busy.example", "other.example"] {
+        fixture.serve(host, &[&responding(BUSY).await], retry).await;
+    }
+    fixture.serve("gone.example", &[&refusing()], retry).await;
+    let metrics = fixture.worker.proxy.metrics();
+    let retries_of = async |host, requests, status| {
+        let before = metrics.retries.get();
+        for _ in 0..requests {
+            assert_eq!(get(fixture.http, host, "/").await.status, status);
+        }
+        metrics.retries.get() - before
+    };
+    assert_eq!(retries_of("gone.example", 200, 502).await, 400);
+    assert_eq!(metrics.retries_refused.get(), 0);
+    // 90, and some more for each 10 s that a slow machine takes.
+    let retries = retries_of("busy.example", 200, 503).await;
+    assert!((90..200).contains(&retries), "{retries}");
+    assert!(metrics.retries_refused.get() >= 100);
+    assert_eq!(retries_of("other.example", 10, 503).await, 20);
 }
 
 fn limits(idle_ms: u64, request_ms: u64) -> impl FnOnce(&mut ForwardAction) {

@@ -277,7 +277,10 @@ pub fn parse_response(
         let framing = if has_body(method, status) { fields.response_framing(version)? } else { Framing::Length(0) };
         // With two lengths, the member may not agree on where the response ends.
         let is_delimited = framing != Framing::UntilClose && (fields.length.is_none() || fields.is_chunked.is_none());
-        let keep_alive = fields.is_persistent(version) && is_delimited && !status.is_informational();
+        // A member that announces a body for a 204 may send it later, as the start of the next response.
+        let announces_body = fields.length.is_some_and(|length| length != Some(0)) || fields.is_chunked.is_some();
+        let is_complete = !(status.is_informational() || (status == StatusCode::NO_CONTENT && announces_body));
+        let keep_alive = fields.is_persistent(version) && is_delimited && is_complete;
         let mut response = Response::new(());
         (*response.status_mut(), *response.version_mut(), *response.headers_mut()) = (status, version, fields.headers);
         let reason = parsed.reason.map(|phrase| (status, phrase));

@@ -212,6 +212,7 @@ impl Builder {
             fallback,
             tls,
             account,
+            tcp_timeout: self.members.tcp_timeout(),
             outliers: Arc::clone(&self.outliers),
         })
     }

@@ -71,7 +71,10 @@ async fn without_a_list_all_headers_of_the_service_replace_those_of_the_client()
     guarded.fixture.members("auth", &[&responding(response).await]);
     let reply = guarded.get(&["X-User: root", "X_User: root", "X-Groups: root", "Content-Type: a/b", "X-Own: 1"]).await;
     let received = ["x-user", "x_user", "x-groups", "host", "content-type", "content-length", "x-own"];
-    assert_eq!(received.map(|name| reply.upstream_header(name).concat()), ["guest", "", "", "a.example", "a/b", "", "1"]);
+    assert_eq!(
+        received.map(|name| reply.upstream_header(name).concat()),
+        ["guest", "", "", "a.example", "a/b", "", "1"]
+    );
 
     let many: String = (0..=config::limits::HEADER_CHANGES_MAX).map(|number| format!("X-{number}: 1\r\n")).collect();
     guarded.fixture.members("auth", &[&responding(format!("HTTP/1.1 200 OK\r\n{many}\r\n")).await]);
@@ -290,7 +293,7 @@ async fn filters_change_headers_in_order_and_the_fleet_identity_wins() {
     let allowed = ["x-tenant", "x-user", "x-absent"];
     let modifier = json!({"set": [["x-tenant", "real"]], "add": [["x-once", "1"]]});
     let first = ext_authz(json!({"allowedHeaders": allowed, "requestHeaders": modifier}), &["x-user", "x-absent"]);
-    let second = ext_authz(json!({"allowedHeaders": allowed}), &[]);
+    let second = ext_authz(json!({"allowedHeaders": allowed}), &["x-unlisted"]);
     let spoofing = ext_authz(json!({"allowedHeaders": allowed, "requestHeaders": {"set": [["x-user", "route"]]}}), &[]);
     let fleet =
         json!({"external": {"pool": pool_name("auth"), "target": [{"text": "/"}], "responseHeaders": ["x-user"]}});

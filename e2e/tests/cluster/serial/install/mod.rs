@@ -250,8 +250,8 @@ fn lose_the_controllers(release: &Release, admin: &Operator, runtime: &Runtime) 
     release.is_current(3, 0)
 }
 
-/// A proxy takes up to 10 s to detect an unreachable endpoint and retry another.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// A proxy takes up to its TCP timeout of 30 s to detect an unreachable endpoint and retry another.
+const PATIENCE: Duration = Duration::from_secs(40);
 
 /// Partitions a node that has a proxy and a backend. The proxies on other nodes must serve every request.
 fn lose_a_node(release: &Release, runtime: &Runtime) -> Result<()> {

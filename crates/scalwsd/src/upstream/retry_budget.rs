@@ -1,0 +1,84 @@
+//! Limits the retries to one backend, so that they cannot multiply the load that makes it fail.
+
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+
+/// Each of this many requests earns one retry.
+const REQUESTS_PER_RETRY: u32 = 5;
+/// The retries that are allowed without any earned, so that a quiet backend can retry every request.
+const FLOOR: u32 = 50;
+/// Both counts halve after this time.
+const HALF_LIFE_MS: u64 = 10_000;
+
+/// The recent requests and retries of one backend. Updates may race, which costs only precision.
+#[derive(Debug, Default)]
+pub(super) struct RetryBudget {
+    requests: AtomicU32,
+    retries: AtomicU32,
+    halved_ms: AtomicU64,
+}
+
+impl RetryBudget {
+    pub(super) fn record_request(&self, now_ms: u64) {
+        self.decay(now_ms);
+        self.requests.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts a retry if the budget allows it.
+    pub(super) fn try_retry(&self, now_ms: u64) -> bool {
+        self.decay(now_ms);
+        let allowed = FLOOR + self.requests.load(Ordering::Relaxed) / REQUESTS_PER_RETRY;
+        let add_one = |retries| (retries < allowed).then_some(retries + 1);
+        self.retries.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add_one).is_ok()
+    }
+
+    fn decay(&self, now_ms: u64) {
+        let halved_ms = self.halved_ms.load(Ordering::Relaxed);
+        let halvings = now_ms.saturating_sub(halved_ms) / HALF_LIFE_MS;
+        if halvings == 0 {
+            return;
+        }
+        let winner = self.halved_ms.compare_exchange(halved_ms, now_ms, Ordering::Relaxed, Ordering::Relaxed);
+        if winner.is_ok() {
+            for count in [&self.requests, &self.retries] {
+                count.store(count.load(Ordering::Relaxed) >> halvings.min(31), Ordering::Relaxed);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the retries of `requests` failing requests that each want two.
+    fn retries(budget: &RetryBudget, requests: u32, now_ms: u64) -> u32 {
+        let mut retries = 0;
+        for _ in 0..requests {
+            budget.record_request(now_ms);
+            retries += u32::from(budget.try_retry(now_ms)) + u32::from(budget.try_retry(now_ms));
+        }
+        retries
+    }
+
+    #[test]
+    fn a_lasting_failure_adds_a_fifth_to_the_load() {
+        let budget = RetryBudget::default();
+        let total: u32 = (0..100).map(|second| retries(&budget, 1_000, second * 1_000)).sum();
+        assert!((20_000..20_400).contains(&total), "{total}");
+    }
+
+    #[test]
+    fn a_quiet_backend_retries_every_request() {
+        let budget = RetryBudget::default();
+        assert!((0..1_000).all(|second| retries(&budget, 1, second * 1_000) == 2));
+    }
+
+    #[test]
+    fn only_recent_requests_earn_retries() {
+        for (idle_ms, expected) in [(0, 2_050), (HALF_LIFE_MS, 1_050), (1_000 * HALF_LIFE_MS, FLOOR)] {
+            let budget = RetryBudget::default();
+            (0..10_000).for_each(|_| budget.record_request(0));
+            assert_eq!((0..).take_while(|_| budget.try_retry(idle_ms)).count(), expected as usize);
+        }
+    }
+}
