@@ -66,14 +66,14 @@ async fn without_a_list_all_headers_of_the_service_replace_those_of_the_client()
     let mut guarded = Guarded::new().await;
     guarded.listen(json!({"underscoresInHeaders": true})).await;
     guarded.set_policy(ext_authz(json!({}), &[])).await;
-    let response = "HTTP/1.1 200 OK\r\nX-User: guest\r\nX-Groups:\r\nHost: b.example\r\nContent-Type: text/plain\r\n\
+    let response = "HTTP/1.1 200 OK\r\nX-User: alice\r\nX-Groups:\r\nHost: b.example\r\nContent-Type: text/plain\r\n\
                     Connection: close\r\nContent-Length: 2\r\n\r\nok";
     guarded.fixture.members("auth", &[&responding(response).await]);
     let reply = guarded.get(&["X-User: root", "X_User: root", "X-Groups: root", "Content-Type: a/b", "X-Own: 1"]).await;
     let received = ["x-user", "x_user", "x-groups", "host", "content-type", "content-length", "x-own"];
     assert_eq!(
         received.map(|name| reply.upstream_header(name).concat()),
-        ["guest", "", "", "a.example", "a/b", "", "1"]
+        ["alice", "", "", "a.example", "a/b", "", "1"]
     );
 
     let many: String = (0..=config::limits::HEADER_CHANGES_MAX).map(|number| format!("X-{number}: 1\r\n")).collect();
