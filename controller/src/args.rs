@@ -122,7 +122,7 @@ pub struct ReplicaArgs {
     #[arg(long, value_name = "NAMESPACE/NAME", requires = "ca_secret")]
     pub ca_configmap: Option<Named>,
     /// The ConfigMap in which the leader stores who claims each host. Without it, a restart can give a host to an
-    /// older object that was edited to claim it.
+    /// older object that was edited to claim it. Replicas also share their quarantined objects through it.
     #[arg(long, value_name = "NAMESPACE/NAME")]
     pub claims_configmap: Option<Named>,
     /// The validity of a generated CA.

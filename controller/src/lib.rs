@@ -12,7 +12,8 @@
 //!
 //! [`auth`] and [`ca`] enroll agents, `provision` creates the proxies of Gateways that have their own fleet, [`acme`]
 //! orders certificates, [`leader`] elects the replica that pushes, [`webhook`] validates objects at admission, and
-//! [`telemetry`] provides metrics and traces. `app` starts all tasks as [`args`] specifies.
+//! [`telemetry`] provides metrics and traces. `app` starts all tasks as [`args`] specifies, and [`tasks`] supervises
+//! them.
 
 pub mod acme;
 pub mod admin;
@@ -25,11 +26,14 @@ pub mod deletion_guard;
 pub mod fleets;
 pub mod leader;
 pub mod pipeline;
+#[cfg(all(feature = "poison", debug_assertions))]
+mod poison;
 mod provision;
 pub mod report;
 pub mod sessions;
 pub mod source;
 mod status_writer;
+pub mod tasks;
 pub mod telemetry;
 pub mod webhook;
 

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use parking_lot::Mutex;
 use push::server_session::Role;
+use status::AcmeState;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
-use translate::{CertificateRequest, Change, Object};
+use translate::{AcmeHost, CertificateRequest, Change, Object};
 
 use super::accounts::Accounts;
 use super::args::AcmeArgs;
@@ -18,7 +19,7 @@ use super::host::{HostTask, data_of};
 use super::metrics::AcmeMetrics;
 use super::policy::DomainPolicy;
 use super::quota::Quota;
-use super::record::Summary;
+use super::record::{Data, Record, Summary};
 use super::schedule::Settings;
 use super::store::{ClusterStore, DirectoryStore, Store};
 use crate::leader::election::Term;
@@ -26,6 +27,7 @@ use crate::pipeline::WorkerHandle;
 use crate::report::StatusView;
 use crate::report::acme::HostInputs;
 use crate::source::api_server::ApiServer;
+use crate::tasks::restart_on_panic;
 
 /// The ACME client, checked and ready to run.
 pub(crate) struct Acme {
@@ -120,7 +122,7 @@ async fn lead(context: &Arc<Context>) -> Infallible {
                 (_, Some(running)) if running.request == request => drop(running.secret.send_replace(secret)),
                 (Some(host), _) => {
                     let (secret, watched) = watch::channel(secret);
-                    let task = tokio::spawn(HostTask::new(Arc::clone(context), host, request.as_ref()).run(watched));
+                    let task = tokio::spawn(run_host(Arc::clone(context), host, request.clone(), watched));
                     tasks.insert(name, Running { request, secret, _task: AbortOnDropHandle::new(task) });
                 }
             }
@@ -128,6 +130,17 @@ async fn lead(context: &Arc<Context>) -> Infallible {
         let _ = revisions.changed().await;
         changed = report.update(|report| report.acme.take_changed());
     }
+}
+
+async fn run_host(
+    context: Arc<Context>,
+    host: AcmeHost,
+    request: Option<CertificateRequest>,
+    secret: watch::Receiver<Option<Arc<Object>>>,
+) {
+    let start = || HostTask::new(Arc::clone(&context), host.clone(), request.as_ref()).run(secret.clone());
+    let report = |message| context.report(&Record::decode(&host, &Data::new()), AcmeState::Failed, message);
+    restart_on_panic("ACME", host.host.to_string(), start, report).await;
 }
 
 fn summary(inputs: &HostInputs) -> Option<Summary> {

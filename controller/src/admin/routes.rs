@@ -19,6 +19,7 @@ use super::{HOSTS, page};
 use crate::pipeline::{DebugView, Scan, Stopped, WorkerHandle};
 use crate::report::{Report, StatusView};
 use crate::source::cluster::WatchStates;
+use crate::tasks::Tasks;
 use crate::telemetry::metrics::Registry;
 
 const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -30,6 +31,8 @@ const OBJECTS: &str = "/v1/objects/";
 /// The state of the admin API's handlers.
 #[derive(Clone, Debug)]
 pub struct Api {
+    /// The replica is not ready once one of these has failed.
+    pub tasks: Tasks,
     /// The status of fleets and objects.
     pub status: StatusView,
     /// The pipeline thread, for rescans and confirmations.
@@ -86,6 +89,9 @@ async fn authorize(State(access): State<Access>, request: Request, next: Next) -
 
 /// Ready after the initial sync. Later source errors are listed but do not affect readiness.
 async fn ready(State(api): State<Api>) -> impl IntoResponse {
+    if let Some(failure) = api.tasks.failure() {
+        return (StatusCode::SERVICE_UNAVAILABLE, format!("{failure}\n"));
+    }
     let (code, first) = match api.status.fleets.is_published() {
         true => (StatusCode::OK, "ready\n"),
         false => (StatusCode::SERVICE_UNAVAILABLE, "the initial sync is not complete\n"),

@@ -1,17 +1,16 @@
-//! Runs the pipeline and the servers until one of them exits.
+//! Runs the pipeline and the servers until the controller stops.
 
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use arc_swap::ArcSwap;
 use futures_util::future::OptionFuture;
 use pki::Ca;
 use push::grpc::{accept, enroll, server};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::{TcpListener, UnixListener};
-use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::metrics::{self, TaskMetrics};
@@ -21,11 +20,12 @@ use crate::auth::Membership;
 use crate::ca::server_certificate;
 use crate::deletion_guard::SavedCounts;
 use crate::leader::leadership::Leadership;
-use crate::pipeline::{ClaimStore, Publisher, Worker, WorkerHandle};
+use crate::pipeline::{ClaimStore, Publisher, Quarantine, Worker, WorkerHandle};
 use crate::report::{ProxyPod, WorkloadPods};
 use crate::sessions::Sessions;
 use crate::source::Source;
 use crate::source::cluster::{Cluster, WatchSettings, WatchStates};
+use crate::tasks::Tasks;
 use crate::telemetry::metrics::Registry;
 use crate::{admin, status_writer};
 
@@ -36,7 +36,7 @@ pub(crate) struct Service {
     registry: Registry,
     pub(crate) worker: WorkerHandle,
     pub(crate) claims: Option<Arc<ClaimStore>>,
-    worker_end: oneshot::Receiver<std::io::Result<()>>,
+    pub(crate) tasks: Tasks,
     saved_counts: SavedCounts,
     socket: UnixListener,
     probes: Option<TcpListener>,
@@ -47,13 +47,19 @@ pub(crate) struct Service {
 
 impl Service {
     /// Starts the pipeline in `epoch` and binds the admin listeners.
-    pub(crate) async fn start(args: &Args, identity: &str, epoch: u64, acme: Option<&Acme>) -> anyhow::Result<Service> {
+    pub(crate) async fn start(
+        args: &Args,
+        identity: &str,
+        epoch: u64,
+        acme: Option<&Acme>,
+        tasks: &Tasks,
+    ) -> anyhow::Result<Service> {
         let settings = args.settings();
         let mut registry = Registry::default();
         let publisher = Publisher::new([settings.default_fleet.clone()], epoch, &mut registry);
         publisher.report.update(|report| report.provisioning.is_enabled = args.provision_gateways);
         let metrics = metrics::register(&mut registry, &publisher);
-        crate::telemetry::timeline::export::start(&publisher.timeline);
+        crate::telemetry::timeline::export::start(&publisher.timeline, tasks);
         if args.replica.agent_auth == AgentAuth::PodToken {
             // The pod watch starts after the admin API, which must not take the connected agents for all of them.
             publisher.report.set_workload_pods(WorkloadPods::new());
@@ -67,7 +73,8 @@ impl Service {
             None => None,
         };
         let (dates, record) = OptionFuture::from(claims.as_deref().map(ClaimStore::load)).await.unwrap_or_default();
-        let source = open_source(args, &metrics.watches).await?;
+        let entries = OptionFuture::from(claims.as_deref().map(ClaimStore::load_quarantine)).await.unwrap_or_default();
+        let source = open_source(args, &metrics.watches, tasks).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);
         let saved_counts = SavedCounts::new(&args.state, run);
         let (mut worker, handle) =
@@ -76,11 +83,14 @@ impl Service {
         worker.queue(acme.map(|acme| acme.attach(&handle)).transpose()?.unwrap_or_default());
         worker.restore_claim_record(record);
         worker.restore_claim_dates(dates);
-        let (worker_ended, worker_end) = oneshot::channel();
-        std::thread::Builder::new().name("pipeline".to_owned()).spawn(move || {
-            // The receiver is gone during shutdown.
-            let _ = worker_ended.send(worker.run());
-        })?;
+        let quarantine = Quarantine::open(args.state.join("quarantine.json"), entries.clone());
+        if let Some(claims) = &claims {
+            tasks.spawn("shared quarantine", Arc::clone(claims).share_quarantine(entries, quarantine.subscribe()));
+        }
+        // This file is written for every change, so it is beside the socket, which is usually in memory.
+        let watchdog = worker.track_crashes(quarantine, &args.socket.with_extension("step"));
+        tasks.spawn("translation watchdog", watchdog.run());
+        tasks.spawn_thread("pipeline", move || worker.run())?;
         let socket =
             admin::bind(&args.socket).with_context(|| format!("failed to listen on {}", args.socket.display()))?;
         let probes = listen("--metrics-listen", args.metrics_listen)?;
@@ -97,7 +107,7 @@ impl Service {
             registry,
             worker: handle,
             claims,
-            worker_end,
+            tasks: tasks.clone(),
             saved_counts,
             socket,
             probes,
@@ -107,7 +117,7 @@ impl Service {
         })
     }
 
-    /// Serves until `shutdown` completes. Returns an error if a task exits first.
+    /// Serves until `shutdown` completes, and returns its error.
     pub(crate) async fn run<R: enroll::Authenticator>(
         self,
         ca: Arc<ArcSwap<Ca>>,
@@ -115,7 +125,7 @@ impl Service {
         (enroll_listener, push_listener): (TcpListener, TcpListener),
         lead: Leadership,
         membership: Option<Membership>,
-        shutdown: impl Future<Output = &'static str>,
+        shutdown: impl Future<Output = anyhow::Result<&'static str>>,
     ) -> anyhow::Result<()> {
         let Service {
             publisher,
@@ -123,7 +133,7 @@ impl Service {
             registry,
             worker,
             claims: _,
-            worker_end,
+            tasks,
             saved_counts,
             socket,
             probes,
@@ -137,6 +147,7 @@ impl Service {
             watches: metrics.watches,
             registry: Arc::new(registry),
             worker,
+            tasks: tasks.clone(),
             page: args.status_page,
             identity,
             confirm_command: match args.supervised {
@@ -144,9 +155,8 @@ impl Service {
                 false => "scalwsctl confirm".to_owned(),
             },
         };
-        let probe_server = OptionFuture::from(probes.map(|listener| admin::serve_probes(listener, api.clone())));
-        let status_server =
-            OptionFuture::from(status.map(|listener| admin::serve_status(listener, args.supervised, api.clone())));
+        let probe_server = probes.map(|listener| admin::serve_probes(listener, api.clone()));
+        let status_server = status.map(|listener| admin::serve_status(listener, args.supervised, api.clone()));
         let stop = CancellationToken::new();
         let limits = accept::Limits::for_open_files(raise_open_file_limit());
         let enrollment = enroll::serve(
@@ -163,21 +173,23 @@ impl Service {
         let status_file = args.supervised.then(|| args.state.join("status").join("objects.json"));
         let statuses =
             status_writer::state_files::run(publisher.status(), status_file, saved_counts, metrics.state_failures);
+        let renewal = server_certificate::renew(&ca, &enroll_tls, &push_tls, &metrics.server_expiry);
+        // The other servers keep running during the handover, so that probes see the failure and agents are redirected.
+        let servers = async {
+            tokio::join!(
+                tasks.supervise("enrollment server", enrollment),
+                tasks.supervise("push server", push),
+                tasks.supervise("admin server", admin::serve(socket, api)),
+                tasks.supervise("health check", publisher.report.check_health_periodically()),
+                tasks.supervise("state files", statuses),
+                tasks.supervise("server certificate", renewal),
+                OptionFuture::from(status_server.map(|server| tasks.supervise("status server", server))),
+                OptionFuture::from(probe_server.map(|server| tasks.supervise("metrics server", server))),
+            )
+        };
         let why = tokio::select! {
-            reason = shutdown => Ok(reason),
-            end = worker_end => match end {
-                Ok(Ok(())) => Ok("the pipeline exited"),
-                Ok(Err(error)) => Err(anyhow!(error).context("the pipeline failed")),
-                Err(_) => Err(anyhow!("the pipeline panicked")),
-            },
-            end = enrollment => Err(end.err().map_or_else(|| anyhow!("the enrollment server exited"), anyhow::Error::from)),
-            end = push => Err(end.err().map_or_else(|| anyhow!("the push server exited"), anyhow::Error::from)),
-            () = admin::serve(socket, api) => Err(anyhow!("the admin server exited")),
-            never = publisher.report.check_health_periodically() => match never {},
-            Some(()) = status_server => Err(anyhow!("the status server exited")),
-            Some(()) = probe_server => Err(anyhow!("the metrics server exited")),
-            () = statuses => Err(anyhow!("the status writer exited")),
-            error = server_certificate::renew(&ca, &enroll_tls, &push_tls, &metrics.server_expiry) => Err(error),
+            why = shutdown => why,
+            (never, ..) = servers => match never {},
         };
         stop.cancel();
         // A leftover socket is replaced at the next start.
@@ -205,12 +217,12 @@ fn listen(flag: &str, address: Option<SocketAddr>) -> anyhow::Result<Option<TcpL
     bind(address).map(Some).with_context(|| format!("{flag} {address}: failed to listen"))
 }
 
-async fn open_source(args: &Args, states: &Arc<WatchStates>) -> anyhow::Result<Source> {
+async fn open_source(args: &Args, states: &Arc<WatchStates>, tasks: &Tasks) -> anyhow::Result<Source> {
     if args.source == SourceKind::Cluster {
         let own_namespace = Some(args.replica.lease.namespace.clone());
         let settings =
             WatchSettings { own_namespace, acme_namespace: args.acme.namespace(), ..args.cluster.settings() };
-        let cluster = Cluster::start(&args.api_server.connections().await?, &settings, states);
+        let cluster = Cluster::start(&args.api_server.connections().await?, &settings, states, tasks);
         return Ok(cluster.context("failed to start the watches")?.into());
     }
     let path = args.manifests.as_ref().context("pass --manifests DIR or --source cluster")?;

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use arc_swap::ArcSwap;
 use futures_util::future::Either;
 use pki::{Ca, ca_dir};
@@ -13,7 +13,6 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::authenticator::{Authenticator, JoinTokenAuthenticator, Method};
 use super::service::Service;
@@ -26,10 +25,12 @@ use crate::ca::{self, CaSync, Lifetimes};
 use crate::leader::election::{self, ElectionState, Elector, Lease, Prober, Signals, Term};
 use crate::leader::epoch::{Counter, Epochs};
 use crate::leader::leadership::{self, Leadership};
+use crate::leader::readiness::step_down_unless_publishing;
 use crate::pipeline::{self, Publisher};
 use crate::provision::Provisioner;
 use crate::report::SharedReport;
 use crate::status_writer::{Writer, field_manager};
+use crate::tasks::Tasks;
 use crate::webhook;
 
 /// The time allowed for releasing the Lease at shutdown.
@@ -87,15 +88,17 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     let epoch = if replica.leader_elect { 0 } else { counter.raise(0).context("failed to advance the epoch")? };
     // Bound before the admin socket appears, which `scalwsctl up` waits for.
     let (enroll, push) = (bind(replica.listen, replica.enroll_port)?, bind(replica.listen, replica.push_port)?);
-    let service = Service::start(args, &identity, epoch, acme.as_ref()).await?;
+    let tasks = &Tasks::default();
+    let service = Service::start(args, &identity, epoch, acme.as_ref(), tasks).await?;
     tracing::info!(identity, enroll = %enroll.local_addr()?, push = %push.local_addr()?, "controller started");
 
     let stop = async move {
         let (mut stdin, mut sink) = (tokio::io::stdin(), tokio::io::sink());
         tokio::select! {
-            _ = terminate.recv() => "SIGTERM",
-            _ = interrupt.recv() => "SIGINT",
-            _ = tokio::io::copy(&mut stdin, &mut sink), if args.supervised => "the supervisor exited",
+            _ = terminate.recv() => Ok("SIGTERM"),
+            _ = interrupt.recv() => Ok("SIGINT"),
+            _ = tokio::io::copy(&mut stdin, &mut sink), if args.supervised => Ok("the supervisor exited"),
+            failure = tasks.failed() => Err(anyhow!(failure)),
         }
     };
     let (lead, shutdown) = match election {
@@ -112,77 +115,72 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     let enrollments = service.metrics.enrollments.clone();
     let (role, term, instance) = (lead.role.clone(), Arc::clone(&lead.term), identity.as_str().into());
     // A separate connection pool keeps status writes from delaying other requests.
-    let statuses = match args.source {
-        SourceKind::Cluster => {
-            let writer = Writer {
-                report: Arc::clone(report),
-                fleets: Arc::clone(fleets),
-                metrics: service.metrics.statuses.clone(),
-                term: Arc::clone(&term),
-                connections: args.api_server.connections().await?,
-                instance,
-                namespaces: args.cluster.settings().namespaces,
-                rate: args.cluster.status_rate,
-                gateway_controller: args.gateway_controller.as_str().into(),
-                field_manager: field_manager(&args.ingress_controller),
-            };
-            Some(AbortOnDropHandle::new(tokio::spawn(writer.run(role.subscribe()))))
-        }
-        SourceKind::Directory => None,
-    };
+    if args.source == SourceKind::Cluster {
+        let writer = Writer {
+            report: Arc::clone(report),
+            fleets: Arc::clone(fleets),
+            metrics: service.metrics.statuses.clone(),
+            term: Arc::clone(&term),
+            connections: args.api_server.connections().await?,
+            instance,
+            namespaces: args.cluster.settings().namespaces,
+            rate: args.cluster.status_rate,
+            gateway_controller: args.gateway_controller.as_str().into(),
+            field_manager: field_manager(&args.ingress_controller),
+        };
+        tasks.spawn("status writer", writer.run(role.subscribe()));
+    }
     let fixed = || watch::channel(Some(pki::bundle_to_pem(ca.load().bundle()).into())).1;
     let ca_bundle = ca_sync.as_ref().map_or_else(fixed, CaSync::bundle);
-    let provisioner = match args.provision_gateways {
-        true => Some(provision(args, &service, &lead, ca_bundle.clone()).await?),
-        false => None,
-    };
+    if args.provision_gateways {
+        tasks.spawn("provisioning", provisioner(args, &service, &lead, ca_bundle.clone()).await?.run(role.subscribe()));
+    }
     if let Some((address, name)) = args.webhook.webhook_listen.zip(args.webhook.webhook_service.as_ref()) {
         let metrics = service.metrics.webhook.clone();
         webhook::Server::new(Arc::clone(&ca), fleets.declared(), service.worker.clone(), metrics)
-            .spawn(address, name)?;
+            .spawn(address, name, tasks)?;
     }
-    let webhook_ca = match args.webhook.webhook_configuration.clone() {
-        Some(name) => {
-            let client = args.api_server.client().await?;
-            let publish = webhook::client_config::publish(client, name, ca_bundle, Arc::clone(&ca), Arc::clone(&term));
-            Some(AbortOnDropHandle::new(tokio::spawn(publish)))
-        }
-        None => None,
+    if let Some(name) = args.webhook.webhook_configuration.clone() {
+        let client = args.api_server.client().await?;
+        let publish = webhook::client_config::publish(client, name, ca_bundle, Arc::clone(&ca), Arc::clone(&term));
+        tasks.spawn("webhook CA", publish);
+    }
+    if let Some(acme) = acme {
+        let metrics = service.metrics.acme.clone();
+        tasks.spawn("ACME", acme.run(service.publisher.status(), metrics, Arc::clone(&term), role.subscribe()));
+    }
+    let worker = service.worker.clone();
+    let claims_term = Arc::clone(&term);
+    match service.claims.clone() {
+        Some(store) => tasks.spawn("claims", store.save_changes(worker, role.subscribe(), move || claims_term.holds())),
+        None => tasks.spawn("claims", pipeline::warn_without_store(worker.claim_dates())),
     };
-    let acme = acme.map(|acme| {
-        let run =
-            acme.run(service.publisher.status(), service.metrics.acme.clone(), Arc::clone(&term), role.subscribe());
-        AbortOnDropHandle::new(tokio::spawn(run))
-    });
-    let (worker, claims_term) = (service.worker.clone(), Arc::clone(&term));
-    let claims = AbortOnDropHandle::new(match service.claims.clone() {
-        Some(store) => tokio::spawn(store.save_changes(worker, role.subscribe(), move || claims_term.holds())),
-        None => tokio::spawn(pipeline::warn_without_store(worker.claim_dates())),
-    });
-    let (method, membership, pods) = match replica.agent_auth {
+    let (method, membership) = match replica.agent_auth {
         AgentAuth::JoinToken => {
             let ca = Arc::clone(&ca);
-            (Method::Join(JoinTokenAuthenticator { ca, enrollments: enrollments.clone() }), None, None)
+            (Method::Join(JoinTokenAuthenticator { ca, enrollments: enrollments.clone() }), None)
         }
         AgentAuth::PodToken => {
             let (pod_index, declared) = (Arc::new(PodIndex::default()), fleets.declared());
             // A separate pool, because the idle connections of other clients may be dead.
             let own = args.api_server.connections().await?;
-            let pods =
-                pod_watch::run(own, args.cluster.settings().namespaces, declared.clone(), Arc::clone(&pod_index));
+            let namespaces = args.cluster.settings().namespaces;
+            let pods = pod_watch::run(own, namespaces, declared.clone(), Arc::clone(&pod_index), tasks.clone());
+            tasks.spawn("pods", pods);
             let authenticator = PodAuthenticator::new(
                 args.api_server.client().await?,
                 Arc::clone(&pod_index),
                 Arc::clone(fleets),
                 enrollments.clone(),
+                tasks,
             );
             let expected = expected_pods::publish(Arc::clone(&pod_index), Arc::clone(fleets), Arc::clone(report));
-            let pods = AbortOnDropHandle::new(tokio::spawn(futures_util::future::join(pods, expected)));
-            (Method::Pod(Box::new(authenticator)), Some(Membership::new(declared, pod_index)), Some(pods))
+            tasks.spawn("expected pods", expected);
+            (Method::Pod(Box::new(authenticator)), Some(Membership::new(declared, pod_index)))
         }
     };
     let authenticator = Authenticator { method, last_sync: ca_sync.as_ref().map(CaSync::last_sync), enrollments };
-    let ca_sync = ca_sync.map(|ca_sync| {
+    if let Some(ca_sync) = ca_sync {
         let sync = ca_sync.run(
             role.subscribe(),
             Arc::clone(&term),
@@ -190,21 +188,19 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
             Arc::clone(report),
             service.metrics.ca_expiry.clone(),
         );
-        AbortOnDropHandle::new(tokio::spawn(sync))
-    });
-    let result = service.run(ca, authenticator, (enroll, push), lead, membership, shutdown).await;
-    drop((pods, statuses, provisioner, webhook_ca, acme, claims, ca_sync));
-    result
+        tasks.spawn("CA sync", sync);
+    }
+    service.run(ca, authenticator, (enroll, push), lead, membership, shutdown).await
 }
 
-/// Starts the task that creates the objects of Gateways with their own fleet.
-async fn provision(
+/// Returns the task that creates the objects of Gateways with their own fleet.
+async fn provisioner(
     args: &Args,
     service: &Service,
     lead: &Leadership,
     ca_bundle: watch::Receiver<Option<Arc<str>>>,
-) -> anyhow::Result<AbortOnDropHandle<()>> {
-    let provisioner = Provisioner {
+) -> anyhow::Result<Provisioner> {
+    Ok(Provisioner {
         report: Arc::clone(&service.publisher.report),
         fleets: Arc::clone(&service.publisher.fleets),
         metrics: service.metrics.provision.clone(),
@@ -212,8 +208,7 @@ async fn provision(
         connections: args.api_server.connections().await?,
         namespaces: args.cluster.settings().namespaces,
         ca_bundle,
-    };
-    Ok(AbortOnDropHandle::new(tokio::spawn(provisioner.run(lead.role.subscribe()))))
+    })
 }
 
 fn election_settings(replica: &ReplicaArgs, identity: &str) -> anyhow::Result<election::Settings> {
@@ -226,12 +221,12 @@ fn election_settings(replica: &ReplicaArgs, identity: &str) -> anyhow::Result<el
 }
 
 /// Joins the leader election. The returned future applies its results until `stop` completes, and then releases the Lease.
-async fn campaign<S: Future<Output = &'static str>>(
+async fn campaign<S: Future<Output = anyhow::Result<&'static str>>>(
     args: &Args,
     settings: election::Settings,
     service: &Service,
     stop: S,
-) -> anyhow::Result<(Leadership, impl Future<Output = &'static str> + use<S>)> {
+) -> anyhow::Result<(Leadership, impl Future<Output = S::Output> + use<S>)> {
     service.publisher.report.set_role(Role::Standby);
     let (lease_duration, heartbeat_ms) = (Duration::from_millis(settings.lease_ms), settings.heartbeat_ms());
     let (client, name) = (args.api_server.client().await?, &args.replica.lease);
@@ -255,19 +250,30 @@ async fn campaign<S: Future<Output = &'static str>>(
         lease_duration,
         Arc::clone(&step_down),
     );
+    let readiness = step_down_unless_publishing(state.subscribe(), service.publisher.status(), Arc::clone(&step_down));
+    service.tasks.spawn("readiness monitor", readiness);
     let port = args.metrics_listen.map(|address| address.port()).filter(|port| *port != 0);
     let (prober, elector) = (Prober::new(settings.clone(), port), Elector::new(settings));
     let term = Arc::new(Term::none());
     let signals = Signals { reported: reports, step_down, release: release.clone() };
-    let election = tokio::spawn(election::run(elector, lease, prober, Arc::clone(&term), state, signals));
+    let election = election::run(elector, lease, prober, Arc::clone(&term), state, signals);
+    let tasks = service.tasks.clone();
+    let election_ended = CancellationToken::new();
+    let on_end = election_ended.clone().drop_guard();
+    tasks.spawn("election", async move {
+        let _on_end = on_end;
+        election.await;
+    });
     let (report, own_role) = (Arc::clone(&service.publisher.report), role.clone());
     let shutdown = async move {
+        // These are not spawned, because they must not change the role during the handover.
+        let monitors =
+            async { tokio::join!(tasks.supervise("roles", roles), tasks.supervise("agent monitor", agents)) };
         let why = tokio::select! {
             why = stop => why,
-            () = roles => "the pipeline exited",
-            () = agents => "the agent monitor exited",
+            (never, _) = monitors => match never {},
         };
-        hand_over(&release, election, &own_role, &report).await;
+        hand_over(&release, &election_ended, &own_role, &report).await;
         why
     };
     Ok((Leadership { role, term, epochs: Epochs::Lease(reported), heartbeat_ms: Some(heartbeat_ms) }, shutdown))
@@ -281,7 +287,7 @@ fn bind(address: IpAddr, port: u16) -> anyhow::Result<TcpListener> {
 /// Stops pushing, releases the Lease and redirects agents to other replicas.
 async fn hand_over(
     release: &CancellationToken,
-    election: tokio::task::JoinHandle<()>,
+    election_ended: &CancellationToken,
     role: &watch::Sender<Role>,
     report: &SharedReport,
 ) {
@@ -289,7 +295,7 @@ async fn hand_over(
     role.send_replace(Role::Standby);
     report.set_role(Role::Standby);
     release.cancel();
-    if tokio::time::timeout(RELEASE_TIMEOUT, election).await.is_err() {
+    if tokio::time::timeout(RELEASE_TIMEOUT, election_ended.cancelled()).await.is_err() {
         tracing::warn!("failed to release the Lease; another replica will acquire it when it expires");
     }
     role.send_replace(Role::NotLeader { leader_address: None, retry_ms: 0 });

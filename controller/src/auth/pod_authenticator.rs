@@ -13,7 +13,6 @@ use parking_lot::Mutex;
 use pki::{AgentIdentity, FleetId};
 use push::grpc::enroll;
 use tokio::sync::watch;
-use tokio_util::task::AbortOnDropHandle;
 use zeroize::Zeroizing;
 
 use super::bound_token::{self, AUDIENCE, BoundToken, Rejection};
@@ -23,6 +22,7 @@ use super::review_limiter::ReviewLimiter;
 use super::signing_keys::SigningKeys;
 use crate::fleets::declared::{Declared, Workload, WorkloadKind};
 use crate::fleets::{Fleets, convert};
+use crate::tasks::Tasks;
 
 /// The timeout for all API requests of one enrollment.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,7 +36,6 @@ pub(crate) struct PodAuthenticator {
     enrollments: Enrollments,
     limiter: Mutex<ReviewLimiter>,
     keys: Arc<SigningKeys>,
-    _key_refresh: AbortOnDropHandle<()>,
 }
 
 impl PodAuthenticator {
@@ -46,10 +45,11 @@ impl PodAuthenticator {
         pod_index: Arc<PodIndex>,
         fleets: Arc<Fleets>,
         enrollments: Enrollments,
+        tasks: &Tasks,
     ) -> PodAuthenticator {
         let keys = Arc::new(SigningKeys::default());
+        tasks.spawn("signing keys", Arc::clone(&keys).run(client.clone()));
         PodAuthenticator {
-            _key_refresh: AbortOnDropHandle::new(tokio::spawn(Arc::clone(&keys).run(client.clone()))),
             keys,
             client,
             declared: fleets.declared(),

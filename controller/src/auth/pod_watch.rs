@@ -14,6 +14,7 @@ use super::running_pod::RunningPod;
 use crate::fleets::declared::{Declared, GATEWAY_FLEET_LABEL};
 use crate::source::api_server::Connections;
 use crate::source::cluster::{Decode, Failure, FailureKind, Output, POD, Scope, State, Timing, Watched, Watcher};
+use crate::tasks::Tasks;
 
 /// The longest backoff, so that pods deleted during an outage are noticed soon after it.
 const MAX_BACKOFF_MS: u64 = 1_000;
@@ -26,8 +27,9 @@ pub(crate) async fn run(
     namespaces: Vec<String>,
     mut declared: watch::Receiver<Arc<Declared>>,
     pod_index: Arc<PodIndex>,
+    tasks: Tasks,
 ) {
-    let mut watches: BTreeMap<PodScope, AbortOnDropHandle<()>> = BTreeMap::new();
+    let mut watches: BTreeMap<PodScope, AbortOnDropHandle<_>> = BTreeMap::new();
     loop {
         let now = Arc::clone(&declared.borrow_and_update());
         let scope = |fleet: &FleetName| match fleet.gateway() {
@@ -46,7 +48,7 @@ pub(crate) async fn run(
         for scope in wanted {
             watches.entry(scope.clone()).or_insert_with(|| {
                 let (mut watcher, pod_index) = (watcher(connections.clone(), &scope), Arc::clone(&pod_index));
-                AbortOnDropHandle::new(tokio::spawn(async move {
+                AbortOnDropHandle::new(tasks.spawn::<()>("pod watch", async move {
                     loop {
                         step(&mut watcher, &scope, &pod_index).await;
                     }

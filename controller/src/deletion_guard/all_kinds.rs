@@ -26,6 +26,8 @@ pub struct DeletionGuard {
     relisting: BTreeSet<&'static str>,
     /// The UID of `kube-system`, once seen.
     cluster_id: Option<Box<str>>,
+    /// The UID before the controller restarted, until Namespaces are first listed.
+    saved_cluster_id: Option<String>,
     /// `kube-system` was replaced or deleted, and no operator has confirmed that.
     cluster_changed: bool,
     /// When Namespaces were last listed.
@@ -44,6 +46,7 @@ impl DeletionGuard {
             initial: BTreeMap::new(),
             relisting: BTreeSet::new(),
             cluster_id: None,
+            saved_cluster_id: if parts.contains(&CLUSTER_ID_KIND) { before(CLUSTER_ID_KIND).cluster_id } else { None },
             cluster_changed: false,
             namespaces_listed_ms: 0,
             excluded: BTreeSet::new(),
@@ -62,6 +65,11 @@ impl DeletionGuard {
         counts
     }
 
+    /// Returns the UID that identifies the cluster, once it is known.
+    pub fn cluster_id(&self) -> Option<&str> {
+        self.cluster_id.as_deref()
+    }
+
     /// Sets the namespaces that lists omit from now on because they are excluded (decision 0086).
     pub fn set_excluded(&mut self, namespaces: BTreeSet<Arc<str>>) {
         self.excluded = namespaces;
@@ -69,6 +77,10 @@ impl DeletionGuard {
 
     /// Returns why updates are paused, if they are.
     pub fn paused(&self) -> Option<String> {
+        if self.saved_cluster_id.is_some() {
+            // The list of Namespaces decides whether an empty kind is suspicious.
+            return None;
+        }
         let paused: Vec<String> = self.guards.values().filter_map(KindGuard::paused).collect();
         (!paused.is_empty()).then(|| paused.join("; "))
     }
@@ -130,6 +142,10 @@ impl DeletionGuard {
         });
         if part == CLUSTER_ID_KIND {
             self.namespaces_listed_ms = now_ms;
+            let saved_cluster_id = self.saved_cluster_id.take();
+            if saved_cluster_id.is_some() && saved_cluster_id.as_deref() == self.cluster_id() {
+                passed.extend(self.guards.values_mut().flat_map(|guard| guard.set_same_cluster(now_ms)));
+            }
             // Release the kinds that were waiting for the cluster's identity.
             let repeated = self.guards.iter().filter(|(_, guard)| guard.is_repeated()).map(|(part, _)| *part);
             let trusted: Vec<_> = repeated.filter(|part| self.can_trust(part)).collect();
@@ -324,6 +340,44 @@ mod tests {
         assert_eq!(guards.listed(11_000, "Gateway", list(Vec::new(), 0)).len(), 1);
     }
 
+    /// Returns a restarted guard that had `before` Secrets in cluster `u1`, and now finds none in cluster `uid`.
+    fn restarted(before: usize, uid: &str, missing: bool, namespaces_first: bool) -> DeletionGuard {
+        let objects = |part: &str| if part == "Secret" { before } else { 1 };
+        let baseline =
+            |part: &str| Baseline { objects: objects(part), cluster_id: Some("u1".to_owned()), ..Baseline::default() };
+        let mut guards = DeletionGuard::new(&["Secret", "Namespace"], baseline, false);
+        let secrets = ("Secret", Listing { missing, ..list(Vec::new(), 0) });
+        let namespaces = ("Namespace", list(vec![namespace("kube-system", uid)], 1));
+        let [first, second] = if namespaces_first { [namespaces, secrets] } else { [secrets, namespaces] };
+        guards.listed(0, first.0, first.1);
+        assert_eq!(guards.paused(), None, "nothing is decided yet");
+        guards.listed(0, second.0, second.1);
+        guards
+    }
+
+    #[test]
+    fn after_a_restart_in_the_same_cluster_an_empty_kind_needs_no_confirmation() {
+        for namespaces_first in [false, true] {
+            let few = restarted(9, "u1", false, namespaces_first);
+            assert_eq!((few.is_open(), few.paused()), (true, None));
+            let mut many = restarted(10, "u1", false, namespaces_first);
+            assert_eq!((many.is_open(), many.due(10_000)), (false, vec!["Secret"]));
+            many.listed(10_000, "Secret", list(Vec::new(), 0));
+            assert_eq!((many.is_open(), many.paused()), (true, None));
+        }
+    }
+
+    #[test]
+    fn after_a_restart_another_cluster_or_a_missing_kind_needs_a_confirmation() {
+        for (uid, missing) in [("v1", false), ("u1", true)] {
+            for namespaces_first in [false, true] {
+                let mut guards = restarted(1, uid, missing, namespaces_first);
+                guards.listed(60_000, "Secret", Listing { missing, ..list(Vec::new(), 0) });
+                assert!(!guards.is_open() && guards.paused().is_some(), "{uid}, {missing}");
+            }
+        }
+    }
+
     fn secrets(namespace: &str, count: usize) -> Vec<Change> {
         let secret = |number| {
             let metadata = serde_json::json!({ "name": format!("o{number}"), "namespace": namespace });
@@ -379,7 +433,8 @@ mod tests {
     fn a_first_list_may_lack_only_the_objects_of_excluded_namespaces() {
         for (blog, shop, opens) in [(1, 0, true), (20, 0, true), (20, 1, false)] {
             let namespaces = [("blog".to_owned(), blog), ("shop".to_owned(), shop)];
-            let before = |_: &str| Baseline { objects: blog + shop, namespaces: namespaces.clone().into() };
+            let before =
+                |_: &str| Baseline { objects: blog + shop, namespaces: namespaces.clone().into(), cluster_id: None };
             let mut guards = DeletionGuard::new(&["Secret"], before, false);
             guards.set_excluded(["blog".into()].into());
             guards.listed(0, "Secret", list(Vec::new(), 0));

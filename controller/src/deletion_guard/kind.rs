@@ -4,6 +4,7 @@
 //! - A list that drops more than half of at least 10 objects is paused until an identical list arrives 10 s later.
 //! - An empty list is paused until confirmed, unless `--allow-empty` is set. If the kind had fewer than 10 objects and
 //!   the cluster is verified to be the same, an identical list is enough.
+//! - After a restart in the same cluster, an empty first list is treated like any other short list.
 //! - An excluded namespace explains the absence of its own objects, so they never require a confirmation.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,8 @@ pub struct Baseline {
     pub objects: usize,
     /// How many of them were in each namespace, if known.
     pub namespaces: BTreeMap<String, usize>,
+    /// The UID of `kube-system` in the cluster that had them, if known.
+    pub cluster_id: Option<String>,
 }
 
 /// A paused set of deletions, or a paused initial list.
@@ -65,6 +68,8 @@ pub struct KindGuard {
     part: &'static str,
     allow_empty: bool,
     before: Baseline,
+    /// The cluster is the one that `before` was counted in.
+    is_same_cluster: bool,
     open: bool,
     /// The active objects.
     known: Table<ObjectId, ()>,
@@ -84,6 +89,7 @@ impl KindGuard {
             part: "",
             allow_empty,
             before,
+            is_same_cluster: false,
             open: false,
             known: Table::default(),
             paused: None,
@@ -214,6 +220,15 @@ impl KindGuard {
         passed
     }
 
+    /// Records that the cluster is the one of the baseline, and returns the initial objects if that ends a pause.
+    pub fn set_same_cluster(&mut self, now_ms: u64) -> Vec<Change> {
+        self.is_same_cluster = true;
+        match &self.paused {
+            Some(paused) if paused.empty && !self.open => self.first_list(now_ms, Vec::new(), 0, paused.missing),
+            _ => Vec::new(),
+        }
+    }
+
     /// Approves the paused changes and returns them.
     pub fn confirm(&mut self) -> Vec<Change> {
         if self.paused.is_none() {
@@ -234,6 +249,8 @@ impl KindGuard {
         let same_objects = before.is_some_and(|before| before.iter().eq(self.initial.keys()));
         let total = self.before.objects.saturating_sub(excluded);
         let empty = objects == 0 && total > 0 && !self.allow_empty;
+        // Nothing is published during this pause, not even endpoints, so it must end by itself (decision 0036).
+        let empty = empty && (missing || !self.is_same_cluster);
         let shrinks = total >= GUARDED_FROM && objects * 2 < total;
         let equal_later =
             self.paused.as_ref().is_some_and(|paused| same_objects && now_ms >= paused.since_ms + EQUAL_LIST_AFTER_MS);

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 use translate::ObjectId;
@@ -47,6 +48,8 @@ impl ObjectCounts {
 pub struct SavedCounts {
     path: PathBuf,
     run: String,
+    /// Shared by all clones.
+    cluster_id: Arc<OnceLock<String>>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -61,12 +64,21 @@ struct Record {
     /// The number per kind and namespace.
     #[serde(default)]
     namespaces: ObjectCounts,
+    /// See [`Baseline::cluster_id`].
+    #[serde(default)]
+    cluster_id: Option<String>,
 }
 
 impl SavedCounts {
     /// Locates the file in the `state` directory, for the run with runtime directory `run`.
     pub fn new(state: &Path, run: &Path) -> SavedCounts {
-        SavedCounts { path: state.join("status").join("last.json"), run: run.to_string_lossy().into_owned() }
+        let path = state.join("status").join("last.json");
+        SavedCounts { path, run: run.to_string_lossy().into_owned(), cluster_id: Arc::default() }
+    }
+
+    /// Sets the cluster that is saved with the counts. Only the first call has an effect.
+    pub fn set_cluster_id(&self, uid: &str) {
+        self.cluster_id.get_or_init(|| uid.to_owned());
     }
 
     /// Reads the file and returns a lookup by kind ("" for the total). Counts are 0 if the file is unreadable or from
@@ -79,7 +91,8 @@ impl SavedCounts {
                 kind => record.kinds.get(kind).copied().unwrap_or(0),
             });
             let namespaces = record.as_ref().and_then(|record| record.namespaces.0.get(kind).cloned());
-            Baseline { objects: objects.unwrap_or(0), namespaces: namespaces.unwrap_or_default() }
+            let cluster_id = record.as_ref().and_then(|record| record.cluster_id.clone());
+            Baseline { objects: objects.unwrap_or(0), namespaces: namespaces.unwrap_or_default(), cluster_id }
         }
     }
 
@@ -104,7 +117,13 @@ impl SavedCounts {
     /// Fails if the file cannot be written.
     pub fn save(&self, counts: &ObjectCounts) -> io::Result<()> {
         let kinds = counts.by_kind();
-        let record = Record { run: self.run.clone(), objects: kinds.values().sum(), kinds, namespaces: counts.clone() };
+        let record = Record {
+            run: self.run.clone(),
+            objects: kinds.values().sum(),
+            kinds,
+            namespaces: counts.clone(),
+            cluster_id: self.cluster_id.get().cloned(),
+        };
         replace(&self.path, &serde_json::to_vec(&record).map_err(io::Error::other)?, false)
     }
 }

@@ -3,3 +3,4 @@
 pub mod election;
 pub mod epoch;
 pub mod leadership;
+pub(crate) mod readiness;

@@ -19,14 +19,14 @@ use crate::source::api_server::{Connections, Named};
 
 const DATES_KEY: &str = "dates";
 const RECORD_KEY: &str = "record";
-/// A ConfigMap holds at most 1 MiB.
+/// A ConfigMap holds at most 1 MiB. The rest is for the quarantine.
 const SIZE_MAX: usize = 1000 * 1024;
 const DATES_SIZE_MAX: usize = 256 * 1024;
 /// Limits the load on etcd: after a write, the next waits for one second, and one more per this many bytes.
 const BYTES_PER_SECOND: usize = 32 * 1024;
 const TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
-const RETRY_DELAY: Duration = Duration::from_secs(1);
+pub(super) const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The encoded dates and record.
 type Contents = (String, Vec<u8>);
@@ -34,19 +34,20 @@ type Contents = (String, Vec<u8>);
 /// The ConfigMap with the dates and record. It is read directly, so `--namespace` and `--config-map-selector` do not apply.
 pub struct ClaimStore {
     connections: Mutex<Connections>,
-    named: Named,
+    pub(super) named: Named,
     /// What was last read or written, if it is known.
     stored: Mutex<Option<Contents>>,
     was_forbidden: AtomicBool,
 }
 
-/// Warns once, at the first date, that no ConfigMap stores it.
+/// Warns once, at the first date, that no ConfigMap stores it. Never returns.
 pub(crate) async fn warn_without_store(mut dates: watch::Receiver<Option<Arc<ClaimDates>>>) {
     if dates.wait_for(|dates| dates.as_ref().is_some_and(|dates| !dates.is_empty())).await.is_ok() {
         tracing::warn!(
             "an edit claims a host of another namespace; without --claims-configmap, a restart gives the host to the edited object"
         );
     }
+    std::future::pending().await
 }
 
 impl std::fmt::Debug for ClaimStore {
@@ -55,7 +56,7 @@ impl std::fmt::Debug for ClaimStore {
     }
 }
 
-enum Failure {
+pub(super) enum Failure {
     Forbidden,
     Other,
 }
@@ -67,13 +68,13 @@ impl ClaimStore {
     }
 
     /// Uses a new connection, because requests are rare and an idle connection may be dead.
-    fn api(&self) -> Api<ConfigMap> {
+    pub(super) fn api(&self) -> Api<ConfigMap> {
         let mut connections = self.connections.lock();
         connections.reconnect();
         Api::namespaced(connections.client().clone(), &self.named.namespace)
     }
 
-    async fn call<T>(&self, request: impl Future<Output = kube::Result<T>>) -> Result<T, Failure> {
+    pub(super) async fn call<T>(&self, request: impl Future<Output = kube::Result<T>>) -> Result<T, Failure> {
         let config_map = format!("{}/{}", self.named.namespace, self.named.name);
         let error = match tokio::time::timeout(TIMEOUT, request).await {
             Ok(Ok(value)) => return Ok(value),

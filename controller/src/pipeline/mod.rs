@@ -1,13 +1,19 @@
 //! Turns source changes into the fleets' desired state: `worker` reads, `translator` translates and `publisher`
-//! publishes. `claim_store` keeps the claims for hosts across restarts.
+//! publishes. `claim_store` keeps the claims for hosts across restarts. `quarantine` replaces the objects that crash
+//! translation, which `step_file` and `watchdog` help to find, and `shared_quarantine` tells the other replicas.
 
 mod claim_store;
 mod publisher;
+mod quarantine;
+mod shared_quarantine;
+mod step_file;
 mod translator;
+mod watchdog;
 mod worker;
 
 pub use claim_store::ClaimStore;
 pub(crate) use claim_store::warn_without_store;
 pub use publisher::Publisher;
+pub(crate) use quarantine::Quarantine;
 pub use translator::{Outcome, Translator};
 pub use worker::{DebugView, Scan, Stopped, Worker, WorkerHandle};

@@ -1,20 +1,31 @@
-//! Isolates panics in the translation engine by skipping and reporting the change that caused them.
+//! Runs the translation engine, and finds the objects that make it panic, crash or hang (decisions 0013 and 0100).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use translate::{Change, ClaimDates, ClaimRecord, ClusterState, Delta, Engine, Object, ObjectId, Settings};
+
+use super::quarantine::{Quarantine, id_digest};
+use super::step_file::{Step, StepFile};
+use super::watchdog::{self, Watchdog};
+
+/// A crash in a larger batch is not counted against its objects.
+const MAX_SUSPECTS: usize = 16;
+/// More attempts than an object and its stand-ins need.
+const MAX_ATTEMPTS: usize = 4;
 
 /// The result of translating a batch of changes.
 #[derive(Debug, Default)]
 pub struct Outcome {
     /// The deltas to publish, in order.
     pub deltas: Vec<Delta>,
-    /// The changes that were applied.
+    /// The changes that were applied, with stand-ins or deletions in place of quarantined objects.
     pub applied: Vec<Change>,
-    /// Objects whose change caused a panic. Their previous version, if any, stays active.
+    /// The objects in `applied` that are quarantined.
     pub faults: Vec<ObjectId>,
 }
 
@@ -22,12 +33,15 @@ pub struct Outcome {
 #[derive(Debug)]
 pub struct Translator {
     engine: Engine,
+    has_started: bool,
     dates_claims: bool,
     /// The objects in the next changes whose previous version could not be decoded.
     pub(super) repaired: BTreeSet<ObjectId>,
-    /// Tests make the engine panic on objects of this name.
-    #[cfg(test)]
-    pub(super) poison: Option<&'static str>,
+    quarantine: Quarantine,
+    step_file: StepFile,
+    /// The step during which the previous process died, until the first changes arrive.
+    unfinished: Option<Step>,
+    watchdog: Watchdog,
 }
 
 /// The previous versions of changed objects; `None` for new objects.
@@ -38,16 +52,30 @@ impl Translator {
     pub fn new(settings: Settings) -> Translator {
         Translator {
             engine: Engine::new(settings),
+            has_started: false,
             dates_claims: false,
             repaired: BTreeSet::new(),
-            #[cfg(test)]
-            poison: None,
+            quarantine: Quarantine::default(),
+            step_file: StepFile::default(),
+            unfinished: None,
+            watchdog: Watchdog::default(),
         }
     }
 
     /// Sets whether the claims that edits add are dated. The result then depends on the order of changes, not only on the objects.
     pub(super) fn dating_claims(self, dates_claims: bool) -> Translator {
         Translator { dates_claims, ..self }
+    }
+
+    /// Restores the quarantine and records each step in `step_file`, before the first changes. The caller must run the
+    /// returned watchdog.
+    pub(super) fn track_crashes(&mut self, quarantine: Quarantine, step_file: &Path) -> Watchdog {
+        (self.step_file, self.unfinished) = StepFile::open(step_file);
+        if let Some(entry) = self.unfinished.as_mut().and_then(|step| step.entry.take()) {
+            quarantine.add(entry);
+        }
+        self.quarantine = quarantine;
+        self.watchdog.clone()
     }
 
     /// See [`Engine::restore_claim_dates`].
@@ -69,147 +97,167 @@ impl Translator {
         &self.engine
     }
 
-    /// Applies changes as one batch. After a panic, applies them one at a time and skips those that panic again.
+    /// Applies changes as one batch, and quarantines the objects that make translation panic.
+    ///
+    /// # Panics
+    /// Panics if no stand-in helps and the object cannot be left out safely.
     pub fn apply(&mut self, changes: Vec<Change>) -> Outcome {
-        let (before, dates) = (self.before(&changes), Arc::clone(self.cluster().claim_dates()));
-        if let Some(delta) = self.attempt(changes.clone()) {
-            return Outcome { deltas: vec![delta], applied: changes, faults: Vec::new() };
+        let settings = self.engine.cluster().settings();
+        let mut applied: Vec<_> = changes.into_iter().map(|change| self.quarantine.filter(change, settings)).collect();
+        if !self.has_started {
+            self.quarantine.prune();
         }
-        tracing::error!(changes = changes.len(), "translation panicked; retrying the changes one at a time");
-        self.rebuild(before.as_ref(), &dates);
-        let (mut outcome, record) = (Outcome::default(), self.engine.claim_record().clone());
-        let has_started = before.is_some();
-        for change in changes {
-            let (before, dates) =
-                (self.before(std::slice::from_ref(&change)), Arc::clone(self.cluster().claim_dates()));
-            if let Some(delta) = self.attempt(vec![change.clone()]) {
-                outcome.deltas.push(delta);
-                outcome.applied.push(change);
-                continue;
-            }
-            self.rebuild(before.as_ref(), &dates);
-            if let Some(reference) = change.object_id() {
-                tracing::error!(object = %reference, "translation panicked; skipping this change");
-                outcome.faults.push(reference);
-            }
-        }
-        if outcome.deltas.is_empty() {
-            outcome.deltas.extend(self.attempt(Vec::new()));
-        }
-        if !has_started {
-            // The stored dates and record apply only to a first step that has all objects.
-            let mut engine = Engine::new(self.cluster().settings().clone());
-            engine.restore_claim_dates(ClaimDates::clone(&dates));
-            engine.restore_claim_record(record);
-            let one_at_a_time = std::mem::replace(&mut self.engine, engine);
-            match self.attempt(outcome.applied.clone()) {
-                Some(delta) => outcome.deltas = vec![delta],
-                None => self.engine = one_at_a_time,
-            }
-        }
-        outcome
+        let before = self.has_started.then(|| self.before(&applied));
+        let dates = Arc::clone(self.cluster().claim_dates());
+        let delta = if let Some(step) = self.unfinished.take() {
+            tracing::warn!("the previous process ended during translation; translating one object at a time");
+            self.recover(None, &dates, &mut applied, &step.suspects)
+        } else if let Some(delta) = self.attempt(applied.clone(), &step_for(&applied), None) {
+            delta
+        } else {
+            tracing::error!("translation panicked; translating one object at a time");
+            self.recover(before, &dates, &mut applied, &[])
+        };
+        self.has_started = true;
+        let faults = applied.iter().filter_map(Change::object_id).filter(|id| self.quarantine.contains(id)).collect();
+        Outcome { deltas: vec![delta], applied, faults }
     }
 
-    /// Returns the current versions of the changed objects, or `None` if the cluster state is empty.
-    fn before(&self, changes: &[Change]) -> Option<Before> {
-        let state = self.engine.cluster();
-        if state.is_empty() {
-            return None;
-        }
-        let before = changes
-            .iter()
-            .filter_map(Change::object_id)
-            .map(|id| {
-                let object = state.object(&id).cloned();
-                (id, object)
-            })
-            .collect();
-        Some(before)
+    fn before(&self, changes: &[Change]) -> Before {
+        let ids = changes.iter().filter_map(Change::object_id);
+        ids.map(|id| (id.clone(), self.cluster().object(&id).cloned())).collect()
     }
 
-    fn attempt(&mut self, changes: Vec<Change>) -> Option<Delta> {
-        #[cfg(test)]
-        let poison = self.poison;
-        let (engine, dates_claims, repaired) = (&mut self.engine, self.dates_claims, &self.repaired);
-        // The engine is discarded after a panic, so its partial state is never published.
-        catch_unwind(AssertUnwindSafe(|| {
-            #[cfg(test)]
-            assert!(!changes.iter().filter_map(Change::object_id).any(|o| Some(&*o.key().name) == poison), "poison");
-            let now = Timestamp::now().as_second();
-            if dates_claims { engine.apply_and_date_claims(changes, repaired, now) } else { engine.apply(changes) }
-        }))
-        .ok()
+    /// Runs one step, and returns `None` if it panics. The engine must then be discarded.
+    fn attempt(&mut self, changes: Vec<Change>, step: &Step, limit: Option<Duration>) -> Option<Delta> {
+        self.step_file.set(Some(step));
+        self.watchdog.arm(limit.unwrap_or_else(|| watchdog::limit(self.cluster().len() + changes.len())));
+        let delta = catch_unwind(AssertUnwindSafe(|| {
+            #[cfg(all(feature = "poison", debug_assertions))]
+            crate::poison::trigger(&changes);
+            if self.dates_claims {
+                self.engine.apply_and_date_claims(changes, &self.repaired, Timestamp::now().as_second())
+            } else {
+                self.engine.apply(changes)
+            }
+        }));
+        self.watchdog.disarm();
+        self.step_file.set(None);
+        delta.ok()
     }
 
-    /// Rebuilds the engine from the state before the failed changes. Translation is deterministic, so the resulting
-    /// delta is already published and can be dropped. An empty state is not applied, because its delta (the listeners)
-    /// may not be published yet.
-    fn rebuild(&mut self, before: Option<&Before>, dates: &ClaimDates) {
-        let state = self.engine.cluster();
-        let mut engine = Engine::new(state.settings().clone());
-        engine.restore_claim_dates(dates.clone());
-        engine.restore_claim_record(self.engine.claim_record().clone());
+    /// Replaces the engine as a restart would, after a search for the objects that crash it. Appends their replacements
+    /// to `changes`, and returns the difference from what is published. `before` is `None` if nothing is.
+    fn recover(
+        &mut self,
+        before: Option<Before>,
+        dates: &ClaimDates,
+        changes: &mut Vec<Change>,
+        suspects: &[String],
+    ) -> Delta {
+        let record = self.engine.claim_record().clone();
+        let failed = self.engine.cluster();
+        let mut state = ClusterState::new(failed.settings().clone());
+        let mut published = None;
         if let Some(before) = before {
-            let untouched = state.iter().filter(|object| !before.contains_key(&object.id()));
-            let objects = untouched.chain(before.values().flatten());
-            engine.apply(objects.map(|object| Change::Put(Arc::clone(object))).collect());
+            let untouched = failed.iter().filter(|object| !before.contains_key(&object.id()));
+            let objects = puts(untouched.chain(before.values().flatten()));
+            objects.iter().for_each(|change| state.apply(change));
+            // Translation is deterministic, so this is what was published.
+            self.engine = Engine::new(state.settings().clone());
+            self.engine.restore_claim_dates(dates.clone());
+            self.engine.apply(objects);
+            published = Some(self.engine.translation());
         }
-        self.engine = engine;
+        changes.iter().for_each(|change| state.apply(change));
+        for replacement in self.search(&state, suspects) {
+            state.apply(&replacement);
+            changes.push(replacement);
+        }
+        // The stored dates and record apply only to a first step that has all objects.
+        self.engine = Engine::new(state.settings().clone());
+        self.engine.restore_claim_dates(dates.clone());
+        self.engine.restore_claim_record(record);
+        // Each object has kept its limit. If all together take long, another restart would not help.
+        let Some(whole) = self.attempt(puts(state.iter()), &Step::default(), Some(Duration::MAX)) else {
+            // Only the full translation panics, so keep the engine of a search.
+            changes.extend(self.search(&state, &[]));
+            self.engine.restore_claim_dates(dates.clone());
+            return published.unwrap_or_default().difference(&self.engine.translation());
+        };
+        published.map_or(whole, |published| published.difference(&self.engine.translation()))
     }
+
+    /// Adds the objects to a new engine one at a time, and returns the replacements of those that make it panic. If the
+    /// process dies instead, the next one quarantines the object, provided that it is among `suspects` already.
+    fn search(&mut self, state: &ClusterState, suspects: &[String]) -> Vec<Change> {
+        let settings = state.settings();
+        let mut objects: Vec<_> = state.iter().cloned().collect();
+        // If two objects crash only together, the one that refers to the other is found, or else the newer one.
+        objects.sort_by_key(|object| (rank(object.kind()), object.metadata().creation_timestamp));
+        let mut accepted = Vec::new();
+        let mut replacements = Vec::new();
+        self.restart_search(settings, &accepted);
+        for mut object in objects {
+            for attempt in 1.. {
+                let change = Change::Put(Arc::clone(&object));
+                let mut step = step_for(std::slice::from_ref(&change));
+                let is_suspect = self.quarantine.contains(&object.id()) || suspects.contains(&step.suspects[0]);
+                if is_suspect && !is_low_on_memory() {
+                    step.entry = Some(self.quarantine.entry_for(&object));
+                }
+                if self.attempt(vec![change.clone()], &step, None).is_some() {
+                    accepted.push(change);
+                    break;
+                }
+                let replacement = self.quarantine.replace(&object, settings);
+                replacements.push(replacement.clone());
+                self.restart_search(settings, &accepted);
+                let Change::Put(stand_in) = replacement else { break };
+                assert!(attempt < MAX_ATTEMPTS, "{} makes translation panic and cannot be left out", object.id());
+                object = stand_in;
+            }
+        }
+        replacements
+    }
+
+    fn restart_search(&mut self, settings: &Settings, accepted: &[Change]) {
+        self.engine = Engine::new(settings.clone());
+        self.engine.apply(Vec::new());
+        self.engine.apply(accepted.to_vec());
+    }
+}
+
+fn puts<'a>(objects: impl Iterator<Item = &'a Arc<Object>>) -> Vec<Change> {
+    objects.cloned().map(Change::Put).collect()
+}
+
+fn step_for(changes: &[Change]) -> Step {
+    if changes.len() > MAX_SUSPECTS {
+        return Step::default();
+    }
+    Step { suspects: changes.iter().filter_map(Change::object_id).map(|id| id_digest(&id)).collect(), entry: None }
+}
+
+/// Sorts a kind after those that it depends on.
+fn rank(kind: &str) -> u8 {
+    match kind {
+        "Namespace" | "ProxyFleetTemplate" | "Secret" | "ConfigMap" | "Service" | "EndpointSlice" => 0,
+        "ProxyFleet" | "ReferenceGrant" => 1,
+        "IngressClass" | "GatewayClass" => 2,
+        "Gateway" => 3,
+        "ListenerSet" => 4,
+        "RoutePolicy" | "BackendTLSPolicy" => 5,
+        _ => 6,
+    }
+}
+
+/// Returns whether an ordinary object could exhaust the memory, because the cluster is too large for the limit.
+fn is_low_on_memory() -> bool {
+    let usage = process::usage::resident_bytes().zip(process::usage::memory_limit());
+    usage.is_some_and(|(used, limit)| used.unsigned_abs() > limit / 4 * 3)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use translate::Translation;
-
-    fn map(name: &str) -> Change {
-        let value = serde_json::json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": name } });
-        Change::Put(Arc::new(Object::from_value(value).unwrap()))
-    }
-
-    fn ingress(name: &str, host: &str) -> Change {
-        let value = serde_json::json!({
-            "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": { "name": name },
-            "spec": { "ingressClassName": "nginx", "rules": [{ "host": host, "http": { "paths": [{
-                "path": "/", "pathType": "Prefix",
-                "backend": { "service": { "name": "s", "port": { "number": 80 } } },
-            }] } }] },
-        });
-        Change::Put(Arc::new(Object::from_value(value).unwrap()))
-    }
-
-    #[test]
-    fn a_panic_in_the_initial_sync_still_publishes_the_listeners() {
-        for changes in [vec![map("bad")], vec![map("bad"), ingress("a", "a.example")]] {
-            let mut translator = Translator::new(Settings::local(80, 443));
-            translator.poison = Some("bad");
-            let outcome = translator.apply(changes);
-            let mut seen = Translation::default();
-            outcome.deltas.iter().for_each(|delta| seen.apply(delta));
-            assert_eq!(outcome.faults.len(), 1);
-            assert_eq!(seen, translate::translate(translator.cluster()), "including the listeners");
-        }
-    }
-
-    #[test]
-    fn a_change_that_panics_is_skipped() {
-        let mut translator = Translator::new(Settings::local(80, 443));
-        translator.poison = Some("bad");
-        let mut seen = Translation::default();
-        let take =
-            |seen: &mut Translation, outcome: &Outcome| outcome.deltas.iter().for_each(|delta| seen.apply(delta));
-        let first = translator.apply(vec![ingress("a", "a.example"), map("m")]);
-        assert!(first.faults.is_empty());
-        take(&mut seen, &first);
-        let second = translator.apply(vec![ingress("b", "b.example"), map("bad"), ingress("a", "c.example")]);
-        assert_eq!(second.faults.iter().map(ToString::to_string).collect::<Vec<_>>(), ["ConfigMap/default/bad"]);
-        assert_eq!(second.applied.len(), 2);
-        take(&mut seen, &second);
-        assert_eq!(seen, translate::translate(translator.cluster()), "the deltas add up to a full translation");
-        assert_eq!(translator.cluster().len(), 3);
-        let third = translator.apply(vec![ingress("b", "d.example")]);
-        take(&mut seen, &third);
-        assert_eq!(seen, translate::translate(translator.cluster()));
-    }
-}
+#[cfg(debug_assertions)]
+mod tests;

@@ -4,6 +4,8 @@
 
 use std::collections::HashSet;
 use std::os::fd::{AsFd, OwnedFd};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
 use std::time::{Duration, Instant};
@@ -16,7 +18,9 @@ use translate::webhook::{Lookup, References};
 use translate::{Change, ClaimDates, ClaimRecord, ClusterState, FleetName, NamespacedName, Object, ObjectId, Settings};
 
 use super::publisher::Publisher;
+use super::quarantine::Quarantine;
 use super::translator::Translator;
+use super::watchdog::Watchdog;
 use crate::deletion_guard::{DeletionGuard, SavedCounts};
 use crate::fleets::Target;
 use crate::fleets::declared::Declared;
@@ -244,6 +248,11 @@ impl Worker {
         self.translator.restore_claim_record(record);
     }
 
+    /// See [`Translator::track_crashes`].
+    pub(crate) fn track_crashes(&mut self, quarantine: Quarantine, step_file: &Path) -> Watchdog {
+        self.translator.track_crashes(quarantine, step_file)
+    }
+
     fn announce_claim_dates(&mut self) {
         let record = self.translator.engine().claim_record_version();
         let has_new_record = std::mem::replace(&mut self.announced_record, record) != record;
@@ -256,14 +265,14 @@ impl Worker {
     /// Runs until all handles are dropped.
     ///
     /// # Errors
-    /// Fails if polling or the source fails.
+    /// Fails if polling fails.
     pub fn run(mut self) -> std::io::Result<()> {
         let first = self.source.begin(Instant::now());
         self.process(first, self.created);
         loop {
             self.wait()?;
             let woke = Instant::now();
-            let batches = self.source.step(woke)?;
+            let batches = self.source.step(woke);
             self.guard.set_excluded(self.source.excluded());
             self.process(batches, woke);
             loop {
@@ -346,7 +355,9 @@ impl Worker {
                 drop(reply.send((Arc::clone(engine.cluster().claim_dates()), engine.claim_record().clone())));
             }
             Command::LookUp(references, _permit, reply) => {
-                drop(reply.send(references.look_up(self.translator.engine())));
+                // The lookup only reads, so a panic on a tenant's request leaves the engine intact.
+                let look_up = AssertUnwindSafe(|| references.look_up(self.translator.engine()));
+                drop(reply.send(catch_unwind(look_up).ok().flatten()));
             }
             Command::Confirm(reply) => {
                 let passed = self.guard.confirm();
@@ -406,6 +417,9 @@ impl Worker {
         let timed = self.published && self.publisher.report.read(Report::leads);
         if !self.published {
             self.published = true;
+            if let Some(uid) = self.guard.cluster_id() {
+                self.saved_counts.set_cluster_id(uid);
+            }
             // Save first, so that the counts survive a crash right after publishing.
             if let Err(error) = self.saved_counts.save(&self.guard.objects()) {
                 tracing::warn!(%error, repeats = true, "failed to save the object counts");

@@ -21,6 +21,7 @@ use crate::leader::election::Term;
 use crate::report::{Report, SharedReport};
 use crate::source::api_server::Connections;
 use crate::source::cluster::{FailureKind, OWNED_KINDS, Output, Scope, Timing, Watcher};
+use crate::tasks::restart_on_panic;
 
 /// The provisioning task.
 pub(crate) struct Provisioner {
@@ -114,7 +115,15 @@ impl Provisioner {
             deletions.retain(|uid, _| abandoned.contains_key(uid));
             for (uid, name) in abandoned {
                 deletions.entry(uid.clone()).or_insert_with(|| {
-                    AbortOnDropHandle::new(tokio::spawn(Arc::clone(&context).delete_deployment(name.clone(), uid)))
+                    let context = Arc::clone(&context);
+                    let deployment = name.clone();
+                    let start = move || Arc::clone(&context).delete_deployment(deployment.clone(), uid.clone());
+                    AbortOnDropHandle::new(tokio::spawn(restart_on_panic(
+                        "provisioning",
+                        name.to_string(),
+                        start,
+                        drop,
+                    )))
                 });
             }
             tokio::select! {
@@ -146,8 +155,10 @@ impl Provisioner {
             reconcilers.retain(|gateway, (old, _)| desired.get(gateway).is_some_and(|new| Arc::ptr_eq(old, new)));
             for (gateway, infrastructure) in desired {
                 reconcilers.entry(gateway).or_insert_with(|| {
-                    let (context, cached) = (Arc::clone(&context), cache.subscribe(&infrastructure));
-                    let task = context.reconcile(Arc::clone(&infrastructure), Arc::clone(&ca_bundle), cached);
+                    let cached = cache.subscribe(&infrastructure);
+                    let context = Arc::clone(&context);
+                    let report = Arc::clone(&self.report);
+                    let task = reconcile(context, report, Arc::clone(&infrastructure), Arc::clone(&ca_bundle), cached);
                     (infrastructure, AbortOnDropHandle::new(tokio::spawn(task)))
                 });
             }
@@ -177,4 +188,16 @@ impl Provisioner {
             Some((step, (watcher, watch)))
         })
     }
+}
+
+async fn reconcile(
+    context: Arc<Context>,
+    report: Arc<SharedReport>,
+    infrastructure: Arc<Infrastructure>,
+    ca_bundle: Arc<str>,
+    cached: watch::Receiver<Cached>,
+) {
+    let start = || Arc::clone(&context).reconcile(Arc::clone(&infrastructure), Arc::clone(&ca_bundle), cached.clone());
+    let report = |message| report.update(|report| report.set_provisioned(&infrastructure, Some(message)));
+    restart_on_panic("provisioning", infrastructure.gateway.to_string(), start, report).await;
 }

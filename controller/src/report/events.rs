@@ -20,7 +20,7 @@ pub(super) const NOT_LIVE: &str = "NotLive";
 pub(super) const QUARANTINED: &str = "Quarantined";
 /// The object is served with an expired certificate.
 const EXPIRED: &str = "CertificateExpired";
-/// Translation panicked on the object.
+/// The object crashed or hung translation.
 const FAULT: &str = "TranslationFault";
 /// No part of the object is served.
 const REJECTED: &str = translate::reasons::REJECTED;
@@ -39,13 +39,10 @@ impl Report {
             events.push(Event { kind, reason: finding.reason.to_owned(), message });
         }
         if self.faults.contains(object) {
-            let active = self.active.contains_key(object);
-            let (reason, stays) = match active {
-                true => (FAULT, "the previous version stays active"),
-                false => (REJECTED, "the object is not served"),
-            };
-            let message = format!("internal error while translating this version; {stays}; please report this bug");
-            events.push(Event { kind: EventType::Warning, reason: reason.to_owned(), message });
+            let reason = if self.active.contains_key(object) { FAULT } else { REJECTED };
+            let message = "this version, or an object that it refers to, crashed or hung the controller; it is \
+                           quarantined and not served; edit it to retry, and please report this bug";
+            events.push(Event { kind: EventType::Warning, reason: reason.to_owned(), message: message.to_owned() });
         }
         if object.kind() == "ProxyFleet"
             && let Some(Err(why)) =

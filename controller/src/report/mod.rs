@@ -131,7 +131,7 @@ pub struct Report {
     lag_history: lag_history::LagHistory,
     /// Whether the proxies run on this machine, so that Gateways have the loopback address.
     pub(crate) is_local: bool,
-    /// Objects whose last change made the translation panic.
+    /// Objects that are quarantined because they crashed or hung translation.
     pub(crate) faults: BTreeSet<ObjectId>,
     backends: BTreeMap<BackendRef, Members>,
     /// The keys of `backends` that have no members.
@@ -248,7 +248,7 @@ impl Report {
         self.revision += 1;
     }
 
-    /// Records applied changes, and the objects whose change made the translation panic.
+    /// Records applied changes, and those of their objects that are quarantined.
     pub fn changed(&mut self, changes: &[Change], faults: &[ObjectId]) {
         for change in changes {
             let Some(id) = change.object_id() else { continue };

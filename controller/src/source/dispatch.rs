@@ -1,7 +1,6 @@
 //! Gives the pipeline one interface to both kinds of source.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 use std::time::Instant;
@@ -73,12 +72,9 @@ impl Source {
     }
 
     /// Takes the pending updates.
-    ///
-    /// # Errors
-    /// Fails if a watch task has exited.
-    pub fn step(&mut self, now: Instant) -> io::Result<Vec<Batch>> {
+    pub fn step(&mut self, now: Instant) -> Vec<Batch> {
         match self {
-            Source::Directory(directory, _) => Ok(vec![directory.step(now).into()]),
+            Source::Directory(directory, _) => vec![directory.step(now).into()],
             Source::Cluster(cluster) => cluster.step(),
         }
     }

@@ -2,9 +2,11 @@
 
 use std::convert::Infallible;
 use std::future::pending;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use k8s_openapi::jiff::Timestamp;
 use tokio::task::JoinSet;
 
@@ -169,7 +171,11 @@ impl<'a> Driver<'a> {
         let awaited_us = self.queue.awaited_us(key, now_us);
         report.read(|report| {
             let snapshot = Snapshot { report, desired: fleets, controller, field_manager, now_us, time, awaited_us };
-            self.plan.action(key, &snapshot)
+            // A panic on one tenant's object must not stop the replica.
+            catch_unwind(AssertUnwindSafe(|| self.plan.action(key, &snapshot))).unwrap_or_else(|_| {
+                tracing::error!(object = %key.0, repeats = true, "panicked while computing a status; skipping it");
+                Action::Nothing
+            })
         })
     }
 
@@ -183,7 +189,9 @@ impl<'a> Driver<'a> {
         let (client, instance) = (self.connections.client().clone(), Arc::clone(&self.writer.instance));
         let field_manager = Arc::clone(&self.writer.field_manager);
         self.requests.spawn(async move {
-            let response = api::send(&client, &key.0, &write, &instance, &field_manager).await;
+            let request = AssertUnwindSafe(api::send(&client, &key.0, &write, &instance, &field_manager));
+            let panicked = |_| Err(WriteError::Refused("the request panicked".to_owned()));
+            let response = request.catch_unwind().await.unwrap_or_else(panicked);
             (key, write, response)
         });
     }

@@ -66,7 +66,7 @@ impl Fixture {
         let connections = Connections::new(config).unwrap();
         let (publisher, directory) =
             (Publisher::new([fleet()], 1, &mut Registry::default()), tempfile::tempdir().unwrap());
-        let cluster = Cluster::start(&connections, &WatchSettings::default(), &Arc::default());
+        let cluster = Cluster::start(&connections, &WatchSettings::default(), &Arc::default(), &Default::default());
         let settings = Settings { opens_ports: false, builtin_classes: false, ..Settings::local(80, 443) };
         let saved_counts = SavedCounts::new(directory.path(), directory.path());
         let (worker, handle) = Worker::new(cluster.unwrap(), settings, saved_counts, false, publisher.clone()).unwrap();

@@ -29,6 +29,7 @@ use super::token;
 use crate::fleets::declared::Declared;
 use crate::pipeline::WorkerHandle;
 use crate::source::api_server::Named;
+use crate::tasks::Tasks;
 
 /// Each connection buffers at most one request. A further connection evicts one.
 const MAX_CONNECTIONS: usize = 64;
@@ -64,17 +65,16 @@ impl Server {
     }
 
     /// Binds `address` and serves until the process exits, with a certificate for `service`.
-    pub(crate) fn spawn(self, address: SocketAddr, service: &Named) -> anyhow::Result<()> {
+    pub(crate) fn spawn(self, address: SocketAddr, service: &Named, tasks: &Tasks) -> anyhow::Result<()> {
         let listener = process::sockets::listen(address)
             .with_context(|| format!("--webhook-listen {address}: failed to listen"))?;
         tracing::info!(address = %listener.local_addr()?, "serving the validating webhook");
         let certificate = Certificate::new(service);
-        std::thread::Builder::new().name("webhook".to_owned()).spawn(move || {
+        tasks.spawn_thread("webhook", move || {
             // On Linux, this changes only the calling thread. If it is denied, the webhook still uses at most one CPU.
             let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICE);
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            let Err(error) = runtime.and_then(|runtime| runtime.block_on(Arc::new(self).accept(listener, certificate)));
-            tracing::error!(%error, "failed to start the webhook; the API server admits objects unchecked");
+            runtime?.block_on(Arc::new(self).accept(listener, certificate))
         })?;
         Ok(())
     }

@@ -69,6 +69,7 @@ impl Controller {
         std::thread::spawn(move || worker.run());
         let socket = dir.path().join(format!("c{epoch}.sock"));
         let api = Api {
+            tasks: Default::default(),
             identity: "test".to_owned(),
             status: publisher.status(),
             watches: Arc::default(),

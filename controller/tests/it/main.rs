@@ -5,4 +5,8 @@ mod cluster_watch;
 mod election;
 mod fleets;
 mod process;
+#[cfg(debug_assertions)]
+mod quarantine;
 mod replicas;
+#[cfg(debug_assertions)]
+mod supervision;

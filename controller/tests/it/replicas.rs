@@ -28,14 +28,14 @@ const LIMIT: Duration = Duration::from_secs(30);
 const TIMES: [&str; 6] = ["--lease-duration", "2s", "--renew-deadline", "1300ms", "--retry-period", "300ms"];
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/scalws/leases/scalws-controller";
 
-struct Fixture {
-    directory: tempfile::TempDir,
-    api: Running,
+pub(crate) struct Fixture {
+    pub(crate) directory: tempfile::TempDir,
+    pub(crate) api: Running,
     client: Client<HttpConnector, Full<Bytes>>,
 }
 
-struct Replica {
-    child: Child,
+pub(crate) struct Replica {
+    pub(crate) child: Child,
     socket: PathBuf,
     log: PathBuf,
 }
@@ -48,7 +48,7 @@ impl Drop for Replica {
 }
 
 impl Fixture {
-    async fn start() -> Fixture {
+    pub(crate) async fn start() -> Fixture {
         let directory = tempfile::tempdir().unwrap();
         fs::create_dir(directory.path().join("manifests")).unwrap();
         let ca = directory.path().join("ca");
@@ -69,14 +69,14 @@ impl Fixture {
         fixture
     }
 
-    async fn send(&self, method: &str, path: &str, object: &Value) -> Value {
+    pub(crate) async fn send(&self, method: &str, path: &str, object: &Value) -> Value {
         let request = Request::builder().method(method).uri(format!("{}{path}", self.api.url()));
         let request = request.header("content-type", "application/json").body(object.to_string().into()).unwrap();
         let body = self.client.request(request).await.unwrap().into_body().collect().await.unwrap().to_bytes();
         serde_json::from_slice(&body).unwrap_or_default()
     }
 
-    async fn lease(&self) -> Value {
+    pub(crate) async fn lease(&self) -> Value {
         let request = Request::get(format!("{}{LEASE}", self.api.url())).body(Full::default()).unwrap();
         let body = self.client.request(request).await.unwrap().into_body().collect().await.unwrap().to_bytes();
         serde_json::from_slice(&body).unwrap()
@@ -100,6 +100,8 @@ impl Fixture {
         command.arg("--ca-dir").arg(self.directory.path().join("ca"));
         command.arg("--state").arg(directory.join("state")).arg("--socket").arg(directory.join("c.sock"));
         command.args(["--listen", "127.0.0.1", "--enroll-port", "0", "--push-port", "0", "--advertise", name]);
+        command.env("SCALWS_TEST_FAIL_TASK", directory.join("fail-task"));
+        command.env("SCALWS_TEST_KILL_SWITCH", directory.join("kill")).env("SCALWS_TEST_STEP_LIMIT_MS", "700");
         command.args(["--http", "8080", "--https", "8443", "--log", "json"]).stdin(Stdio::null());
         command
     }
@@ -115,7 +117,7 @@ impl Fixture {
         self.replica_with(&address, &[times, &["--metrics-listen", &format!("{address}:19445")]].concat())
     }
 
-    fn replica_with(&self, name: &str, arguments: &[&str]) -> Replica {
+    pub(crate) fn replica_with(&self, name: &str, arguments: &[&str]) -> Replica {
         let log = self.directory.path().join(format!("{name}.log"));
         let reads_cluster = arguments.contains(&"--source=cluster");
         let mut command = if reads_cluster { self.command_without_source(name) } else { self.command(name) };
@@ -125,12 +127,12 @@ impl Fixture {
 }
 
 impl Replica {
-    async fn leads(&self) -> bool {
+    pub(crate) async fn leads(&self) -> bool {
         self.get("/metrics").await.lines().any(|line| line == "scalws_controller_leader 1")
     }
 
     /// Returns a response of the admin API, or an empty string if there is none.
-    async fn get(&self, path: &str) -> String {
+    pub(crate) async fn get(&self, path: &str) -> String {
         let Ok(stream) = UnixStream::connect(&self.socket).await else { return String::new() };
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.unwrap();
         tokio::spawn(connection);
@@ -141,12 +143,12 @@ impl Replica {
         String::from_utf8_lossy(&body).into_owned()
     }
 
-    fn stderr(&self) -> String {
+    pub(crate) fn stderr(&self) -> String {
         fs::read_to_string(&self.log).unwrap()
     }
 
     /// Returns a field of the line that the replica logs at startup.
-    fn started_with(&self, field: &str) -> String {
+    pub(crate) fn started_with(&self, field: &str) -> String {
         let stderr = self.stderr();
         let line = stderr.lines().find(|line| line.contains("controller started")).expect(&stderr);
         serde_json::from_str::<Value>(line).unwrap()["fields"][field].as_str().unwrap().to_owned()
@@ -159,13 +161,13 @@ impl Replica {
             .await;
     }
 
-    fn signal(&self, signal: rustix::process::Signal) {
+    pub(crate) fn signal(&self, signal: rustix::process::Signal) {
         let pid = rustix::process::Pid::from_raw(self.child.id().cast_signed()).unwrap();
         rustix::process::kill_process(pid, signal).unwrap();
     }
 }
 
-async fn until<F: Future<Output = bool>>(what: &str, replicas: &[&Replica], mut holds: impl FnMut() -> F) {
+pub(crate) async fn until<F: Future<Output = bool>>(what: &str, replicas: &[&Replica], mut holds: impl FnMut() -> F) {
     let end = Instant::now() + LIMIT;
     while !holds().await {
         let stderr = || replicas.iter().map(|replica| replica.stderr()).collect::<Vec<_>>().join("\n");

@@ -72,7 +72,7 @@ impl PolicyGate {
                 Policies::Absent { check } => check >= needed,
             };
             if known.wait_for(is_known).await.is_err() {
-                // The pipeline exits when a watch task does.
+                // The controller exits when a watch task does.
                 std::future::pending::<()>().await;
             }
         }

@@ -1,6 +1,7 @@
 //! Combines the watches of all kinds into one source for the pipeline.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
@@ -11,7 +12,7 @@ use futures_util::future::OptionFuture;
 use manifests::FileFinding;
 use rustix::event::{EventfdFlags, eventfd};
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
+use tokio_util::task::AbortOnDropHandle;
 use translate::{NamespacedName, ObjectId};
 
 use super::cache::reference;
@@ -27,6 +28,7 @@ use crate::fleets::declared::Declared;
 use crate::source::Seen;
 use crate::source::api_server::Connections;
 use crate::source::{Batch, Listing};
+use crate::tasks::Tasks;
 
 /// Watches block when this many updates are queued.
 const QUEUE_CAPACITY: usize = 64;
@@ -114,6 +116,7 @@ struct WatchHandle {
     control: watch::Sender<Control>,
     /// `None` until the first list completes.
     objects: Option<usize>,
+    _task: AbortOnDropHandle<Infallible>,
 }
 
 /// The running watches. Dropping this stops them.
@@ -126,7 +129,6 @@ pub struct Cluster {
     updates: mpsc::Receiver<Update>,
     wake: Arc<OwnedFd>,
     last_ticket: u64,
-    tasks: JoinSet<()>,
 }
 
 impl Cluster {
@@ -138,11 +140,11 @@ impl Cluster {
         connections: &Connections,
         settings: &WatchSettings,
         states: &Arc<WatchStates>,
+        tasks: &Tasks,
     ) -> io::Result<Cluster> {
         let wake = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
         let (sender, updates) = mpsc::channel(QUEUE_CAPACITY);
         states.set_queue(&sender);
-        let mut tasks = JoinSet::new();
         let mut watches = Vec::new();
         let (scopes, mut gate) = (settings.scopes(), PolicyGate::default());
         let tenants = scopes.iter().map(|scope| (scope.kind.name, settings.tenant(scope)));
@@ -152,14 +154,14 @@ impl Cluster {
         for (number, (scope, mut policies)) in scopes.into_iter().zip(policies).enumerate() {
             let mut gate = PolicyGate::applies_to(scope.kind.name).then(|| gate.clone());
             let (control, mut controls) = watch::channel(Control::default());
-            watches.push(WatchHandle { kind: scope.kind.name, control, objects: None });
+            let kind = scope.kind.name;
             let longest = if Declared::depends_on(scope.kind.name) { Timing::SHORT_WATCH_S } else { u32::MAX };
             let timing = Timing { watch_s: settings.timing.watch_s.min(longest), ..settings.timing };
             let place = (scope.kind.name, scope.namespace.as_deref().unwrap_or_default().to_owned());
             let mut watcher = Watcher::new(connections.clone(), scope, timing);
             let (sender, wake, states) = (sender.clone(), Arc::clone(&wake), Arc::clone(states));
             states.set(&place, &watcher.kind, watcher.last_activity);
-            tasks.spawn(async move {
+            let task = tasks.spawn("watch", async move {
                 let (mut control, mut forbidden) = (Control::default(), None);
                 let wake_pipeline = || {
                     // Fails only after the pipeline has exited.
@@ -210,9 +212,10 @@ impl Cluster {
                     }
                 }
             });
+            watches.push(WatchHandle { kind, control, objects: None, _task: AbortOnDropHandle::new(task) });
         }
         let (states, started) = (Arc::clone(states), Instant::now());
-        Ok(Cluster { watches, namespaces, states, started, updates, wake, last_ticket: 0, tasks })
+        Ok(Cluster { watches, namespaces, states, started, updates, wake, last_ticket: 0 })
     }
 
     /// Returns a descriptor that is readable when [`Cluster::step`] has work.
@@ -238,10 +241,7 @@ impl Cluster {
     }
 
     /// Takes the queued updates.
-    ///
-    /// # Errors
-    /// Fails if a watch task has exited, which requires a restart.
-    pub fn step(&mut self) -> io::Result<Vec<Batch>> {
+    pub fn step(&mut self) -> Vec<Batch> {
         let mut count = [0; 8];
         // The eventfd is empty if something else woke the pipeline.
         let _ = rustix::io::read(&self.wake, &mut count);
@@ -254,10 +254,7 @@ impl Cluster {
             }
         }
         batches.extend(self.check_access());
-        match self.tasks.try_join_next() {
-            None => Ok(batches),
-            Some(ended) => Err(io::Error::other(format!("a watch task exited unexpectedly: {ended:?}"))),
-        }
+        batches
     }
 
     /// Admits and excludes namespaces, and returns the resulting changes.
@@ -316,7 +313,6 @@ impl Cluster {
     pub fn request_sync(&mut self, part: Option<&str>) -> u64 {
         self.last_ticket += 1;
         for watch in self.watches.iter().filter(|watch| part.is_none_or(|part| part == watch.kind)) {
-            // If the task has exited, the next step reports it.
             watch.control.send_modify(|control| control.ticket = self.last_ticket);
         }
         self.last_ticket

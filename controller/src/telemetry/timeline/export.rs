@@ -8,6 +8,7 @@ use otlp::{Exporter, Settings};
 
 use super::Timeline;
 use super::spans::Spans;
+use crate::tasks::Tasks;
 
 /// The polling interval for finished traces.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -15,13 +16,13 @@ const INTERVAL: Duration = Duration::from_millis(250);
 const BATCH: usize = 1_024;
 
 /// Enables tracing and spawns the exporter if the `OTEL_*` variables name a collector.
-pub(crate) fn start(timeline: &Arc<Timeline>) {
+pub(crate) fn start(timeline: &Arc<Timeline>, tasks: &Tasks) {
     let Some(controller) = Settings::from_env("scalws-controller") else { return };
     timeline.sampler.get_or_init(|| controller.sampler);
     let mut agent = controller.clone();
     // Resource attributes from this process's environment do not apply to agents.
     agent.resource = Resource::builder_empty().with_service_name("scalws-agent").build();
-    tokio::spawn(run(Arc::clone(timeline), Exporter::new(controller), Exporter::new(agent)));
+    tasks.spawn("trace exporter", run(Arc::clone(timeline), Exporter::new(controller), Exporter::new(agent)));
 }
 
 async fn run(timeline: Arc<Timeline>, mut controller: Exporter, mut agent: Exporter) {

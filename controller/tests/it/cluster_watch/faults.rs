@@ -6,7 +6,7 @@ use controller::source::cluster::{State, Timing, WatchSettings};
 use fake_apiserver::changes::SAMPLES;
 use fake_apiserver::{Effect, Fault, Server, Verb};
 
-use super::fixture::{Controller, config_map, gateway, gateway_kinds, ingress, route, settings, shop, timing};
+use super::fixture::{Controller, config_map, gateway, gateway_kinds, ingress, route, service, settings, shop, timing};
 
 const INGRESSES: &str = "ingresses.networking.k8s.io";
 
@@ -204,6 +204,33 @@ async fn an_outage_keeps_the_cached_state() {
     controller.until_has("Ingress/shop/meanwhile").await;
     controller.until("i1 is gone", async |c| !c.has("Ingress/shop/i1").await).await;
     controller.caught_up().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn endpoint_updates_are_published_while_deletions_are_paused() {
+    let mut server = shop();
+    (0..10).for_each(|number| server.apply(0, ingress(&format!("n{number}"))).unwrap());
+    server.apply(0, service("web")).unwrap();
+    let controller = Controller::start(server, &settings()).await;
+    controller.ready().await;
+    controller.api.with(|server| {
+        server.faults.add(Fault::of(INGRESSES, Effect::Reject(422, None)).verb(Verb::Watch));
+        server.abort_watches(Some(INGRESSES));
+        server.faults.add(Fault::of(INGRESSES, Effect::EmptyList));
+    });
+    let is_paused = |c: &Controller| c.publisher.report.read(|report| report.paused().is_some());
+    controller.until("updates are paused", async |c| is_paused(c)).await;
+    let members = |c: &Controller| c.publisher.fleets.debug_config()["fleets"][0]["memberRoot"].clone();
+    let before = members(&controller);
+    controller.apply(serde_json::json!({
+        "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
+        "metadata": { "name": "web-1", "namespace": "shop", "labels": { "kubernetes.io/service-name": "web" } },
+        "addressType": "IPv4", "ports": [{ "name": "", "port": 8080 }], "endpoints": [{ "addresses": ["10.0.0.1"] }],
+    }));
+    controller.until("the endpoint is published", async |c| members(c) != before).await;
+    controller.remove("endpointslices.discovery.k8s.io", "web-1");
+    controller.until("the endpoint is removed", async |c| members(c) == before).await;
+    assert!(is_paused(&controller));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -72,7 +72,7 @@ impl Controller {
         let objects = Settings::local(80, 443);
         let publisher = Publisher::new(objects.fleets.keys().cloned(), 1, &mut Default::default());
         let watches = Arc::default();
-        let cluster = Cluster::start(&connections, settings, &watches).unwrap();
+        let cluster = Cluster::start(&connections, settings, &watches, &Default::default()).unwrap();
         let saved_counts = SavedCounts::new(outer.path(), outer.path());
         let (worker, handle) = Worker::new(cluster, objects, saved_counts, false, publisher.clone()).unwrap();
         std::thread::spawn(move || worker.run());

@@ -179,12 +179,13 @@ async fn a_restart_needs_no_confirmation_if_an_excluded_namespace_had_all_object
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restart_needs_a_confirmation_if_a_readable_namespace_lost_all_objects_of_a_kind() {
+async fn a_restart_needs_a_confirmation_if_a_readable_namespace_of_another_cluster_lacks_a_kind() {
     let controller = Controller::start(two_tenants(), &settings()).await;
     controller.ready().await;
     forbid(&controller, [Fault::of_all(FORBIDDEN).namespace("blog")]);
     // The fixture saves the counts only with the first publication.
     (0..3).for_each(|number| controller.remove("ingresses.networking.k8s.io", &format!("i{number}")));
+    assert!(controller.api.with(|server| server.remove("namespaces", "", "kube-system")));
     let controller = controller.again(&settings());
     let paused = controller.paused().await.unwrap();
     assert!(paused.contains("no Ingress objects left"), "{paused}");

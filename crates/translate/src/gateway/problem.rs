@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::cluster::FleetName;
 use crate::model::{Condition, Draft, Finding, GatewayDraft, GatewayStatus, Served, Severity, reasons};
 use crate::objects::FINDINGS_MAX;
+use crate::objects::{QUARANTINED, WHOLE_SPEC};
 
 /// Why a part of an object is not served.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +26,9 @@ impl Problem {
     }
 
     pub(crate) fn unknown_field(field: &str) -> Problem {
+        if field == WHOLE_SPEC {
+            return Problem::unsupported(field, QUARANTINED);
+        }
         Problem::unsupported(field, "unknown field; correct or remove it, or upgrade the controller")
     }
 

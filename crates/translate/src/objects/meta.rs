@@ -107,6 +107,8 @@ pub struct ObjectMeta {
     pub generation: i64,
     /// Whether the object is being deleted and waits for its finalizers.
     pub is_terminating: bool,
+    /// Whether this is a [stand-in](super::Object::stand_ins). No manifest can set it.
+    pub is_quarantined: bool,
     /// Labels.
     pub labels: StringMap,
     /// Annotations.
@@ -142,6 +144,7 @@ impl From<RawMeta> for ObjectMeta {
             creation_timestamp: written.creation_timestamp,
             generation: written.generation,
             is_terminating: written.deletion_timestamp.is_some(),
+            is_quarantined: false,
             labels: written.labels.into(),
             annotations: written.annotations.into(),
         }

@@ -16,6 +16,7 @@ mod service;
 mod settings_check;
 mod settings_reference;
 mod settings_schema;
+mod stand_in;
 mod validate;
 
 use std::fmt;
@@ -60,6 +61,7 @@ pub use service::{
 };
 pub use settings_check::remove_bad_settings;
 pub use settings_reference::settings_markdown;
+pub(crate) use stand_in::{QUARANTINED, WHOLE_SPEC};
 
 /// One object of the cluster.
 #[derive(Clone, Debug, PartialEq)]

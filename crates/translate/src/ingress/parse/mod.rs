@@ -21,7 +21,7 @@ use super::rules::Rules;
 use crate::cluster::FleetName;
 use crate::collections::SmallMap;
 use crate::model::{Claimant, Finding, HostKey, reasons};
-use crate::objects::{Ingress, IngressSettings, NamespacedName, PortRef};
+use crate::objects::{Ingress, IngressSettings, NamespacedName, PortRef, QUARANTINED};
 
 /// A parsed Ingress of this controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -256,10 +256,14 @@ pub(crate) fn read(
     mut findings: Vec<Finding>,
 ) -> Parsed {
     let (key, texts) = (&ingress.metadata.key, &ingress.metadata.annotations);
-    let annotations = match rules {
+    let mut annotations = match rules {
         Some(rules) => rules.annotations(texts, &key.namespace),
         None => Arc::new(annotations::read(texts, &key.namespace, &IngressSettings::default())),
     };
+    if ingress.metadata.is_quarantined {
+        let rejection = annotations::Rejection { annotation: String::new(), why: QUARANTINED.to_owned() };
+        Arc::make_mut(&mut annotations).rejections.push(rejection);
+    }
     let mut domains = domains::domains(ingress, &annotations, &mut findings);
     let mut canary_routes = Vec::new();
     if annotations.routing.canary.is_some() {
