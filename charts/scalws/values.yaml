@@ -156,8 +156,8 @@ fleet:
   # Forward to the cluster IPs of Services while a proxy has no controller (docs/guides/controller-outage.md). Disable this if proxy
   # pods cannot reach cluster IPs.
   serviceFallback: true
-  # The memory requests cover 10,000 routes, and the limits 50,000 (docs/performance.md#sizing). The rest of the limit of scalwsd
-  # is for connections and buffered bodies. The limit of the agent includes volumeSize.
+  # The memory requests cover 10,000 routes, and the limits 50,000 (docs/performance.md#sizing). Traffic may use about 60 % of the
+  # limit of scalwsd (docs/reference/overload.md). The limit of the agent includes volumeSize.
   resources:
     scalwsd:
       requests: {cpu: 250m, memory: 128Mi}

@@ -281,3 +281,18 @@ tests:
         summary: Ingress shop/web is refused.
         description: It is not served. Run `scalwsctl why` on it.
   - {alertname: ScalwsObjectRefused, eval_time: 8m, exp_alerts: []}
+- name: a fleet keeps refusing work; a single burst does not fire
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_overload_refusals_total{fleet="a/b",reason="memory"}', values: 0+60x15 900x9}
+  - {series: 'scalwsd_overload_refusals_total{fleet="a/b",reason="idle"}', values: 0 500x24}
+  alert_rule_test:
+  - {alertname: ScalwsProxyOverloaded, eval_time: 9m, exp_alerts: []}
+  - alertname: ScalwsProxyOverloaded
+    eval_time: 12m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b, reason: memory}
+      exp_annotations:
+        summary: Fleet a/b refuses work (memory).
+        description: Look for a stuck backend or a heavy client, or add proxies.
+  - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}

@@ -122,3 +122,11 @@ groups:
     annotations:
       summary: Proxy {{ $labels.pod }} of fleet {{ $labels.fleet }} has had no current endpoints for over a minute.
       description: It forwards to cluster IPs, without session affinity. Run `scalwsctl check`.
+  # A single burst leaves the window before the alert fires.
+  - alert: ScalwsProxyOverloaded
+    expr: sum by (fleet, reason) (rate(scalwsd_overload_refusals_total[5m])) > 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: Fleet {{ $labels.fleet }} refuses work ({{ $labels.reason }}).
+      description: Look for a stuck backend or a heavy client, or add proxies.

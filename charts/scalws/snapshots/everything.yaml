@@ -1476,6 +1476,14 @@ spec:
       expr: max by (fleet, pod) (scalwsd_endpoints_stale_seconds) > 60
       labels:
         severity: warning
+    - alert: ScalwsProxyOverloaded
+      annotations:
+        description: Look for a stuck backend or a heavy client, or add proxies.
+        summary: Fleet {{ $labels.fleet }} refuses work ({{ $labels.reason }}).
+      expr: sum by (fleet, reason) (rate(scalwsd_overload_refusals_total[5m])) > 0
+      for: 10m
+      labels:
+        severity: warning
 ---
 # Source: scalws/templates/fleet.yaml
 apiVersion: scalws.io/v1alpha1

@@ -8,20 +8,20 @@ use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue, LOCATION};
 use http::request::Parts;
 use http::{Method, Response, StatusCode, Version};
 use router::redirect;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
+use crate::budget::{Budget, Charge, EVICTED};
 use crate::forward::{self, fixed_response, grpc, local_response};
 use crate::peer::{OpenConnections, Peer};
 use crate::policy::{Admission, AdmissionRequest, Admitted, Denial, Reason};
 use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
 use crate::protocol::compression;
-use crate::protocol::headers::Origin;
+use crate::protocol::headers::{Origin, excess_memory};
 use crate::protocol::validate::{self, Rejection};
 use crate::snapshot::route::{self, Action, Route, Routes};
 use crate::snapshot::{Handshake, Host, Listener, MatchedHost, Protocol, Snapshot, is_gateway_listener};
 use crate::telemetry::{Metrics, RequestRecord, Telemetry};
 use crate::tls::client_auth::{self, ClientAuth, ClientAuthResult};
-use crate::upstream::StreamBudget;
 
 /// The state that all connections share.
 #[derive(Debug)]
@@ -36,20 +36,16 @@ pub struct Proxy {
     pub telemetry: Arc<Telemetry>,
     /// The open client connections.
     pub connections: Arc<OpenConnections>,
-    /// The open TCP and TLS streams.
-    pub streams: Arc<StreamBudget>,
-    /// One permit for each response that is being compressed.
-    encoders: Arc<Semaphore>,
+    /// The memory and file descriptors that traffic may use.
+    pub budget: Arc<Budget>,
 }
 
 impl Proxy {
     /// Creates a proxy with an empty configuration.
-    pub fn new(telemetry: Telemetry, drain_timeout: Duration) -> Arc<Proxy> {
+    pub fn new(telemetry: Telemetry, budget: Arc<Budget>, drain_timeout: Duration) -> Arc<Proxy> {
         let connections = OpenConnections::new(telemetry.metrics.connections_active.clone());
         let (snapshot, reloads) = (ArcSwap::default(), watch::Sender::new(()));
-        let streams = StreamBudget::for_this_process();
-        let (telemetry, encoders) = (Arc::new(telemetry), Arc::new(Semaphore::new(compression::ENCODERS_MAX)));
-        Arc::new(Proxy { snapshot, reloads, drain_timeout, telemetry, connections, streams, encoders })
+        Arc::new(Proxy { snapshot, reloads, drain_timeout, telemetry: Arc::new(telemetry), connections, budget })
     }
 
     /// Returns the metrics.
@@ -72,6 +68,7 @@ struct Exchange<'a> {
     record: Box<RequestRecord>,
     head: &'a mut Parts,
     body: UnreadBody,
+    charge: &'a Charge,
 }
 
 /// The result of routing.
@@ -94,6 +91,7 @@ impl Handler {
     pub(crate) async fn handle(
         &self,
         peer: &Arc<Peer>,
+        charge: &Charge,
         head: &mut Parts,
         body: ReceivedBody,
         rejection: Option<Rejection>,
@@ -106,6 +104,9 @@ impl Handler {
         let sni_host = sni_host.filter(|host| !is_unrouted_stream(host));
         let is_gateway_sni = sni_host.as_ref().is_some_and(is_gateway_listener);
         let client = peer.first_hop(&options.forwarding, &head.headers);
+        charge.begin_request(client.address);
+        let _head = charge.reserve(excess_memory(&head.headers));
+        body.charge_to(charge);
         let mut record = RequestRecord::new(
             Arc::clone(&self.proxy.telemetry),
             Arc::clone(peer),
@@ -171,18 +172,22 @@ impl Handler {
         }
         let encoding = options.compression.as_ref().and_then(|settings| compression::negotiate(settings, head));
         let mut admission = Admission::new(&routed.route.policies, &head.headers);
-        let mut response = match admit(&routed, &origin, head, &mut body, &mut admission, &mut record).await {
-            Ok(()) => run_action(&routed, &origin, &admission, Exchange { record, head, body }).await,
+        let mut response = match admit(&routed, &origin, head, &mut body, &mut admission, &mut record, charge).await {
+            Ok(()) => run_action(&routed, &origin, &admission, Exchange { record, head, body, charge }).await,
             Err(EarlyResponse::Redirect(status, location)) => redirected(record, status, location),
             Err(EarlyResponse::Preflight) => local_response(record, StatusCode::NO_CONTENT),
             Err(EarlyResponse::Denied(denial)) => denied(record, denial),
+            Err(EarlyResponse::Evicted) => {
+                record.set_reason(EVICTED);
+                local_response(record, StatusCode::SERVICE_UNAVAILABLE)
+            }
         };
         // This applies to every response of a route, including local ones and 101.
         response = finish(response);
         routed.route.response_headers.apply(response.headers_mut());
         admission.decorate(&mut response);
         match &options.compression {
-            Some(settings) => compression::apply(settings, encoding, &self.proxy.encoders, response),
+            Some(settings) => compression::apply(settings, encoding, charge, response),
             None => response,
         }
     }
@@ -276,6 +281,7 @@ enum EarlyResponse {
     Redirect(StatusCode, String),
     Preflight,
     Denied(Denial),
+    Evicted,
 }
 
 /// Checks the HTTPS redirect, the TLS requirement and the policies.
@@ -286,6 +292,7 @@ async fn admit(
     body: &mut UnreadBody,
     admission: &mut Admission<'_>,
     record: &mut RequestRecord,
+    charge: &Charge,
 ) -> Result<(), EarlyResponse> {
     let Routed { route, found, path, .. } = routed;
     let info = origin.request_info(head, path, found.captures.as_ref());
@@ -307,10 +314,14 @@ async fn admit(
     }
     let rewrites_path = matches!(&route.action, Action::Forward(forward) if forward.rewrites_path());
     let request = AdmissionRequest { info, origin, host: routed.host, rewrites_path };
+    // A request that waits for authentication counts for the route's backend.
+    if let Some(pool) = route.pools().next() {
+        charge.set_backend(pool.id);
+    }
     // Boxed to keep the future small for routes without policies.
-    let decided = Box::pin(admission.decide(&request, body, &mut record.slots)).await;
+    let decided = charge.unless_evicted(Box::pin(admission.decide(&request, body, &mut record.slots))).await;
     record.id = admission.request_id();
-    match decided.map_err(EarlyResponse::Denied)? {
+    match decided.ok_or(EarlyResponse::Evicted)?.map_err(EarlyResponse::Denied)? {
         Admitted::Request => Ok(()),
         Admitted::Preflight => Err(EarlyResponse::Preflight),
     }
@@ -322,7 +333,7 @@ async fn run_action(
     admission: &Admission<'_>,
     exchange: Exchange<'_>,
 ) -> Response<ResponseBody> {
-    let Exchange { mut record, head, body } = exchange;
+    let Exchange { mut record, head, body, charge } = exchange;
     admission.redact(&mut head.headers);
     let Routed { route, found, path, .. } = routed;
     let info = origin.request_info(head, path, found.captures.as_ref());
@@ -348,7 +359,7 @@ async fn run_action(
         Action::Forward(forward) => {
             let (covered, captures) = (found.covered, found.captures.as_ref());
             let series = &found.fragment.payload().series;
-            let context = forward::ForwardContext { forward, path, covered, captures, admission, series };
+            let context = forward::ForwardContext { forward, path, covered, captures, admission, series, charge };
             context.run(record, head, body, origin).await
         }
     }

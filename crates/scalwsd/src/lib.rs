@@ -13,10 +13,11 @@
 //! - [`upstream`] selects a member, connects, and applies timeouts and retries.
 //!
 //! Building blocks: [`peer`] (client connection state), [`tls`], [`protocol`] (HTTP validation, headers and bodies),
-//! [`resource`] (secret files and build errors) and [`clock`].
+//! [`budget`] (memory and file descriptors), [`resource`] (secret files and build errors) and [`clock`].
 
 pub mod admin;
 pub mod app;
+pub mod budget;
 pub mod clock;
 pub mod forward;
 pub mod handler;

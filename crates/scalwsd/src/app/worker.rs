@@ -13,6 +13,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use super::cli::{Common, Run};
 use super::shutdown::ShutdownSignals;
 use crate::admin::{self, Admin};
+use crate::budget::{Budget, Limits};
 use crate::handler::Proxy;
 use crate::listener::{Listeners, Sockets};
 use crate::protocol::body::Buffers;
@@ -53,7 +54,7 @@ impl Worker {
         drain_timeout: Duration,
     ) -> anyhow::Result<Worker> {
         let members = Arc::new(Members::default());
-        let proxy = Proxy::new(telemetry, drain_timeout);
+        let proxy = Proxy::new(telemetry, Arc::clone(&buffers.budget), drain_timeout);
         let builder = Builder {
             tls: Arc::new(Tls::new().context("failed to initialize TLS")?),
             members: Arc::clone(&members),
@@ -107,15 +108,9 @@ pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
     }
     let keys = Keys::Directory(options.volume.join(KEYS_DIR));
     let rules = AddressRules::for_this_host(common.allow_loopback);
-    let worker = Worker::new(
-        Source::Volume(Box::new(reader)),
-        keys,
-        sockets,
-        rules,
-        telemetry,
-        buffers(common),
-        common.drain_timeout,
-    )?;
+    let buffers = buffers(common, &telemetry);
+    let worker =
+        Worker::new(Source::Volume(Box::new(reader)), keys, sockets, rules, telemetry, buffers, common.drain_timeout)?;
     if options.service_fallback {
         worker.members.freshness.track();
     }
@@ -142,7 +137,8 @@ pub(super) async fn run_standalone(file: &Path, common: &Common) -> anyhow::Resu
     let source = Source::File(ConfigFile::new(file));
     let keys = Keys::Memory(Default::default());
     let rules = AddressRules::for_this_host(common.allow_loopback);
-    let worker = Worker::new(source, keys, Sockets::Own, rules, telemetry, buffers(common), common.drain_timeout)?;
+    let buffers = buffers(common, &telemetry);
+    let worker = Worker::new(source, keys, Sockets::Own, rules, telemetry, buffers, common.drain_timeout)?;
     worker.members.set_tcp_timeout(Duration::from_secs(common.tcp_timeout.into()));
     let admin = open_admin(common.admin.as_deref())?;
     let response = worker.loader.reload(&ReloadRequest::default()).await?;
@@ -152,13 +148,14 @@ pub(super) async fn run_standalone(file: &Path, common: &Common) -> anyhow::Resu
     serve(&worker, admin, common.drain_timeout, signals, Some(hangup)).await
 }
 
-fn buffers(common: &Common) -> Arc<Buffers> {
+fn buffers(common: &Common, telemetry: &Telemetry) -> Arc<Buffers> {
     let directory = common.buffer_dir.clone().unwrap_or_else(std::env::temp_dir);
     // Not fatal, because most requests need no file.
     if let Err(error) = rustix::fs::access(&directory, rustix::fs::Access::WRITE_OK) {
         tracing::warn!(%error, "--buffer-dir is not writable; large chunked uploads will return 503");
     }
-    Buffers::new(Buffers::MEMORY_BYTES, directory, u64::from(common.buffer_size_mib) << 20)
+    let budget = Budget::new(Limits::of_process(), Arc::clone(&telemetry.metrics.budget));
+    Buffers::new(budget, directory, u64::from(common.buffer_size_mib) << 20)
 }
 
 fn open_telemetry(common: &Common, default: Destination) -> anyhow::Result<Telemetry> {

@@ -12,6 +12,7 @@ mod response;
 mod response_rewrite;
 mod upgrade;
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -22,6 +23,7 @@ use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, Version}
 use hyper::body::Body;
 use tokio::time::Instant;
 
+use crate::budget::{Charge, EVICTED};
 use crate::policy::{Admission, Expander};
 use crate::protocol::body::{Account, BodyError, RequestBody, ResponseBody, UnreadBody};
 use crate::protocol::headers::{self, Origin};
@@ -51,6 +53,8 @@ pub struct ForwardContext<'a> {
     pub admission: &'a Admission<'a>,
     /// The series of the route's fragment.
     pub series: &'a FragmentSeries,
+    /// The request's part of the resource budget.
+    pub charge: &'a Charge,
 }
 
 /// Values derived from the request that are needed after it has been sent.
@@ -82,14 +86,20 @@ impl<'a> ForwardContext<'a> {
         let result = {
             let mut request = Request::new(body);
             match self.prepare(head, &mut request, origin, &mut plan, &mut record) {
-                Ok(()) => self.send(&mut request, &plan, origin, &mut record).await,
+                Ok(()) => {
+                    let sent = self.charge.unless_evicted(pin!(self.send(&mut request, &plan, origin, &mut record))).await;
+                    sent.unwrap_or_else(|| Err(SendError::new(StatusCode::SERVICE_UNAVAILABLE, EVICTED)))
+                }
                 Err(error) => Err(error),
             }
         };
         record.end_upstream();
-        let pages = self.forward.options().error_pages.as_ref().zip(plan.page.take());
+        // An error page would need another connection.
+        let page = if self.charge.is_evicted() { None } else { plan.page.take() };
+        let pages = self.forward.options().error_pages.as_ref().zip(page);
         let error = match result {
             Ok(upstream) => {
+                upstream.response.body().charge_to(self.charge);
                 return match pages.filter(|(pages, _)| pages.intercepts(upstream.response.status())) {
                     Some((pages, request)) => Box::pin(pages.replace(upstream, *request, record)).await,
                     None => self.respond(upstream, plan, record),
@@ -212,6 +222,7 @@ impl<'a> ForwardContext<'a> {
             .destination
             .pool
             .map_err(|status| SendError::new(status, "the selected backend is unavailable or has a fixed status"))?;
+        self.charge.set_backend(pool.id);
         let progress = record.progress.clone();
         let (progress, deadline) = (progress.as_deref(), plan.deadline);
         // HTTP/2 pools always stream: a gRPC client may wait for a response before ending its request.

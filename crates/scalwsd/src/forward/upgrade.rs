@@ -1,12 +1,11 @@
 //! Proxies HTTP/1.1 upgrades such as WebSocket (RFC 9110 section 7.8): validates the 101, then relays bytes.
 
-use std::sync::Arc;
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{CONNECTION, HeaderMap, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, UPGRADE};
 use http::request::Parts;
 use http::{Response, StatusCode, Version};
+use prometheus_client::metrics::gauge::Gauge;
 
 use super::in_flight::{InFlight, is_request_sent};
 use super::local_response;
@@ -109,12 +108,26 @@ impl UpgradeRequest {
     }
 }
 
+/// Counts a tunnel until dropped, because an eviction cancels it.
+struct ActiveTunnel(Gauge);
+
+impl ActiveTunnel {
+    fn new(gauge: &Gauge) -> ActiveTunnel {
+        gauge.inc();
+        ActiveTunnel(gauge.clone())
+    }
+}
+
+impl Drop for ActiveTunnel {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}
+
 /// Relays bytes until both sides close. An upgraded connection is never reused.
 async fn tunnel(mut in_flight: InFlight, client: Connection, member: Connection, idle_ms: u64) {
-    let telemetry = Arc::clone(in_flight.record.telemetry());
-    telemetry.metrics.tunnels_active.inc();
+    let _active = ActiveTunnel::new(&in_flight.record.telemetry().metrics.tunnels_active);
     let outcome = pipe(client, member, idle_ms).await;
-    telemetry.metrics.tunnels_active.dec();
     in_flight.record.set_sent(outcome.sent, true);
     in_flight.record.tunnel_received = outcome.received;
     if let Some(why) = outcome.why {

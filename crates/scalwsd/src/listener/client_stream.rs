@@ -1,4 +1,5 @@
-//! Wraps a client's socket to add a send timeout, and to return the bytes that were read to detect the protocol.
+//! Wraps a client's socket to add a send timeout, to return the bytes that were read to detect the protocol, and to
+//! charge the budget for the buffers that the client's traffic fills.
 
 use std::io;
 use std::pin::Pin;
@@ -6,14 +7,23 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use config::ClientLimits;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
+use super::http2_flood::FloodDetector;
+use crate::budget::{Charge, Reservation};
 use crate::protocol::socket::Socket;
 
 /// h2 queues every frame that it can read, so reading pauses after this many bytes to let the streams take theirs.
 const HTTP2_READ_BURST: usize = 32 << 10;
+/// What waits for a client that accepts no data: one frame of the response, and the TLS send buffer.
+const BLOCKED_BYTES: usize = 128 << 10;
+/// Input is charged in whole multiples of this size, so that ordinary requests cause no update.
+const INPUT_UNIT: usize = 4 << 10;
+/// The memory of a decoded HTTP/2 head with tiny fields, as a multiple of its size limit.
+const HEAD_EXPANSION: usize = 5;
 
 /// The stream of an HTTP client.
 #[derive(Debug)]
@@ -21,26 +31,68 @@ pub(super) struct ClientStream<S> {
     /// Bytes that were read, but not yet returned.
     pending: Bytes,
     socket: S,
-    /// The bytes read since the last pause; `None` for HTTP/1.
-    burst: Option<usize>,
+    http2: Option<Box<Http2Input>>,
     send_timeout: Duration,
     write_timer: Option<Pin<Box<Sleep>>>,
+    head_bytes: usize,
+    last_read: usize,
+    /// The input that may still be in memory: the last read before the last write, and all reads since.
+    input: usize,
+    buffers: Reservation,
+}
+
+#[derive(Debug)]
+struct Http2Input {
+    /// The bytes read since the last pause.
+    burst: usize,
+    detector: FloodDetector,
 }
 
 impl<S: Socket> ClientStream<S> {
     /// `first` holds the bytes that were already read from `socket`.
-    pub(super) fn new(first: Bytes, socket: S, is_http2: bool, send_timeout: Duration) -> ClientStream<S> {
-        ClientStream { pending: first, socket, burst: is_http2.then_some(0), send_timeout, write_timer: None }
+    pub(super) fn new(first: Bytes, socket: S, limits: &ClientLimits, charge: &Charge) -> ClientStream<S> {
+        ClientStream {
+            pending: first,
+            socket,
+            http2: None,
+            send_timeout: limits.send_timeout(),
+            write_timer: None,
+            head_bytes: limits.head_bytes as usize,
+            last_read: 0,
+            input: 0,
+            buffers: charge.reserve(0),
+        }
+    }
+
+    /// Makes reads pause regularly, and fail once `detector` finds a flood.
+    pub(super) fn with_http2(self, detector: FloodDetector) -> ClientStream<S> {
+        ClientStream { http2: Some(Box::new(Http2Input { burst: 0, detector })), ..self }
+    }
+
+    fn update_buffers(&mut self) {
+        let input = match &self.http2 {
+            Some(http2) if http2.detector.is_in_field_block() => HEAD_EXPANSION * self.head_bytes,
+            // Streams charge their own data.
+            Some(_) => 0,
+            // A growing buffer has up to twice the capacity that it needs.
+            None => 2 * (self.input.min(self.head_bytes.max(64 << 10)) / INPUT_UNIT * INPUT_UNIT),
+        };
+        let output = if self.write_timer.is_some() { BLOCKED_BYTES } else { 0 };
+        self.buffers.resize((input + output) as u64);
     }
 
     /// Applies the send timeout to a write. Without it, a stalled client would occupy an upstream connection forever.
     fn limit<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if written.is_ready() {
             self.write_timer = None;
+            self.input = self.last_read;
+            self.update_buffers();
             return written;
         }
         let timer = self.write_timer.get_or_insert_with(|| Box::pin(sleep(self.send_timeout)));
-        ready!(timer.as_mut().poll(cx));
+        let expired = timer.as_mut().poll(cx);
+        self.update_buffers();
+        ready!(expired);
         Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "timed out writing to the client")))
     }
 }
@@ -53,19 +105,26 @@ impl<S: Socket> Socket for ClientStream<S> {
 
 impl<S: Socket> AsyncRead for ClientStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let ClientStream { pending, socket, burst, .. } = &mut *self;
-        if !pending.is_empty() {
-            buffer.put_slice(&pending.split_to(pending.len().min(buffer.remaining())));
-            return Poll::Ready(Ok(()));
-        }
-        let Some(burst) = burst else { return Pin::new(socket).poll_read(cx, buffer) };
-        let (earlier, before) = (std::mem::take(burst), buffer.filled().len());
+        let ClientStream { pending, socket, http2, .. } = &mut *self;
+        let earlier = http2.as_mut().map_or(0, |http2| std::mem::take(&mut http2.burst));
         if earlier >= HTTP2_READ_BURST {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        ready!(Pin::new(socket).poll_read(cx, buffer))?;
-        *burst = earlier + buffer.filled().len() - before;
+        let before = buffer.filled().len();
+        if pending.is_empty() {
+            ready!(Pin::new(socket).poll_read(cx, buffer))?;
+        } else {
+            buffer.put_slice(&pending.split_to(pending.len().min(buffer.remaining())));
+        }
+        let read = &buffer.filled()[before..];
+        if let Some(http2) = http2 {
+            http2.burst = earlier + read.len();
+            http2.detector.inspect(read)?;
+        }
+        self.last_read = read.len();
+        self.input = self.input.saturating_add(read.len());
+        self.update_buffers();
         Poll::Ready(Ok(()))
     }
 }

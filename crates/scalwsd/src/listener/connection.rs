@@ -10,7 +10,9 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{Notify, watch};
 
 use super::client_stream::ClientStream;
+use super::http2_flood::{Allowance, FloodDetector};
 use super::{http1, http2};
+use crate::budget::Charge;
 use crate::handler::{Handler, Proxy};
 use crate::peer::{ConnectionGuard, Peer};
 use crate::protocol::http1::Connection;
@@ -39,6 +41,7 @@ pub(super) struct Accepted {
     /// The SNI without a trailing dot. Empty if there is none.
     pub server_name: Box<str>,
     pub open: ConnectionGuard,
+    pub charge: Charge,
     /// Becomes `true` to request a graceful shutdown.
     pub stop: watch::Receiver<bool>,
 }
@@ -59,6 +62,7 @@ pub(super) async fn serve_plain(proxy: Arc<Proxy>, mut io: tokio::net::TcpStream
         first = tokio::time::timeout(timeout, detect_version(&mut io)) => first,
         // No request has arrived, so the connection can close immediately.
         () = stopped(&mut stop) => return,
+        () = accepted.charge.evicted() => return,
     };
     let Ok(Ok((first, version))) = first else { return };
     serve(proxy, first, io, accepted, version, false).await;
@@ -102,10 +106,11 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
         client_auth,
         server_name,
         open,
+        charge,
         mut stop,
     } = accepted;
     let limits = accepted_by.options.clients;
-    let stream = ClientStream::new(first, socket, version == Version::Http2, limits.send_timeout());
+    let stream = ClientStream::new(first, socket, &limits, &charge);
     let peer = Arc::new(Peer {
         client,
         listener,
@@ -120,9 +125,16 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
     });
     let (handler, stopped) = (Handler { proxy, accepted_by, draining: stop.clone() }, stopped(&mut stop));
     let result = match version {
-        Version::Http1 => http1::serve(Connection::new(stream), &handler, &peer, limits, stopped).await,
-        // Boxed, so that HTTP/1 connections do not pay for its size.
-        Version::Http2 => Box::pin(http2::serve(stream, &handler, &peer, limits, stopped)).await,
+        Version::Http1 => http1::serve(Connection::new(stream), &handler, &peer, &charge, limits, stopped).await,
+        Version::Http2 => {
+            let allowance = Arc::<Allowance>::default();
+            let stream =
+                stream.with_http2(FloodDetector::new(Arc::clone(&handler.proxy.budget), Arc::clone(&allowance)));
+            let context =
+                http2::ConnectionContext { handler: &handler, peer: &peer, charge: &charge, allowance, limits };
+            // Boxed, so that HTTP/1 connections do not pay for its size.
+            Box::pin(http2::serve(stream, context, stopped)).await
+        }
     };
     if let Err(error) = result {
         tracing::debug!(%error, %client, "client connection failed");

@@ -15,11 +15,12 @@ use tokio::io::AsyncWriteExt;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::budget::{Charge, Cost};
 use crate::clock;
 use crate::handler::Handler;
 use crate::peer::Peer;
 use crate::protocol::body::{ReceivedBody, ResponseBody};
-use crate::protocol::headers::has_token;
+use crate::protocol::headers::{excess_memory, has_token};
 use crate::protocol::http1::head::{self, RequestHead};
 use crate::protocol::http1::{CONTINUE, Connection, Framing, WriteError, encode};
 
@@ -52,24 +53,27 @@ struct Client {
     is_rejected: bool,
 }
 
-/// Serves until the connection closes. `stopped` starts a graceful shutdown.
+/// Serves until the connection closes or is evicted. `stopped` starts a graceful shutdown.
 pub(super) async fn serve(
     mut connection: Connection,
     handler: &Handler,
     peer: &Arc<Peer>,
+    charge: &Charge,
     limits: ClientLimits,
     stopped: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
-    let result = serve_requests(&mut connection, handler, peer, limits, stopped).await;
+    let result =
+        charge.unless_evicted(pin!(serve_requests(&mut connection, handler, peer, charge, limits, stopped))).await;
     // A task that drains the request body may hold another handle.
     connection.close();
-    result
+    result.unwrap_or(Ok(()))
 }
 
 async fn serve_requests(
     connection: &mut Connection,
     handler: &Handler,
     peer: &Arc<Peer>,
+    charge: &Charge,
     limits: ClientLimits,
     stopped: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
@@ -94,10 +98,11 @@ async fn serve_requests(
         });
         let next = match next_head.await {
             // Boxed, so that an idle connection does not hold the state of a request.
-            Some(Ok(head)) => Box::pin(exchange(connection, head, handler, peer)).await?,
+            Some(Ok(head)) => Box::pin(exchange(connection, head, handler, peer, charge)).await?,
             Some(Err(status)) => Box::pin(reject(connection, status)).await?,
             None => Next::Close,
         };
+        charge.set_idle();
         if next != Next::Request || !poll_fn(|cx| connection.poll_body_end(cx)).await {
             Box::pin(shut_down(connection, next != Next::Close)).await;
             return Ok(());
@@ -113,6 +118,7 @@ async fn exchange(
     RequestHead { request, framing, keep_alive, expects_continue }: RequestHead,
     handler: &Handler,
     peer: &Arc<Peer>,
+    charge: &Charge,
 ) -> anyhow::Result<Next> {
     let body = framing.as_ref().ok().and_then(|framing| connection.body(*framing, expects_continue));
     let client = Client {
@@ -127,17 +133,20 @@ async fn exchange(
     if expects_continue && body.is_none() {
         connection.write_out(&mut CONTINUE.to_vec()).await?;
     }
-    let (mut head, ()) = request.into_parts();
+    let mut memory = charge.reserve(Cost::REQUEST_BYTES);
     let mut response = {
-        let handling = pin!(handler.handle(peer, &mut head, ReceivedBody::http1(body), framing.err()));
+        let (mut head, ()) = request.into_parts();
+        let handling = pin!(handler.handle(peer, charge, &mut head, ReceivedBody::http1(body), framing.err()));
         while_connected(connection, handling).await?
     };
     let (mut out, watched) = (Vec::new(), connection.clone());
     let is_readable = connection.begin_response(&mut out);
     if let ResponseBody::Upgrade(_) = response.body() {
+        memory.resize(Cost::REQUEST_BYTES + Cost::PIPE_BYTES);
         return Box::pin(upgrade(connection, out, response)).await;
     }
-    let is_persistent = is_readable && !handler.is_draining();
+    memory.resize(Cost::REQUEST_BYTES + excess_memory(response.headers()));
+    let is_persistent = is_readable && !handler.is_draining() && !charge.is_evicted();
     let writing = pin!(respond(connection, &mut out, &mut response, &client, is_persistent));
     while_connected(&watched, writing).await?
 }

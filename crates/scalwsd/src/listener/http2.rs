@@ -9,30 +9,81 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use config::ClientLimits;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use h2::RecvStream;
 use h2::server::SendResponse;
+use h2::{Reason, RecvStream};
 use http::header::{CONTENT_LENGTH, DATE};
-use http::{HeaderValue, Method, Request, Response};
+use http::{HeaderMap, HeaderValue, Method, Request, Response};
+use http_body_util::BodyExt;
 use hyper::body::Body;
 use tokio::task::coop::has_budget_remaining;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::http2_flood::Allowance;
+use crate::budget::{Charge, Cost, Reservation};
 use crate::clock;
 use crate::handler::Handler;
 use crate::peer::Peer;
 use crate::protocol::body::ReceivedBody;
-use crate::protocol::headers::remove_hop_by_hop;
+use crate::protocol::headers::{excess_memory, remove_hop_by_hop};
 use crate::protocol::http2::{CONNECTION_WINDOW, MAX_STREAMS, SEND_BUFFER, STREAM_WINDOW, enable_keepalive, send_body};
 use crate::protocol::socket::Socket;
 
-/// Serves until the connection closes. `stopped` starts a graceful shutdown.
+/// Smaller data is within the fixed cost of a connection.
+const UNCHARGED_BYTES: usize = 256;
+
+/// What the streams of a connection share.
+pub(super) struct ConnectionContext<'a> {
+    pub(super) handler: &'a Handler,
+    pub(super) peer: &'a Arc<Peer>,
+    pub(super) charge: &'a Charge,
+    pub(super) allowance: Arc<Allowance>,
+    pub(super) limits: ClientLimits,
+}
+
+/// Bytes that count for a connection until h2 has sent or dropped them, which may be long after their stream ends.
+struct Unsent {
+    bytes: Bytes,
+    _reservation: Reservation,
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl ConnectionContext<'_> {
+    fn account_for_data(&self, bytes: Bytes) -> Bytes {
+        self.allowance.add_response_frame(bytes.len());
+        if bytes.len() <= UNCHARGED_BYTES {
+            return bytes;
+        }
+        Bytes::from_owner(Unsent { _reservation: self.charge.reserve(bytes.len() as u64), bytes })
+    }
+
+    /// Ties the memory of a large head to its `Date`, which h2 drops with it.
+    fn account_for_head(&self, headers: &mut HeaderMap) {
+        self.allowance.add_response_frame(0);
+        let memory @ 1.. = excess_memory(headers) else { return };
+        let Some(date) = headers.get_mut(DATE) else { return };
+        let unsent =
+            Unsent { bytes: Bytes::copy_from_slice(date.as_bytes()), _reservation: self.charge.reserve(memory) };
+        if let Ok(value) = HeaderValue::from_maybe_shared(Bytes::from_owner(unsent)) {
+            *date = value;
+            // This keeps the value out of the HPACK table.
+            date.set_sensitive(true);
+        }
+    }
+}
+
+/// Serves until the connection closes or is evicted. `stopped` starts a graceful shutdown.
 pub(super) async fn serve(
     stream: impl Socket,
-    handler: &Handler,
-    peer: &Arc<Peer>,
-    limits: ClientLimits,
+    context: ConnectionContext<'_>,
     stopped: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
+    let ConnectionContext { peer, charge, limits, .. } = context;
+    let _buffers = charge.reserve(Cost::HTTP2_BYTES);
     enable_keepalive(stream.tcp(), Duration::from_secs(30))?;
     let mut builder = h2::server::Builder::new();
     builder
@@ -43,7 +94,9 @@ pub(super) async fn serve(
         .max_send_buffer_size(SEND_BUFFER)
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW);
-    let mut connection = timeout(limits.header_timeout(), builder.handshake(stream)).await??;
+    let handshake = charge.unless_evicted(Box::pin(timeout(limits.header_timeout(), builder.handshake(stream)))).await;
+    let Some(handshake) = handshake else { return Ok(()) };
+    let mut connection = handshake??;
     let mut shutdown = pin!(async {
         tokio::select! {
             () = stopped => {}
@@ -53,10 +106,15 @@ pub(super) async fn serve(
     // Streams run in this task, so that the responses that become ready together share one write.
     let (mut streams, mut timer) = (FuturesUnordered::new(), pin!(sleep(limits.keep_alive_timeout())));
     let (mut is_idle, mut is_closing) = (true, false);
+    let mut is_multiplexing = false;
     poll_fn(|cx| {
         while let Poll::Ready(accepted) = connection.poll_accept(cx) {
             let Some((request, respond)) = accepted.transpose()? else { return Poll::Ready(Ok(())) };
-            streams.push(serve_stream(request, respond, handler, peer, limits.send_timeout()));
+            if !is_multiplexing {
+                is_multiplexing = true;
+                charge.set_multiplexing();
+            }
+            streams.push(serve_stream(request, respond, &context));
             is_idle = false;
         }
         while let Poll::Ready(Some(())) = streams.poll_next_unpin(cx) {}
@@ -64,6 +122,17 @@ pub(super) async fn serve(
             is_idle = true;
             let idle_timeout = if is_closing { limits.send_timeout() } else { limits.keep_alive_timeout() };
             timer.as_mut().reset(Instant::now() + idle_timeout);
+        }
+        // h2 may still be sending the end of a response.
+        if is_multiplexing && is_idle && !connection.has_streams() {
+            is_multiplexing = false;
+            charge.set_idle();
+        }
+        if charge.poll_evicted(cx).is_ready() {
+            // The GOAWAY is sent only if that needs no waiting.
+            connection.abrupt_shutdown(if is_multiplexing { Reason::ENHANCE_YOUR_CALM } else { Reason::NO_ERROR });
+            let _sent = connection.poll_closed(cx);
+            return Poll::Ready(Ok(()));
         }
         let is_expired = is_idle && clock::has_expired(timer.as_mut(), cx);
         if is_closing && is_expired {
@@ -79,20 +148,18 @@ pub(super) async fn serve(
     .await
 }
 
-async fn serve_stream(
-    request: Request<RecvStream>,
-    mut respond: SendResponse<Bytes>,
-    handler: &Handler,
-    peer: &Arc<Peer>,
-    send_timeout: Duration,
-) {
-    let (mut head, stream) = request.into_parts();
-    let (is_head, body) = (head.method == Method::HEAD, ReceivedBody::http2(stream, &head.headers));
+async fn serve_stream(request: Request<RecvStream>, mut respond: SendResponse<Bytes>, context: &ConnectionContext<'_>) {
+    let charge = context.charge.open_stream();
+    let is_head = request.method() == Method::HEAD;
     let response = {
-        let mut handling = pin!(handler.handle(peer, &mut head, body, None));
+        // The head is dropped before the response is sent, which takes as long as the client likes.
+        let (mut head, stream) = request.into_parts();
+        let body = ReceivedBody::http2(stream, &head.headers);
+        let handling = pin!(context.handler.handle(context.peer, &charge, &mut head, body, None));
+        let mut handling = pin!(charge.unless_evicted(handling));
         poll_fn(|cx| match respond.poll_reset(cx) {
             Poll::Ready(_) => Poll::Ready(None),
-            Poll::Pending => in_turn(handling.as_mut(), cx).map(Some),
+            Poll::Pending => in_turn(handling.as_mut(), cx),
         })
         .await
     };
@@ -106,10 +173,13 @@ async fn serve_stream(
     if let Some(length @ 1..) = body.size_hint().exact() {
         head.headers.entry(CONTENT_LENGTH).or_insert_with(|| length.into());
     }
+    context.account_for_head(&mut head.headers);
     let is_empty = is_head || body.is_end_stream();
     match respond.send_response(Response::from_parts(head, ()), is_empty) {
         Ok(stream) if !is_empty => {
-            let mut sending = pin!(send_body(stream, body, send_timeout));
+            let body = body.map_frame(|frame| frame.map_data(|data| context.account_for_data(data)));
+            let sending = pin!(send_body(stream, body, context.limits.send_timeout()));
+            let mut sending = pin!(charge.unless_evicted(sending));
             poll_fn(|cx| in_turn(sending.as_mut(), cx)).await;
         }
         Ok(_) => {}

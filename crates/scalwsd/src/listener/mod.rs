@@ -6,6 +6,7 @@ mod connection;
 mod handshake;
 mod http1;
 mod http2;
+mod http2_flood;
 mod proxy_protocol;
 mod stream;
 mod udp;
@@ -57,7 +58,7 @@ struct Running {
 impl Listeners {
     /// Creates an empty set.
     pub fn new(proxy: Arc<Proxy>, sockets: Sockets) -> Listeners {
-        let flow_budget = FlowBudget::for_this_process();
+        let flow_budget = FlowBudget::new(proxy.budget.limits().flows);
         Listeners { proxy, sockets, running: BTreeMap::new(), faults: BTreeMap::new(), flow_budget }
     }
 
@@ -164,6 +165,7 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
     let mut stopping = stop.clone();
     let mut backoff = BACKOFF_MIN;
     loop {
+        proxy.budget.pace().await;
         let result = tokio::select! {
             biased;
             () = connection::stopped(&mut stopping) => return,
@@ -188,6 +190,7 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
                     server_name: Box::default(),
                     local: stream.local_addr().ok(),
                     open,
+                    charge: proxy.budget.accept(client.ip()),
                     stop,
                 };
                 if accepted.accepted_by.options.proxy_protocol.contains(client.ip()) {
@@ -221,9 +224,11 @@ async fn serve_proxy_protocol(proxy: Arc<Proxy>, mut stream: TcpStream, mut acce
     let header = tokio::select! {
         header = proxy_protocol::read(&mut stream) => header,
         () = connection::stopped(&mut accepted.stop) => return,
+        () = accepted.charge.evicted() => return,
     };
     match header {
         Ok(Some(proxy_protocol::ProxyHeader { client, port })) => {
+            accepted.charge.set_client(client.ip());
             serve(proxy, stream, Accepted { client, proxy_protocol_port: Some(port), ..accepted })
         }
         Ok(None) => serve(proxy, stream, accepted),

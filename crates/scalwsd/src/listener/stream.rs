@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::io::{InspectReader, InspectWriter};
 
 use super::connection::Accepted;
+use crate::budget::{Cost, EVICTED};
 use crate::handler::Proxy;
 use crate::protocol::http2::enable_keepalive;
 use crate::protocol::pipe::pipe;
@@ -91,15 +92,21 @@ impl Stream {
         is_plaintext: bool,
         accepted: Accepted,
     ) {
-        let Some(_permit) = proxy.streams.acquire(&self.backend.name.namespace) else {
-            return self.fail(&Refusal::unavailable("the backend's namespace has too many open streams").into());
-        };
+        let charge = &accepted.charge;
+        charge.begin_request(accepted.client.ip());
+        charge.set_backend(self.backend.pool.id);
+        let member_tls = if self.backend.pool.tls.is_some() { Cost::TLS_BYTES } else { 0 };
+        let _buffers = charge.reserve(Cost::PIPE_BYTES + member_tls);
+        let _member_socket = proxy.budget.pin(Cost::DESCRIPTOR);
+        proxy.budget.pace().await;
         let is_own = |address| proxy.snapshot.load().is_own_listener(Transport::Tcp, address);
         // Boxed, so that the memory is freed after the handshake.
-        let connected = Box::pin(self.backend.pool.stream(CONNECT_MS, is_plaintext, is_own, &mut self.record)).await;
+        let connecting = Box::pin(self.backend.pool.stream(CONNECT_MS, is_plaintext, is_own, &mut self.record));
+        let connected = charge.unless_evicted(connecting).await;
         let (member, _load) = match connected {
-            Ok(connected) => connected,
-            Err(error) => return self.fail(&error),
+            Some(Ok(connected)) => connected,
+            Some(Err(error)) => return self.fail(&error),
+            None => return self.fail(&Refusal::unavailable(EVICTED).into()),
         };
         self.record.set_forwarded();
         let member = InspectReader::new(member, |bytes| self.record.count_sent(bytes.len()));
@@ -108,6 +115,7 @@ impl Stream {
         let why = tokio::select! {
             outcome = pipe(client, member, idle_ms) => outcome.why.map(Into::into),
             refusal = self.revoked(proxy, &accepted) => Some(refusal.why.into()),
+            () = charge.evicted() => Some(EVICTED.into()),
         };
         self.record.why = why;
     }

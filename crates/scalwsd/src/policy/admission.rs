@@ -135,7 +135,7 @@ impl<'a> Admission<'a> {
             }
         }
         if let Some(basic) = &policy.basic
-            && let Some(outcome) = conclude(basic.check(incoming.info.headers).await)
+            && let Some(outcome) = conclude(basic.check(incoming.info.headers, incoming.info.client).await)
         {
             return outcome;
         }

@@ -18,7 +18,7 @@ pub enum Reason {
     Concurrent,
     /// Missing or invalid Basic credentials.
     Basic,
-    /// The password verification queue is full.
+    /// The password was not verified in time.
     BasicBusy,
     /// The authentication service denied the request.
     External,

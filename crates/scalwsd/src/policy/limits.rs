@@ -1,4 +1,4 @@
-//! Limits the request rate (GCRA, ITU-T I.371) and the concurrent requests of each client address.
+//! Limits the request rate (GCRA, ITU-T I.371) and the concurrent requests of each client.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -13,13 +13,14 @@ use parking_lot::{Mutex, MutexGuard};
 use router::Networks;
 
 use super::{Denial, Reason};
+use crate::budget::client_key;
 use crate::resource::Fault;
 
 const SHARDS: usize = 64;
 /// The maximum rate counters per shard: the capacity of a 4,096-slot table. All shards use 11 MB when full.
 const SHARD_MAX: usize = 3_584;
 
-/// A keyed hash that identifies the limit, and the client address. It is stable across policy rebuilds.
+/// A keyed hash that identifies the limit, and the [`client_key`]. It is stable across policy rebuilds.
 type Key = (u64, IpAddr);
 
 /// One table for all policies, so that the memory bound does not depend on their number.
@@ -117,6 +118,7 @@ impl Limits {
         if self.exempt.contains(client) {
             return Ok(None);
         }
+        let client = client_key(client);
         let key = (self.id, client);
         let mut shard = self.counters.shard(key);
         if self.concurrent.is_some_and(|most| shard.in_flight.get(&key).copied().unwrap_or(0) >= most) {
@@ -178,6 +180,13 @@ mod tests {
     fn the_burst_passes_at_once_then_the_rate_and_no_pause_saves_more_than_the_burst() {
         let limits = limits(&[(2, 1, 10)]);
         assert_eq!([0, 499, 500, 2_500, 900_000].map(|ms| passing(&limits, ms)), [11, 0, 1, 4, 11]);
+    }
+
+    #[test]
+    fn the_addresses_of_an_ipv6_prefix_share_a_limit() {
+        let limits = limits(&[(1, 60, 0)]);
+        let passes = |address: &str| limits.take(address.parse().unwrap(), 0).is_ok();
+        assert_eq!(["2001:db8::1", "2001:db8::1:2", "2001:db8:0:1::1"].map(passes), [true, false, true]);
     }
 
     #[test]

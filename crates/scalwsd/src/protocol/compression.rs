@@ -1,7 +1,5 @@
 //! Decides whether a response is compressed and with which content coding (RFC 9110 sections 8.4 and 12.5.3).
 
-use std::sync::Arc;
-
 use config::{Compression, ContentEncoding};
 use http::header::{
     ACCEPT_ENCODING, ACCEPT_RANGES, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, ETAG, HeaderName,
@@ -10,13 +8,9 @@ use http::header::{
 use http::request::Parts;
 use http::{HeaderMap, Method, Response, Version};
 use hyper::body::Body;
-use tokio::sync::Semaphore;
 
 use super::body::{Encoder, ResponseBody};
-
-/// The maximum number of responses that are compressed at once. It bounds the memory that slow clients can hold:
-/// an encoder takes about 0.4 MiB for gzip, 0.7 MiB for zstd and 3 MiB for brotli.
-pub(crate) const ENCODERS_MAX: usize = 64;
+use crate::budget::Charge;
 
 /// Headers that describe the exact bytes of a body, which must therefore stay unchanged.
 const FIXES_THE_BODY: [&str; 6] =
@@ -45,11 +39,11 @@ pub(crate) fn negotiate(settings: &Compression, request: &Parts) -> Option<Conte
     best.0.filter(|_| weight("identity").is_none_or(|identity| identity <= best.1))
 }
 
-/// Compresses an eligible response if the client accepts an `encoding` and `encoders` has a permit.
+/// Compresses an eligible response if the client accepts an `encoding` and the budget has room for the encoder.
 pub(crate) fn apply(
     settings: &Compression,
     encoding: Option<ContentEncoding>,
-    encoders: &Arc<Semaphore>,
+    charge: &Charge,
     mut response: Response<ResponseBody>,
 ) -> Response<ResponseBody> {
     if !is_eligible(settings, &response) {
@@ -59,7 +53,7 @@ pub(crate) fn apply(
         response.headers_mut().append(VARY, HeaderValue::from_static("Accept-Encoding"));
     }
     let Some(encoding) = encoding.filter(|_| !response.body().is_end_stream()) else { return response };
-    let Ok(permit) = Arc::clone(encoders).try_acquire_owned() else { return response };
+    let Some(permit) = charge.reserve_encoder(Encoder::memory(encoding)) else { return response };
     let Ok(encoder) = Encoder::new(encoding) else { return response };
     let headers = response.headers_mut();
     headers.insert(CONTENT_ENCODING, HeaderValue::from_static(name(encoding)));
@@ -106,6 +100,7 @@ fn name(encoding: ContentEncoding) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::budget::{Budget, Limits};
     use ContentEncoding::{Br, Gzip, Zstd};
 
     fn settings(types: &str) -> Compression {
@@ -164,9 +159,9 @@ mod tests {
     }
 
     #[test]
-    fn a_response_is_sent_uncompressed_while_all_encoders_are_in_use() {
-        let encoders = Arc::new(Semaphore::new(1));
-        let compress = || apply(&settings("*"), Some(Gzip), &encoders, response(200, &[]));
+    fn a_response_is_sent_uncompressed_while_its_client_has_its_share_of_encoders() {
+        let charge = Budget::new(Limits::new(6 << 20, 100), Default::default()).accept([192, 0, 2, 1].into());
+        let compress = || apply(&settings("*"), Some(Gzip), &charge, response(200, &[]));
         let is_compressed = |response: &Response<_>| response.headers().contains_key(CONTENT_ENCODING);
         let (first, second) = (compress(), compress());
         assert!(is_compressed(&first) && !is_compressed(&second) && second.headers().contains_key(VARY));

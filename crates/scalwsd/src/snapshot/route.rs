@@ -44,8 +44,13 @@ pub struct Route {
 impl Route {
     /// Returns the Services that the route can forward HTTP requests to.
     pub(crate) fn services(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.pools().map(|pool| &pool.service)
+    }
+
+    /// Returns the pools that the route can forward HTTP requests to.
+    pub(crate) fn pools(&self) -> impl Iterator<Item = &Pool> {
         let forward = if let Action::Forward(forward) = &self.action { Some(&**forward) } else { None };
-        forward.into_iter().flat_map(Forward::pools).map(|pool| &pool.service)
+        forward.into_iter().flat_map(Forward::pools)
     }
 }
 

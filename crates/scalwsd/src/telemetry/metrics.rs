@@ -14,6 +14,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 use super::route_metrics::RouteMetrics;
 use super::stream_metrics::StreamMetrics;
+use crate::budget::BudgetMetrics;
 use crate::policy::Reason;
 use crate::upstream::OutlierMetrics;
 
@@ -88,6 +89,8 @@ pub struct Metrics {
     pub bytes_received: Counter,
     /// The metrics per object and backend.
     pub routes: RouteMetrics,
+    /// The usage and refusals of the resource budget.
+    pub budget: Arc<BudgetMetrics>,
     cpu_seconds: Counter<f64, AtomicU64>,
     resident_bytes: Gauge,
     pub(crate) outliers: Arc<OutlierMetrics>,
@@ -199,6 +202,7 @@ impl Metrics {
             routes: RouteMetrics::new(limit),
             cpu_seconds,
             resident_bytes: gauge(r, "process_resident_memory_bytes", "Resident memory of the worker process"),
+            budget: BudgetMetrics::register(r),
             outliers: OutlierMetrics::register(r),
             streams: StreamMetrics::register(r),
             registry,

@@ -44,6 +44,7 @@ impl Idle {
     fn is_usable(&self, now_ms: u64, limits: ReuseLimits) -> bool {
         now_ms.saturating_sub(self.used_ms) <= limits.idle_ms
             && now_ms.saturating_sub(self.sender.opened_ms) <= limits.age_ms
+            && !self.sender.charge.is_evicted()
             && !self.sender.is_closed()
     }
 }
@@ -53,6 +54,7 @@ impl Connections {
     pub(super) async fn reuse(&self, key: ConnectionKey, limits: ReuseLimits) -> Option<Sender> {
         loop {
             let mut sender = self.take(key, limits)?;
+            sender.charge.set_pinned();
             if sender.finish_upload().await? {
                 return Some(sender);
             }
@@ -69,6 +71,8 @@ impl Connections {
     pub(super) fn put(&self, key: ConnectionKey, sender: Sender) {
         let new = Idle { sender, used_ms: clock::now_ms() };
         let mut all = self.idle.lock();
+        // Under the lock, so that `close_evicted` finds the connection.
+        new.sender.charge.set_idle();
         match all.iter_mut().find(|(theirs, _)| *theirs == key) {
             Some((_, idle)) if idle.len() < IDLE_MAX => idle.push(new),
             Some(_) => {}
@@ -93,6 +97,13 @@ impl Connections {
     /// Completes the receivers from [`Connections::removal`].
     pub(super) fn signal_removal(&self) {
         self.open.lock().clear();
+    }
+
+    /// Drops the idle connections that the budget has evicted. This reads no socket, because it can run within a read.
+    pub(super) fn close_evicted(&self) {
+        for (_, idle) in self.idle.lock().iter_mut() {
+            idle.retain(|idle| !idle.sender.charge.is_evicted());
+        }
     }
 
     /// Drops expired idle connections.

@@ -1,5 +1,8 @@
 //! Opens connections for a pool and leases them to requests.
 
+use std::sync::{Arc, Weak};
+use std::task::{Wake, Waker};
+
 use config::UpstreamProtocol;
 
 use super::Pool;
@@ -7,6 +10,7 @@ use super::member::{ConnectError, Load, Member};
 use super::member_stream::MemberStream;
 use super::sender::{ConnectionKey, Sender, handshake};
 use super::sharing::Sharing;
+use crate::budget::Cost;
 use crate::protocol::body::BodyObserver;
 use crate::protocol::http1::Connection;
 
@@ -49,6 +53,17 @@ impl BodyObserver for Lease {
     }
 }
 
+/// Closes a member's evicted connections when woken, because an idle connection has no task.
+struct Sweeper(Weak<Member>);
+
+impl Wake for Sweeper {
+    fn wake(self: Arc<Self>) {
+        if let Some(member) = self.0.upgrade() {
+            member.connections().close_evicted();
+        }
+    }
+}
+
 impl Pool {
     pub(super) fn connection_key(&self, head_bytes: Option<u32>) -> ConnectionKey {
         let head_bytes = head_bytes.unwrap_or(0).max(HEAD_BYTES);
@@ -64,7 +79,14 @@ impl Pool {
         connect_ms: u64,
         upgrade: bool,
     ) -> Result<Sender, ConnectError> {
+        let budget = &self.account.buffers.budget;
+        let mut cost = Cost::DESCRIPTOR;
+        cost.bytes += if self.tls.is_some() { Cost::TLS_BYTES } else { 0 };
+        cost.bytes += if key.http2 { Cost::HTTP2_BYTES } else { 0 };
+        let charge = budget.pin(cost);
+        budget.pace().await;
         let stream = self.connect_tcp(load, connect_ms).await?;
+        charge.wake_on_eviction(&Waker::from(Arc::new(Sweeper(Arc::downgrade(load.member())))));
         let address = load.member().address;
         let refused = |why: String| ConnectError::Refused { address, why };
         let mut stream = MemberStream::new(stream, load.member().connections().removal());
@@ -73,9 +95,10 @@ impl Pool {
             stream.set_timeout(self.tcp_timeout).map_err(|e| refused(e.to_string()))?;
         }
         let sender = match &self.tls {
-            None => handshake(stream, key).await,
+            None => handshake(stream, key, charge).await,
             Some(tls) => {
-                Box::pin(async { Ok(handshake(tls.connect(stream, address, connect_ms).await?, key).await) }).await?
+                Box::pin(async { Ok(handshake(tls.connect(stream, address, connect_ms).await?, key, charge).await) })
+                    .await?
             }
         };
         sender.map_err(|e| refused(e.to_string()))

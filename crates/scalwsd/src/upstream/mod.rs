@@ -18,7 +18,6 @@ pub(crate) mod ring;
 mod sender;
 mod sharing;
 mod stream;
-mod stream_budget;
 mod timeouts;
 mod tls;
 
@@ -34,6 +33,7 @@ use http::{HeaderValue, Request, Response, StatusCode, Uri, Version};
 use hyper::body::Body;
 use tokio::time::Instant;
 
+use crate::budget::BackendId;
 use crate::protocol::body::{Account, RequestBody, ResponseBody};
 pub use balancing::Strategy;
 pub use fallback::Fallback;
@@ -45,7 +45,6 @@ use retry::DEFAULT_RETRIES;
 pub use retry::{AttemptObserver, Attempts, UpstreamResponse};
 pub use sharing::{Client, PinnedConnection};
 pub(crate) use stream::STREAM_KEEPALIVE;
-pub use stream_budget::StreamBudget;
 pub use timeouts::Timeouts;
 pub use tls::MemberTls;
 
@@ -57,6 +56,8 @@ pub type Pools = BTreeMap<Name, Arc<Pool>>;
 pub struct Pool {
     /// The Service as `namespace/name`, with both parts encoded.
     pub service: Arc<str>,
+    /// Identifies the Service in the resource budget.
+    pub id: BackendId,
     /// The upstream protocol.
     pub protocol: UpstreamProtocol,
     /// The current members.

@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::budget::Charge;
 use crate::clock;
 use crate::protocol::body::{BodyError, ReceivedBody, RequestBody};
 use crate::protocol::http1::head::{ResponseHead, parse_response};
@@ -44,6 +45,7 @@ pub(super) struct Sender {
     pub(super) opened_ms: u64,
     /// For the response timeouts of all requests on the connection.
     pub(super) timer: Option<Pin<Box<Sleep>>>,
+    pub(super) charge: Charge,
 }
 
 #[derive(Debug)]
@@ -131,12 +133,17 @@ impl Sender {
         }
         *keep_alive = false;
         let method = request.method();
+        let mut partial_head = None;
         let head = poll_fn(|cx| {
             if let Some(Poll::Ready(result)) = upload.as_mut().map(|upload| upload.as_mut().poll(cx)) {
                 upload = None;
                 is_written = result.map_err(|error| SendFailure::new(error, false))?;
             }
-            let head = ready!(connection.poll_head(cx, head_bytes, |input, max| parse_response(input, max, method)))?;
+            let head = connection.poll_head(cx, head_bytes, |input, max| parse_response(input, max, method));
+            if head.is_pending() && connection.has_input() {
+                partial_head.get_or_insert_with(|| self.charge.reserve(2 * u64::from(head_bytes)));
+            }
+            let head = ready!(head)?;
             Poll::Ready(head.map_err(|why| SendFailure::new(BodyError::Http(why.into()), true)))
         });
         let ResponseHead { response, framing, keep_alive: is_persistent } = head.await?;
@@ -204,13 +211,13 @@ async fn send_http2(
     Ok(Response::from_parts(head, body))
 }
 
-pub(super) async fn handshake(socket: impl Socket, key: ConnectionKey) -> Result<Sender, BodyError> {
+pub(super) async fn handshake(socket: impl Socket, key: ConnectionKey, charge: Charge) -> Result<Sender, BodyError> {
     let protocol = if key.http2 {
         handshake_http2(socket, key.head_bytes).await?
     } else {
         Protocol::Http1 { connection: Connection::new(socket), head_bytes: key.head_bytes, keep_alive: true }
     };
-    Ok(Sender { protocol, upload: None, opened_ms: clock::now_ms(), timer: None })
+    Ok(Sender { protocol, upload: None, opened_ms: clock::now_ms(), timer: None, charge })
 }
 
 async fn handshake_http2(socket: impl Socket, head_bytes: u32) -> Result<Protocol, BodyError> {

@@ -584,3 +584,20 @@ fn a_udp_flood_starves_neither_http_nor_other_listeners_nor_other_sources() {
     let connections: Vec<_> = (0..50).map(|_| TcpStream::connect(("127.0.0.1", http)).unwrap()).collect();
     assert_eq!(status(http, "a.example"), Some(204), "with {} other connections", connections.len());
 }
+
+#[test]
+fn more_idle_connections_than_descriptors_block_neither_clients_nor_the_admin_api() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+    let [path, admin] = ["scalws.yaml", "admin.sock"].map(|name| dir.path().join(name));
+    std::fs::write(&path, file(port, "204")).unwrap();
+    let script = r#"ulimit -n 128 && exec "$0" --config "$1" --admin "$2" --access-log off"#;
+    let mut command = Command::new("sh");
+    command.args(["-c", script, env!("CARGO_BIN_EXE_scalwsd")]).args([&path, &admin]).stderr(Stdio::null());
+    let _process = Process(command.spawn().unwrap());
+    until(|| status(port, "a.example"));
+    let _idle: Vec<_> = (0..400).map(|_| TcpStream::connect(("127.0.0.1", port)).unwrap()).collect();
+    assert_eq!(status(port, "a.example"), Some(204));
+    std::fs::write(&path, file(port, "205")).unwrap();
+    assert!(reload(&admin).starts_with("HTTP/1.1 200"));
+    assert_eq!(status(port, "a.example"), Some(205));
+}

@@ -10,7 +10,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio_rustls::client::TlsStream;
 
 /// Awaits `future` and panics after 20 s.
@@ -47,6 +47,13 @@ pub(crate) async fn connect(port: u16) -> TcpStream {
     let stream = within(TcpStream::connect(("127.0.0.1", port))).await.unwrap();
     stream.set_nodelay(true).unwrap();
     stream
+}
+
+/// Connects from `127.0.0.{client}`.
+pub(crate) async fn connect_from(client: u8, port: u16) -> TcpStream {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, client], 0).into()).unwrap();
+    within(socket.connect(([127, 0, 0, 1], port).into())).await.unwrap()
 }
 
 /// Sends bytes and reads until the other end closes.

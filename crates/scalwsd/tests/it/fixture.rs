@@ -15,6 +15,7 @@ use proxy_api::admin::{NotLive, ReloadRequest, ReloadResponse};
 use proxy_api::record::encode_transaction;
 use proxy_api::{CONFIG_FILE, Digest, JournalFile, JournalReader, KEYS_DIR, Key, MEMBERS_FILE, Record, Tree, digest};
 use scalwsd::app::Worker;
+use scalwsd::budget::{Budget, Limits};
 use scalwsd::listener::Sockets;
 use scalwsd::protocol::body::Buffers;
 use scalwsd::reload::{ReloadError, Source};
@@ -53,25 +54,31 @@ impl Fixture {
     }
 
     pub(crate) async fn with_log(log: Destination) -> Fixture {
-        Fixture::start(Telemetry::new(&log).unwrap(), Buffers::MEMORY_BYTES, 1 << 30).await
+        Fixture::start(Telemetry::new(&log).unwrap(), Limits::of_process(), 1 << 30).await
     }
 
     /// With these `OTEL_*` variables.
     pub(crate) async fn with_tracing(variables: &[(&str, &str)]) -> Fixture {
         let lookup = |name: &str| variables.iter().find(|one| one.0 == name).map(|one| one.1.to_owned());
         let settings = otlp::Settings::read("scalws-proxy", &lookup).unwrap();
-        Fixture::start(without_log().with_tracing(settings), Buffers::MEMORY_BYTES, 1 << 30).await
+        Fixture::start(without_log().with_tracing(settings), Limits::of_process(), 1 << 30).await
     }
 
     /// With these budgets in bytes for buffering bodies.
     pub(crate) async fn with_buffers(memory: u64, disk: u64) -> Fixture {
-        Fixture::start(without_log(), memory, disk).await
+        Fixture::start(without_log(), Limits { buffer_bytes: memory, ..Limits::of_process() }, disk).await
     }
 
-    async fn start(telemetry: Telemetry, memory: u64, disk: u64) -> Fixture {
+    /// As a process with this memory limit in bytes and this many file descriptors.
+    pub(crate) async fn with_limits(memory: u64, descriptors: u64) -> Fixture {
+        Fixture::start(without_log(), Limits::new(memory, descriptors), 1 << 30).await
+    }
+
+    async fn start(telemetry: Telemetry, limits: Limits, disk: u64) -> Fixture {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("buffers")).unwrap();
-        let buffers = Buffers::new(memory, dir.path().join("buffers"), disk);
+        let budget = Budget::new(limits, Arc::clone(&telemetry.metrics.budget));
+        let buffers = Buffers::new(budget, dir.path().join("buffers"), disk);
         let keeper = Keeper::new();
         let (http, https) = (keeper.pin(0).unwrap(), keeper.pin(0).unwrap());
         let listener = tokio::net::UnixListener::bind(dir.path().join("keeper")).unwrap();
@@ -181,6 +188,12 @@ impl Fixture {
         let digest = SecretDigest(Digest::of(pem.as_bytes()).to_string().into());
         std::fs::write(self.dir.path().join(KEYS_DIR).join(&*digest.0), pem).unwrap();
         digest
+    }
+
+    /// Returns the value of a sample, such as `streams_active{protocol="tcp"}`.
+    pub(crate) fn metric(&self, sample: &str) -> u64 {
+        let (text, prefix) = (self.worker.proxy.metrics().text(), format!("scalwsd_{sample} "));
+        text.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap_or_else(|| panic!("{text}")).parse().unwrap()
     }
 
     pub(crate) fn not_live(&self) -> Vec<NotLive> {

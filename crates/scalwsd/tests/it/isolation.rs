@@ -234,6 +234,7 @@ async fn unfinished_uploads_use_up_only_the_buffer_share_of_their_namespace() {
         assert_eq!(send(&mut connect(fixture.http).await, &(start(host) + "0\r\n\r\n")).await.status, status);
     }
     assert_eq!(backend.requests(), 1);
+    assert_eq!(fixture.metric("overload_refusals_total{reason=\"request_buffer\"}"), 2);
     let small = "PUT / HTTP/1.1\r\nHost: a.example\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n";
     assert_eq!(send(&mut connect(fixture.http).await, small).await.status, 200, "a small body needs no budget");
     assert_eq!(std::fs::read_dir(fixture.dir.path().join("buffers")).unwrap().count(), 0, "the files are unlinked");

@@ -25,6 +25,7 @@ mod listener_options;
 mod members;
 mod mirrors;
 mod outliers;
+mod overload;
 mod passthrough;
 mod policy;
 mod pools;

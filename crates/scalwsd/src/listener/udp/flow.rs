@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use config::{PoolName, Transport};
 use http::StatusCode;
 
+use crate::budget::{Charge, Cost};
 use crate::snapshot::Snapshot;
 use crate::snapshot::route::Route;
 use crate::snapshot::stream::{Backend, Refusal, StreamRoute};
@@ -36,6 +37,8 @@ pub(super) struct Upstream {
     pool: PoolName,
     /// Whether the client has sent the last datagram.
     pub(super) awaits_reply: bool,
+    /// The flow table does its own eviction.
+    _charge: Charge,
 }
 
 /// A failed socket operation.
@@ -95,7 +98,8 @@ impl Upstream {
             return Err(Refusal::unavailable("the member is a listener of this proxy"));
         }
         let socket = load.member().connect_udp().map_err(|_| SOCKET_ERROR)?;
-        Ok(Upstream { socket, load, pool: name, awaits_reply: false })
+        let _charge = pool.account.buffers.budget.pin(Cost::DESCRIPTOR);
+        Ok(Upstream { socket, load, pool: name, awaits_reply: false, _charge })
     }
 
     /// Returns whether an error is an ICMP message that the member is gone. If so, new flows avoid the member.

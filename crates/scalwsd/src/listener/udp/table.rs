@@ -4,16 +4,12 @@
 //! most half of the budget, and gives some of it back when other listeners need more.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use rustix::process::{Resource, getrlimit};
-
 use super::socket::FlowKey;
-
-/// Each flow takes an ephemeral UDP port, of which Linux has 28,232 by default.
-const FLOWS_MAX: u64 = 16_384;
+use crate::budget::client_key;
 
 /// The number of flows that all listeners share.
 #[derive(Debug)]
@@ -23,13 +19,7 @@ pub(crate) struct FlowBudget {
 }
 
 impl FlowBudget {
-    /// Allows flows a quarter of the process's file descriptors.
-    pub(crate) fn for_this_process() -> Arc<FlowBudget> {
-        let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-        FlowBudget::new((descriptors / 4).min(FLOWS_MAX) as usize)
-    }
-
-    fn new(total: usize) -> Arc<FlowBudget> {
+    pub(crate) fn new(total: usize) -> Arc<FlowBudget> {
         Arc::new(FlowBudget { total, used: AtomicUsize::new(0) })
     }
 
@@ -64,12 +54,8 @@ struct Entry<T> {
     flow: T,
 }
 
-/// Returns the client's IPv4 address or IPv6 /64, within which a host chooses freely (RFC 8981).
 fn source(key: FlowKey) -> IpAddr {
-    match key.client.ip().to_canonical() {
-        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
-        address @ IpAddr::V4(_) => address,
-    }
+    client_key(key.client.ip())
 }
 
 impl<T> FlowTable<T> {

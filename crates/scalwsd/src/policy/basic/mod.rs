@@ -4,6 +4,7 @@ mod hash;
 mod users;
 mod verifier;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use base64::Engine;
@@ -48,17 +49,17 @@ impl Basic {
     }
 
     /// Verifies the request's credentials.
-    pub(super) async fn check(&self, headers: &HeaderMap) -> Result<(), Denial> {
+    pub(super) async fn check(&self, headers: &HeaderMap, client: IpAddr) -> Result<(), Denial> {
         let credentials =
             Credentials::of(headers).ok_or_else(|| self.challenge("missing or malformed Basic credentials"))?;
-        match self.verifier.check(credentials).await {
+        match self.verifier.check(credentials, client).await {
             Outcome::Valid => Ok(()),
             Outcome::Invalid(why) => Err(self.challenge(why)),
             // A 401 would make browsers discard a password that may be correct.
             Outcome::Busy => Err(Denial::new(
                 Reason::BasicBusy,
                 StatusCode::SERVICE_UNAVAILABLE,
-                "the password verification queue is full",
+                "timed out waiting for password verification",
             )),
         }
     }

@@ -1,21 +1,23 @@
-//! Hashes passwords on a bounded number of blocking threads, shared fairly among namespaces and their files.
+//! Hashes passwords on a bounded number of blocking threads, shared fairly among namespaces, their files and clients.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::hash::Hash;
+use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use config::SecretDigest;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::Credentials;
 use super::users::Users;
+use crate::budget::client_key;
 use crate::clock;
 use crate::resource::Keys;
 
-/// The queue limit per file. A browser can send a hundred requests at once.
-const WAITING_MAX: usize = 256;
+/// The resource budget limits the number of waiting requests.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One verifier per namespace and file, shared between policies and across rebuilds.
@@ -26,12 +28,12 @@ pub(in crate::policy) struct Verifiers {
     files: HashMap<(String, SecretDigest), Weak<Verifier>>,
 }
 
-/// Verifies logins against one file. The semaphores are FIFO, so a flood occupies only one position in the namespace
-/// queue and one in the thread queue.
+/// Verifies logins against one file. The semaphores are FIFO, so a flood occupies only one position in each of
+/// the queues of the file, the namespace and the threads.
 #[derive(Debug)]
 pub(super) struct Verifier {
     users: Users,
-    waiting: Semaphore,
+    client_queues: Mutex<HashMap<IpAddr, Weak<Semaphore>>>,
     file_queue: Arc<Semaphore>,
     namespace_queue: Arc<Semaphore>,
     threads: Arc<Semaphore>,
@@ -42,7 +44,7 @@ pub(super) enum Outcome {
     Valid,
     /// Includes the reason for the access log.
     Invalid(&'static str),
-    /// The queue was full or timed out.
+    /// The wait timed out.
     Busy,
 }
 
@@ -62,7 +64,7 @@ impl Verifiers {
         shared(&mut self.files, (namespace.to_owned(), file.clone()), || {
             Ok(Verifier {
                 users: Users::read(&keys.read(file)?),
-                waiting: Semaphore::new(WAITING_MAX),
+                client_queues: Mutex::default(),
                 file_queue: Arc::new(Semaphore::new(1)),
                 namespace_queue,
                 threads: Arc::clone(&self.threads),
@@ -90,16 +92,18 @@ fn shared<K: Eq + Hash, V, E>(
 
 impl Verifier {
     /// Verifies credentials. Cached logins skip the queue.
-    pub(super) async fn check(self: &Arc<Self>, credentials: Credentials) -> Outcome {
+    pub(super) async fn check(self: &Arc<Self>, credentials: Credentials, client: IpAddr) -> Outcome {
         if self.users.is_cached(&credentials, clock::now_ms()) {
             return Outcome::Valid;
         }
-        let Ok(_place) = self.waiting.try_acquire() else { return Outcome::Busy };
-        let hashing = Box::pin(tokio::time::timeout(WAIT_TIMEOUT, Arc::clone(self).hash_when_scheduled(credentials)));
-        hashing.await.ok().flatten().unwrap_or(Outcome::Busy)
+        let hashing = Arc::clone(self).hash_when_scheduled(credentials, client_key(client));
+        Box::pin(tokio::time::timeout(WAIT_TIMEOUT, hashing)).await.ok().flatten().unwrap_or(Outcome::Busy)
     }
 
-    async fn hash_when_scheduled(self: Arc<Self>, credentials: Credentials) -> Option<Outcome> {
+    async fn hash_when_scheduled(self: Arc<Self>, credentials: Credentials, client: IpAddr) -> Option<Outcome> {
+        let Ok(client_queue) =
+            shared(&mut self.client_queues.lock(), client, || Ok::<_, Infallible>(Semaphore::new(1)));
+        let client = client_queue.acquire_owned().await.ok()?;
         let file = Arc::clone(&self.file_queue).acquire_owned().await.ok()?;
         // An identical login may have succeeded while this one was queued.
         if self.users.is_cached(&credentials, clock::now_ms()) {
@@ -109,7 +113,7 @@ impl Verifier {
         let thread = Arc::clone(&self.threads).acquire_owned().await.ok()?;
         let hashed = tokio::task::spawn_blocking(move || {
             // The task owns the permits, because hashing continues if the client disconnects.
-            let _permits = (thread, namespace, file);
+            let _permits = (thread, namespace, file, client);
             self.users.verify(&credentials, clock::now_ms())
         });
         Some(hashed.await.ok()?.map_or_else(Outcome::Invalid, |()| Outcome::Valid))
@@ -123,6 +127,8 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
+
+    const CLIENT: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
     /// Nothing is hashed until the test adds a thread.
     fn without_threads() -> Verifiers {
@@ -141,21 +147,20 @@ mod tests {
 
     /// Returns a queued login that makes progress only when awaited.
     fn waiting<'a>(verifier: &'a Arc<Verifier>, password: &str) -> Pin<Box<dyn Future<Output = Outcome> + 'a>> {
-        let mut check = Box::pin(tokio::task::unconstrained(verifier.check(login(password))));
+        let mut check = Box::pin(tokio::task::unconstrained(verifier.check(login(password), CLIENT)));
         assert_eq!(check.as_mut().now_or_never(), None, "it does not wait");
         check
     }
 
     #[tokio::test]
-    async fn a_login_flood_is_bounded_and_does_not_starve_others() {
+    async fn a_login_flood_does_not_starve_others() {
         let mut all = without_threads();
         let [flooded, sibling, other] =
             [("a", "1"), ("a", "2"), ("b", "1")].map(|(ns, file)| verifier(&mut all, ns, file));
         flooded.users.verify(&login("open sesame"), clock::now_ms()).unwrap();
-        let mut flood: Vec<_> = (0..WAITING_MAX).map(|_| waiting(&flooded, "guess")).collect();
-        assert_eq!(flooded.check(login("guess")).now_or_never(), Some(Outcome::Busy));
+        let mut flood: Vec<_> = (0..300).map(|_| waiting(&flooded, "guess")).collect();
         let rebuilt = verifier(&mut all, "a", "1");
-        assert_eq!(rebuilt.check(login("open sesame")).now_or_never(), Some(Outcome::Valid));
+        assert_eq!(rebuilt.check(login("open sesame"), CLIENT).now_or_never(), Some(Outcome::Valid));
         let (sibling, other) = (waiting(&sibling, "open sesame"), waiting(&other, "open sesame"));
         all.threads.add_permits(1);
         assert_eq!(flood.remove(0).await, Outcome::Invalid("the password is wrong"));

@@ -11,7 +11,8 @@ use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::budget::{Account, Reservation};
+use super::Account;
+use crate::budget::{Charge, Cost, QuotaShare};
 
 /// The maximum bytes of one request body in memory.
 pub(super) const MEMORY_MAX: usize = 1 << 20;
@@ -26,12 +27,12 @@ const READ_BYTES: u64 = 64 << 10;
 #[derive(Debug)]
 pub(super) struct MemoryBuffer {
     bytes: Vec<u8>,
-    reservation: Reservation,
+    reservation: QuotaShare,
     max_bytes: usize,
 }
 
 impl MemoryBuffer {
-    pub(super) fn new(reservation: Reservation, max_bytes: usize) -> MemoryBuffer {
+    pub(super) fn new(reservation: QuotaShare, max_bytes: usize) -> MemoryBuffer {
         MemoryBuffer { bytes: Vec::new(), reservation, max_bytes }
     }
 
@@ -64,17 +65,20 @@ impl AsRef<[u8]> for MemoryBuffer {
 #[derive(Debug)]
 struct TempFile {
     /// `None` until the first write.
-    file: Option<File>,
+    file: Option<(File, Charge)>,
     length: u64,
-    reservation: Reservation,
+    reservation: QuotaShare,
 }
 
 impl TempFile {
     /// Appends all of `parts`. After an error, the content is unchanged.
     fn append(&mut self, account: &Account, parts: [&[u8]; 2]) -> io::Result<()> {
-        let file = match &self.file {
+        let buffers = &account.buffers;
+        let (file, _) = match &self.file {
             Some(file) => file,
-            None => self.file.insert(tempfile::tempfile_in(&account.buffers.directory)?),
+            None => {
+                self.file.insert((tempfile::tempfile_in(&buffers.directory)?, buffers.budget.pin(Cost::DESCRIPTOR)))
+            }
         };
         let mut end = self.length;
         for part in parts {
@@ -87,7 +91,7 @@ impl TempFile {
 
     fn read(&self, offset: u64) -> io::Result<Bytes> {
         let mut bytes = vec![0; (self.length - offset).min(READ_BYTES) as usize];
-        self.file.as_ref().ok_or(io::ErrorKind::NotFound)?.read_exact_at(&mut bytes, offset)?;
+        self.file.as_ref().ok_or(io::ErrorKind::NotFound)?.0.read_exact_at(&mut bytes, offset)?;
         Ok(bytes.into())
     }
 }
@@ -113,8 +117,8 @@ impl BodyWriter {
     pub(super) fn new(account: &Account) -> BodyWriter {
         let Account { buffers, namespace } = account;
         BodyWriter {
-            file: TempFile { file: None, length: 0, reservation: buffers.request_files.reservation(namespace) },
-            memory: MemoryBuffer::new(buffers.requests.reservation(namespace), MEMORY_MAX),
+            file: TempFile { file: None, length: 0, reservation: buffers.request_files.share(namespace) },
+            memory: MemoryBuffer::new(buffers.requests.share(namespace), MEMORY_MAX),
             account: account.clone(),
         }
     }

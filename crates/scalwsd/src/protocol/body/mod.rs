@@ -1,13 +1,13 @@
 //! Streams and buffers message bodies, enforcing size limits and timeouts.
 
-mod budget;
 mod buffer;
+mod quotas;
 mod received;
 mod replay;
 mod request;
 mod response;
 
-pub use budget::{Account, Buffers};
+pub use quotas::{Account, Buffers};
 pub use received::ReceivedBody;
 pub use request::{Progress, RequestBody, Stage, UnreadBody};
 pub(super) use response::Encoder;

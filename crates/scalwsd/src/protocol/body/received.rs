@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{BodyError, Polled};
+use crate::budget::{Charge, Reservation};
 use crate::protocol::http1::IncomingBody;
 
 /// A body from a peer. It ends with an error if the peer does not complete it.
@@ -57,6 +58,15 @@ struct Inbox {
     last: Option<Result<HeaderMap, h2::Error>>,
     is_closed: bool,
     reader: Option<Waker>,
+    reservation: Option<Reservation>,
+}
+
+impl Inbox {
+    fn update_reservation(&mut self) {
+        if let Some(reservation) = &mut self.reservation {
+            reservation.resize(self.data.capacity() as u64);
+        }
+    }
 }
 
 impl ReceivedBody {
@@ -83,12 +93,21 @@ impl ReceivedBody {
         let _receiver = is_pending.then(|| AbortOnDropHandle::new(tokio::spawn(receiving)));
         ReceivedBody(Kind::Http2(Box::new(Http2Body { inbox, flow_control, remaining, _receiver })))
     }
+
+    /// Counts the data that has arrived and is unread for `charge`. An HTTP/1 body holds none.
+    pub(crate) fn charge_to(&self, charge: &Charge) {
+        if let Kind::Http2(body) = &self.0 {
+            let mut inbox = body.inbox.lock();
+            inbox.reservation = Some(charge.reserve(inbox.data.capacity() as u64));
+        }
+    }
 }
 
 async fn receive(mut stream: RecvStream, inbox: Arc<Mutex<Inbox>>) {
     let deliver = |data: &[u8], last, is_closed| {
         let mut inbox = inbox.lock();
         inbox.data.extend_from_slice(data);
+        inbox.update_reservation();
         (inbox.last, inbox.is_closed) = (last, is_closed);
         inbox.reader.take().into_iter().for_each(Waker::wake);
     };
@@ -113,6 +132,7 @@ impl Http2Body {
             return Poll::Ready(inbox.last.take().map(|last| last.map(Frame::trailers).map_err(BodyError::http)));
         }
         let data = Bytes::from(std::mem::take(&mut inbox.data));
+        inbox.update_reservation();
         drop(inbox);
         self.remaining = self.remaining.map(|remaining| remaining.saturating_sub(data.len() as u64));
         // This fails only for a stream that is already closed.

@@ -18,6 +18,7 @@ use super::buffer::{BodyReader, BodyWriter, MEMORY_MAX, MemoryBuffer};
 use super::received::ReceivedBody;
 use super::replay::Replay;
 use super::{Account, BodyError, Polled};
+use crate::budget::Overload;
 use crate::clock;
 use crate::protocol::headers;
 
@@ -147,7 +148,7 @@ impl RequestBody {
     /// Keeps up to `max_bytes` of a streamed body as it is sent, so that [`RequestBody::try_clone`] succeeds.
     pub fn keep_for_replay(&mut self, account: &Account, max_bytes: usize) {
         if self.rest.is_some() {
-            let buffer = MemoryBuffer::new(account.buffers.requests.reservation(&account.namespace), max_bytes);
+            let buffer = MemoryBuffer::new(account.buffers.requests.share(&account.namespace), max_bytes);
             let (progress, source) = (self.progress.clone(), std::mem::take(self));
             (self.progress, self.replay) = (progress, Some(Box::new(Replay::new(source, buffer))));
         }
@@ -162,7 +163,7 @@ impl RequestBody {
     pub fn copy_to(&mut self, account: &Account, then: impl FnOnce(Bytes) + Send + Sync + 'static) {
         let Some(rest) = &mut self.rest else { return then(Bytes::new()) };
         let tap = rest.tap.get_or_insert_with(|| Tap {
-            buffer: MemoryBuffer::new(account.buffers.mirrors.reservation(&account.namespace), COPY_MAX),
+            buffer: MemoryBuffer::new(account.buffers.mirrors.share(&account.namespace), COPY_MAX),
             receivers: Vec::new(),
         });
         tap.receivers.push(Box::new(then));
@@ -195,7 +196,7 @@ impl RequestBody {
             let appended;
             (writer, appended) = writer.append(&data).await?;
             if !appended {
-                length.ok_or(BodyError::NoBufferSpace)?;
+                length.ok_or_else(|| no_buffer_space(account))?;
                 rest.next = Some(data);
                 break;
             }
@@ -204,6 +205,11 @@ impl RequestBody {
         self.rest.take_if(|rest| rest.is_finished());
         Ok(())
     }
+}
+
+fn no_buffer_space(account: &Account) -> BodyError {
+    account.buffers.budget.count(Overload::RequestBuffer);
+    BodyError::NoBufferSpace
 }
 
 impl Remaining {
@@ -286,12 +292,12 @@ impl UnreadBody {
             return Err(BodyError::TooLarge);
         }
         self.awaits_continue = false;
-        let mut buffer = MemoryBuffer::new(account.buffers.requests.reservation(&account.namespace), max_bytes);
+        let mut buffer = MemoryBuffer::new(account.buffers.requests.share(&account.namespace), max_bytes);
         let mut trailers = None;
         while let Some(frame) = timeout(self.read_timeout, incoming.frame()).await.map_err(|_| BodyError::TimedOut)? {
             match frame?.into_data() {
                 Ok(data) if buffer.as_ref().len() + data.len() > max_bytes => return Err(BodyError::TooLarge),
-                Ok(data) => buffer.push(&data).then_some(()).ok_or(BodyError::NoBufferSpace)?,
+                Ok(data) => buffer.push(&data).then_some(()).ok_or_else(|| no_buffer_space(account))?,
                 Err(frame) => trailers = frame.into_trailers().ok(),
             }
         }

@@ -267,6 +267,13 @@ pub(crate) fn as_host(text: String) -> Option<HeaderValue> {
     text.try_into().ok()
 }
 
+/// Returns the memory of parsed headers in bytes, or 0 if it is within the fixed cost of a request.
+pub(crate) fn excess_memory(headers: &HeaderMap) -> u64 {
+    const FIELD_OVERHEAD: usize = 160;
+    let bytes: usize = headers.iter().map(|(name, value)| FIELD_OVERHEAD + name.as_str().len() + value.len()).sum();
+    if bytes > 4 << 10 { bytes as u64 } else { 0 }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -11,6 +11,7 @@ use proxy_api::admin::codes;
 use router::Fragment;
 
 use super::{Batch, State};
+use crate::budget::BackendId;
 use crate::protocol::body::{Account, Buffers};
 use crate::resource::{Fault, Keys};
 use crate::snapshot::{Handshake, Host, Listener, ListenerOptions, Protocol, route};
@@ -204,8 +205,9 @@ impl Builder {
             _ => None,
         };
         let account = Account { buffers: Arc::clone(&self.buffers), namespace: namespace.into() };
-        let service = name.as_str().split('/').take(2).collect::<Vec<_>>().join("/").into();
+        let service: Arc<str> = name.as_str().split('/').take(2).collect::<Vec<_>>().join("/").into();
         Ok(Pool {
+            id: BackendId::new(namespace, &service),
             service,
             protocol: body.protocol,
             targets,

@@ -2,8 +2,10 @@
 
 use proxy_api::admin::codes;
 use serde_json::json;
+use tokio::io::AsyncWriteExt;
 
-use super::{ALI, Guarded, login};
+use super::{ALI, Guarded, login, request};
+use crate::client::until;
 use crate::fixture::policy;
 
 #[tokio::test]
@@ -72,6 +74,25 @@ async fn malformed_credentials_get_a_challenge() {
         );
     }
     assert_eq!(guarded.denied("basic"), 7);
+}
+
+#[tokio::test]
+async fn a_login_does_not_wait_for_the_guesses_of_another_client() {
+    let mut guarded = Guarded::new().await;
+    let users = guarded.fixture.write_key(&format!("{ALI}\nslow:{}", bcrypt::hash("secret", 9).unwrap()));
+    guarded.set_policy(json!({"basic": {"users": users}})).await;
+    let mut guesses = Vec::new();
+    for _ in 0..300 {
+        guesses.push(guarded.connect(2).await);
+    }
+    for guess in &mut guesses {
+        guess.write_all(request("GET /", &[&login("slow:guess")]).as_bytes()).await.unwrap();
+    }
+    until(|| guarded.fixture.metric("requests_active") + guarded.denied("basic") >= 300).await;
+    let before = guarded.denied("basic");
+    assert_eq!(guarded.get(&[&login("ali:open sesame")]).await.status, 200);
+    assert!(guarded.denied("basic") - before < 100, "the login waited for the guesses");
+    assert_eq!(guarded.denied("basic_busy"), 0);
 }
 
 #[tokio::test]

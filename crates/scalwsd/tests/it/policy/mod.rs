@@ -15,11 +15,11 @@ use base64::engine::general_purpose::STANDARD;
 use config::{Action, Kind, ListenerName, ResourceId, RouteAction, UpstreamProtocol};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
 use crate::backend::{Backend, read_head, scripted};
-use crate::client::{Reply, send, within};
+use crate::client::{Reply, connect_from, send};
 use crate::fixture::{Fixture, act, forward_to, fragment, host, policy, policy_name, pool, raw};
 
 /// An htpasswd file; the password is `open sesame`.
@@ -81,9 +81,7 @@ impl Guarded {
 
     /// A connection from `127.0.0.{client}`.
     async fn connect(&self, client: u8) -> TcpStream {
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.bind(([127, 0, 0, client], 0).into()).unwrap();
-        within(socket.connect(([127, 0, 0, 1], self.fixture.http).into())).await.unwrap()
+        connect_from(client, self.fixture.http).await
     }
 
     async fn fetch(&self, client: u8, line: &str, headers: &[&str]) -> Reply {

@@ -108,12 +108,6 @@ async fn echoes(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> bool {
     stream.write_u8(b'?').await.is_ok() && stream.flush().await.is_ok() && read(stream).await == Some('?')
 }
 
-/// Returns the value of a sample, such as `streams_active{protocol="tcp"}`.
-fn metric(fixture: &Fixture, sample: &str) -> u64 {
-    let (text, prefix) = (fixture.worker.proxy.metrics().text(), format!("scalwsd_{sample} "));
-    text.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap_or_else(|| panic!("{text}")).parse().unwrap()
-}
-
 /// Checks 300 results of the shares `a` (3), `b` (2), `c` (0) and invalid ones (1). The margins are above five
 /// standard deviations.
 fn assert_weighted(results: &[Option<char>]) {

@@ -8,10 +8,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::{
-    Route, add_pools, assert_weighted, echoes, greeter, listener_id, metric, raw_listener, read, share, weighted_shares,
+    Route, add_pools, assert_weighted, echoes, greeter, listener_id, raw_listener, read, share, weighted_shares,
 };
 use crate::backend::scripted;
-use crate::client::{connect, get, send, until, within};
+use crate::client::{connect, connect_from, get, send, until, within};
 use crate::fallback::DeletedPod;
 use crate::fixture::{DRAIN_TIMEOUT, Edit, Fixture, act, fragment, host, policy, pool_name, pool_named};
 use crate::telemetry::Log;
@@ -40,7 +40,7 @@ async fn a_server_speaks_first_and_answers_after_the_client_has_closed_its_half(
     let (mut fixture, mut log) = Log::fixture().await;
     let route = serve(&mut fixture, "a").await;
     let mut stream = open(&route).await;
-    assert_eq!(metric(&fixture, r#"streams_active{protocol="tcp"}"#), 1);
+    assert_eq!(fixture.metric(r#"streams_active{protocol="tcp"}"#), 1);
     stream.write_all(b"hello").await.unwrap();
     stream.shutdown().await.unwrap();
     let mut rest = String::new();
@@ -55,7 +55,7 @@ async fn a_server_speaks_first_and_answers_after_the_client_has_closed_its_half(
         r#"stream_bytes_total{protocol="tcp",direction="sent"}"#,
         r#"stream_bytes_total{protocol="tcp",direction="received"}"#,
     ];
-    assert_eq!(samples.map(|sample| metric(&fixture, sample)), [0, 1, 7, 5]);
+    assert_eq!(samples.map(|sample| fixture.metric(sample)), [0, 1, 7, 5]);
 }
 
 #[tokio::test]
@@ -126,8 +126,24 @@ async fn a_connection_fails_over_to_another_member() {
         fixture.members("a", &[&format!("127.0.0.{n}:1"), &format!("127.0.1.{n}:1"), &alive]);
         assert_eq!(greeting(&route).await, Some('a'));
     }
-    assert_eq!(metric(&fixture, r#"streams_total{protocol="tcp",result="failed"}"#), 1);
-    assert!(metric(&fixture, "upstream_connect_errors_total") > 3);
+    assert_eq!(fixture.metric(r#"streams_total{protocol="tcp",result="failed"}"#), 1);
+    assert!(fixture.metric("upstream_connect_errors_total") > 3);
+}
+
+#[tokio::test]
+async fn a_full_budget_closes_the_oldest_streams_of_the_heaviest_client() {
+    // 40 descriptors are for traffic, and a stream takes two.
+    let mut fixture = Fixture::with_limits(1 << 30, 80).await;
+    let (route, mut streams) = (serve(&mut fixture, "a").await, Vec::new());
+    for client in [1].into_iter().chain([2; 30]).chain([3]) {
+        let mut stream = connect_from(client, route.listener.port).await;
+        assert_eq!(read(&mut stream).await, Some('a'));
+        streams.push(stream);
+    }
+    assert_eq!(read(&mut streams[1]).await, None);
+    for kept in [0, 30, 31] {
+        assert!(echoes(&mut streams[kept]).await, "{kept}");
+    }
 }
 
 #[tokio::test]
@@ -155,7 +171,7 @@ async fn address_lists_use_the_proxy_protocol_address_and_fail_closed() {
     for (client, wanted) in [("1.1.1.1", Some('a')), ("1.1.1.2", None), ("6.6.6.6", None)] {
         assert_eq!(greeting_of(client).await, wanted, "{client}");
     }
-    assert_eq!(metric(&fixture, r#"streams_total{protocol="tcp",result="denied"}"#), 2);
+    assert_eq!(fixture.metric(r#"streams_total{protocol="tcp",result="denied"}"#), 2);
 }
 
 #[tokio::test]
@@ -239,7 +255,7 @@ async fn a_stream_is_never_sent_to_a_listener_of_the_proxy() {
         fixture.members("b", &[&format!("127.0.0.1:{port}")]);
         assert_eq!(greeting(&route).await, None);
     }
-    assert_eq!(metric(&fixture, r#"streams_total{protocol="tcp",result="forwarded"}"#), 0);
+    assert_eq!(fixture.metric(r#"streams_total{protocol="tcp",result="forwarded"}"#), 0);
 }
 
 #[tokio::test]
@@ -252,6 +268,6 @@ async fn a_stream_falls_back_to_the_cluster_ip_while_members_are_stale() {
         fixture.lose_controller().await;
         assert_eq!(greeting(&route).await, Some('s'));
     }
-    assert_eq!(metric(&fixture, "service_fallbacks_total"), 2);
-    assert_eq!(metric(&fixture, "upstream_connect_errors_total"), 0, "the handshake was to be raced");
+    assert_eq!(fixture.metric("service_fallbacks_total"), 2);
+    assert_eq!(fixture.metric("upstream_connect_errors_total"), 0, "the handshake was to be raced");
 }

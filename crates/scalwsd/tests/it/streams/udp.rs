@@ -7,7 +7,7 @@ use config::{ListenerName, UpstreamProtocol};
 use serde_json::json;
 use tokio::net::UdpSocket;
 
-use super::{Route, add_pools, assert_weighted, listener_id, metric, raw_listener, read, share, weighted_shares};
+use super::{Route, add_pools, assert_weighted, listener_id, raw_listener, read, share, weighted_shares};
 use crate::binary::free_port;
 use crate::client::{connect, until, within};
 use crate::fixture::{Edit, Fixture, policy, pool};
@@ -57,7 +57,7 @@ async fn receive(client: &UdpSocket) -> char {
 /// Sends a datagram. Returns the answer, or `None` if the proxy has dropped it.
 async fn ask(fixture: &Fixture, client: &UdpSocket) -> Option<char> {
     let failed = r#"udp_datagrams_dropped_total{reason="failed"}"#;
-    let dropped = || [REFUSED, DENIED, failed].map(|sample| metric(fixture, sample));
+    let dropped = || [REFUSED, DENIED, failed].map(|sample| fixture.metric(sample));
     let before = dropped();
     client.send(b"?").await.unwrap();
     tokio::select! {
@@ -179,8 +179,8 @@ async fn address_lists_apply_to_open_flows_in_both_directions_and_fail_closed() 
     fixture.commit([policy("p", &json!({"allow": ["10.0.0.0/8"]}))]).await;
     assert_eq!(ask(&fixture, &client).await, None);
     member.send_to(b"m", proxy).await.unwrap();
-    until(|| metric(&fixture, DENIED) == 2).await;
-    assert_eq!(metric(&fixture, ACTIVE), 0);
+    until(|| fixture.metric(DENIED) == 2).await;
+    assert_eq!(fixture.metric(ACTIVE), 0);
     client.try_recv(&mut [0]).unwrap_err();
 }
 
@@ -190,12 +190,12 @@ async fn an_idle_flow_expires_and_is_logged() {
     let route = serve(&mut fixture).await;
     let client = client(&route).await;
     assert_eq!([ask(&fixture, &client).await, ask(&fixture, &client).await], [Some('a'); 2]);
-    assert_eq!(metric(&fixture, ACTIVE), 1);
+    assert_eq!(fixture.metric(ACTIVE), 1);
     fixture.commit([raw_listener(route.listener, &json!({"streamIdleMs": 1}))]).await;
     let line = log.next_json().await;
     let logged = ["protocol", "client", "status", "bytes", "request_bytes"].map(|field| &line[field]);
     assert_eq!(json!(logged), json!(["UDP", client.local_addr().unwrap(), 200, 2, 2]));
-    assert_eq!(metric(&fixture, ACTIVE), 0);
+    assert_eq!(fixture.metric(ACTIVE), 0);
 }
 
 #[tokio::test]
@@ -212,7 +212,7 @@ async fn a_full_table_evicts_the_oldest_flow_of_the_source() {
         assert_eq!(ask(&fixture, &client).await, Some('a'));
         clients.push(client);
     }
-    assert_eq!([ACTIVE, "udp_flows_evicted_total"].map(|sample| metric(&fixture, sample)), [83, 17]);
+    assert_eq!([ACTIVE, "udp_flows_evicted_total"].map(|sample| fixture.metric(sample)), [83, 17]);
     let line = log.next_json().await;
     let wanted = json!([clients[0].local_addr().unwrap(), "evicted from the full flow table"]);
     assert_eq!(json!([line["client"], line["why"]]), wanted);
@@ -229,7 +229,7 @@ async fn tcp_and_udp_listeners_with_one_port_number_are_independent() {
     fixture.commit([Edit::Remove(listener_id(udp.listener))]).await;
     let ports = fixture.keeper.open_ports();
     assert!(ports.contains(&tcp.listener.to_string()) && !ports.contains(&udp.listener.to_string()), "{ports:?}");
-    assert_eq!(metric(&fixture, ACTIVE), 0);
+    assert_eq!(fixture.metric(ACTIVE), 0);
     assert_eq!(read(&mut connect(tcp.listener.port).await).await, Some('t'));
 }
 
@@ -252,7 +252,7 @@ async fn a_shutdown_delivers_outstanding_replies_and_leaves_new_datagrams_to_the
     let next = fixture.another_worker().await;
     let sample = format!("{REFUSED} 1");
     until(|| next.proxy.metrics().text().contains(&sample)).await;
-    assert_eq!(metric(&fixture, REFUSED), 0);
+    assert_eq!(fixture.metric(REFUSED), 0);
 }
 
 #[tokio::test]
@@ -261,7 +261,7 @@ async fn a_datagram_is_never_sent_to_a_listener_of_the_proxy() {
     let route = serve(&mut fixture).await;
     fixture.members("a", &[&format!("127.0.0.1:{}", route.listener.port)]);
     assert_eq!(ask(&fixture, &client(&route).await).await, None);
-    assert_eq!((metric(&fixture, REFUSED), metric(&fixture, ACTIVE)), (1, 0));
+    assert_eq!((fixture.metric(REFUSED), fixture.metric(ACTIVE)), (1, 0));
 }
 
 #[tokio::test]
@@ -275,7 +275,7 @@ async fn flows_move_to_the_cluster_ip_only_while_members_are_stale() {
     assert_eq!([ask(&fixture, &old).await, ask(&fixture, &new).await], [Some('a'), Some('s')]);
     fixture.expire_members();
     assert_eq!([ask(&fixture, &old).await, ask(&fixture, &new).await], [Some('s'); 2]);
-    assert_eq!(metric(&fixture, "service_fallbacks_total"), 2);
+    assert_eq!(fixture.metric("service_fallbacks_total"), 2);
     fixture.confirm_members();
     let later = client(&route).await;
     assert_eq!([ask(&fixture, &new).await, ask(&fixture, &later).await], [Some('s'), Some('a')], "sessions survive");

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use config::ContentEncoding;
 use http::HeaderMap;
 use hyper::body::{Body, Frame};
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::ResponseBody;
+use crate::budget::EncoderPermit;
 use crate::protocol::body::{BodyError, Polled};
 
 /// The base-2 logarithm of the window for brotli and zstd. It determines the memory of an encoder.
@@ -24,6 +24,15 @@ pub(in crate::protocol) enum Encoder {
 }
 
 impl Encoder {
+    /// Returns the approximate memory of an encoder in bytes.
+    pub(in crate::protocol) fn memory(encoding: ContentEncoding) -> u64 {
+        match encoding {
+            ContentEncoding::Gzip => 400 << 10,
+            ContentEncoding::Br => 3 << 20,
+            ContentEncoding::Zstd => 700 << 10,
+        }
+    }
+
     pub(in crate::protocol) fn new(encoding: ContentEncoding) -> io::Result<Encoder> {
         let output = Vec::new();
         Ok(match encoding {
@@ -66,14 +75,14 @@ impl Encoder {
 pub struct Compressed {
     source: ResponseBody,
     /// `None` once the source has ended or failed.
-    encoder: Option<(Encoder, OwnedSemaphorePermit)>,
+    encoder: Option<(Encoder, EncoderPermit)>,
     needs_flush: bool,
     trailers: Option<HeaderMap>,
 }
 
 impl ResponseBody {
     /// Compresses the body. `permit` is released together with the encoder's memory.
-    pub(in crate::protocol) fn compress(self, encoder: Encoder, permit: OwnedSemaphorePermit) -> ResponseBody {
+    pub(in crate::protocol) fn compress(self, encoder: Encoder, permit: EncoderPermit) -> ResponseBody {
         let encoder = Some((encoder, permit));
         ResponseBody::Compressed(Box::new(Compressed { source: self, encoder, needs_flush: false, trailers: None }))
     }

@@ -10,7 +10,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
 use super::{BodyObserver, ResponseBody};
-use crate::protocol::body::budget::Reservation;
+use crate::budget::QuotaShare;
 use crate::protocol::body::{Account, BodyError, Polled};
 
 /// The maximum buffered bytes per response.
@@ -27,7 +27,7 @@ pub struct ReadAhead {
     bytes: u64,
     complete: bool,
     observer: Option<Box<dyn BodyObserver>>,
-    _reservation: Reservation,
+    _reservation: QuotaShare,
 }
 
 /// The remaining buffer space in bytes.
@@ -49,7 +49,7 @@ impl ResponseBody {
     pub fn read_ahead(self, account: &Account, observer: Box<dyn BodyObserver>) -> ResponseBody {
         let (length, complete) = (self.size_hint().exact(), self.is_end_stream());
         let wanted = length.and_then(|length| u32::try_from(length).ok()).unwrap_or(AHEAD_MAX).min(AHEAD_MAX);
-        let mut reservation = account.buffers.responses.reservation(&account.namespace);
+        let mut reservation = account.buffers.responses.share(&account.namespace);
         let size = if reservation.grow_to(wanted.into()) { wanted } else { 1 };
         let window = Window { left: Arc::new(Semaphore::new(size as usize)), size };
         let (sender, frames) = mpsc::channel(FRAMES_MAX);

@@ -1,0 +1,291 @@
+//! Records what one connection or request holds, and tells its owner when it is evicted.
+
+use std::future::poll_fn;
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::task::{Context, Poll, Waker};
+
+use futures_util::task::AtomicWaker;
+use parking_lot::Mutex;
+
+use super::eviction::{Activity, BackendId, Usage};
+use super::limits::{Cost, Resource};
+use super::{Budget, Overload, QuotaShare, REGISTRIES, client_key};
+use crate::clock;
+
+/// A part of the budget, released on drop. Its owner must drop it promptly once it is evicted.
+#[derive(Debug)]
+pub struct Charge {
+    holder: Arc<Holder>,
+    registry: usize,
+    slot: usize,
+}
+
+/// Memory that counts for a [`Charge`] until it is dropped.
+#[derive(Debug)]
+pub struct Reservation {
+    holder: Arc<Holder>,
+    bytes: u64,
+}
+
+/// The memory of a response encoder.
+#[derive(Debug)]
+pub struct EncoderPermit {
+    _share: QuotaShare<Option<IpAddr>>,
+    _memory: Reservation,
+}
+
+/// The part of a charge that the budget reads during an eviction.
+pub(super) struct Holder {
+    budget: Arc<Budget>,
+    cost: Cost,
+    /// The bytes of all reservations.
+    reserved: AtomicU64,
+    state: Mutex<State>,
+    is_evicted: AtomicBool,
+    owner: AtomicWaker,
+}
+
+impl std::fmt::Debug for Holder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // The budget refers back to its holders.
+        f.debug_struct("Holder").field("cost", &self.cost).finish_non_exhaustive()
+    }
+}
+
+#[derive(Clone, Copy)]
+struct State {
+    activity: Activity,
+    since_ns: u64,
+    client: Option<IpAddr>,
+    /// What the eviction has added to `Budget::releasing`.
+    releasing: Cost,
+}
+
+/// A set of charges with constant-time insertion and removal.
+#[derive(Debug, Default)]
+pub(super) struct Registry {
+    slots: Vec<Option<Arc<Holder>>>,
+    free: Vec<usize>,
+}
+
+impl Registry {
+    fn insert(&mut self, holder: Arc<Holder>) -> usize {
+        let Some(slot) = self.free.pop() else {
+            self.slots.push(Some(holder));
+            return self.slots.len() - 1;
+        };
+        self.slots[slot] = Some(holder);
+        slot
+    }
+
+    fn remove(&mut self, slot: usize) {
+        self.slots[slot] = None;
+        self.free.push(slot);
+    }
+
+    pub(super) fn holders(&self) -> impl Iterator<Item = Arc<Holder>> {
+        self.slots.iter().flatten().cloned()
+    }
+}
+
+impl Holder {
+    /// Returns what an eviction would free. The connection to a backend has its own charge, but ends with the request.
+    fn frees(&self, activity: Activity) -> Cost {
+        let backend = if matches!(activity, Activity::Request(Some(_))) { Cost::DESCRIPTOR } else { Cost::default() };
+        Cost {
+            bytes: self.cost.bytes + backend.bytes + self.reserved.load(Ordering::Relaxed),
+            descriptors: self.cost.descriptors + backend.descriptors,
+        }
+    }
+
+    pub(super) fn usage(&self, resource: Resource) -> Usage {
+        let State { activity, since_ns, client, .. } = *self.state.lock();
+        let amount = if self.is_evicted.load(Ordering::Relaxed) { 0 } else { self.frees(activity).of(resource) };
+        Usage { amount, activity, since_ns, client }
+    }
+
+    /// Wakes the owner. Returns `false` if its activity has changed since `usage`.
+    pub(super) fn evict(&self, usage: &Usage) -> bool {
+        {
+            let mut state = self.state.lock();
+            if state.activity != usage.activity || state.since_ns != usage.since_ns {
+                return false;
+            }
+            state.releasing = self.frees(state.activity);
+            for resource in [Resource::Memory, Resource::Descriptors] {
+                self.budget.releasing[resource as usize].fetch_add(state.releasing.of(resource), Ordering::Relaxed);
+            }
+        }
+        self.is_evicted.store(true, Ordering::Release);
+        self.owner.wake();
+        true
+    }
+}
+
+impl Charge {
+    pub(super) fn new(budget: &Arc<Budget>, cost: Cost, activity: Activity, client: Option<IpAddr>) -> Charge {
+        let registry = budget.next_registry.fetch_add(1, Ordering::Relaxed) % REGISTRIES;
+        let state = State { activity, since_ns: clock::now_ns(), client, releasing: Cost::default() };
+        Charge::register(budget, registry, cost, state)
+    }
+
+    fn register(budget: &Arc<Budget>, registry: usize, cost: Cost, state: State) -> Charge {
+        let holder = Arc::new(Holder {
+            budget: Arc::clone(budget),
+            cost,
+            reserved: AtomicU64::new(0),
+            state: Mutex::new(state),
+            is_evicted: AtomicBool::new(false),
+            owner: AtomicWaker::new(),
+        });
+        let slot = budget.registries[registry].lock().insert(Arc::clone(&holder));
+        budget.add(Resource::Memory, cost.bytes);
+        budget.add(Resource::Descriptors, cost.descriptors);
+        Charge { holder, registry, slot }
+    }
+
+    /// Charges a new stream of this HTTP/2 connection.
+    pub(crate) fn open_stream(&self) -> Charge {
+        let state =
+            State { activity: Activity::Request(None), releasing: Cost::default(), ..*self.holder.state.lock() };
+        Charge::register(&self.holder.budget, self.registry, Cost::HTTP2_STREAM, state)
+    }
+
+    /// Attributes the charge to another client.
+    pub(crate) fn set_client(&self, client: IpAddr) {
+        self.holder.state.lock().client = Some(client_key(client));
+    }
+
+    /// Records the start of a request or TCP stream. Behind a trusted proxy, `client` is the forwarded address.
+    pub(crate) fn begin_request(&self, client: IpAddr) {
+        let mut state = self.holder.state.lock();
+        state.activity = Activity::Request(None);
+        state.since_ns = clock::now_ns();
+        state.client = Some(client_key(client));
+    }
+
+    /// Attributes the request to a backend and its namespace.
+    pub(crate) fn set_backend(&self, backend: BackendId) {
+        self.holder.state.lock().activity = Activity::Request(Some(backend));
+    }
+
+    /// Records that the connection has no request.
+    pub(crate) fn set_idle(&self) {
+        let mut state = self.holder.state.lock();
+        state.activity = Activity::Idle;
+        state.since_ns = clock::now_ns();
+    }
+
+    /// Records that the HTTP/2 connection has open streams.
+    pub(crate) fn set_multiplexing(&self) {
+        self.holder.state.lock().activity = Activity::Multiplexing;
+    }
+
+    /// Prevents eviction.
+    pub(crate) fn set_pinned(&self) {
+        self.holder.state.lock().activity = Activity::Pinned;
+    }
+
+    /// Adds memory to the charge. This may evict any charge, including this one.
+    pub fn reserve(&self, bytes: u64) -> Reservation {
+        let mut reservation = Reservation { holder: Arc::clone(&self.holder), bytes: 0 };
+        reservation.resize(bytes);
+        reservation
+    }
+
+    /// Reserves the memory of an encoder, unless the client has its share of encoders or the budget has no room.
+    pub(crate) fn reserve_encoder(&self, bytes: u64) -> Option<EncoderPermit> {
+        let budget = &self.holder.budget;
+        let client = self.holder.state.lock().client;
+        let mut share = budget.encoders.share(&client);
+        let has_room = budget.metrics.used(Resource::Memory) + bytes <= budget.limits.total.bytes;
+        let is_granted = has_room && share.grow_to(bytes);
+        if !is_granted {
+            budget.count(Overload::Compression);
+            return None;
+        }
+        Some(EncoderPermit { _share: share, _memory: self.reserve(bytes) })
+    }
+
+    /// Returns whether the owner must release the charge.
+    pub fn is_evicted(&self) -> bool {
+        self.holder.is_evicted.load(Ordering::Acquire)
+    }
+
+    /// Sets the waker for an eviction, replacing the previous one.
+    pub(crate) fn wake_on_eviction(&self, waker: &Waker) {
+        self.holder.owner.register(waker);
+    }
+
+    /// Polls for eviction. Only one task can wait for it.
+    pub(crate) fn poll_evicted(&self, cx: &Context<'_>) -> Poll<()> {
+        self.wake_on_eviction(cx.waker());
+        if self.is_evicted() { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// Waits for eviction.
+    pub(crate) fn evicted(&self) -> impl Future<Output = ()> {
+        poll_fn(|cx| self.poll_evicted(cx))
+    }
+
+    /// Awaits `future`, or returns `None` if the charge is evicted while it is pending. When calls are nested, the
+    /// innermost sees the eviction first, and the others let it send a response that needs no waiting.
+    pub(crate) fn unless_evicted<F: Future + Unpin>(&self, mut future: F) -> impl Future<Output = Option<F::Output>> {
+        poll_fn(move |cx| {
+            let was_evicted = self.is_evicted();
+            match Pin::new(&mut future).poll(cx) {
+                Poll::Ready(output) => return Poll::Ready(Some(output)),
+                Poll::Pending if was_evicted => return Poll::Ready(None),
+                Poll::Pending => {}
+            }
+            // An eviction during the poll may have come too late for an inner call.
+            if self.poll_evicted(cx).is_ready() {
+                cx.waker().wake_by_ref();
+            }
+            Poll::Pending
+        })
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        let Holder { budget, cost, state, .. } = &*self.holder;
+        budget.registries[self.registry].lock().remove(self.slot);
+        let releasing = {
+            let mut state = state.lock();
+            // An eviction in progress may still hold a reference.
+            state.activity = Activity::Pinned;
+            state.releasing
+        };
+        for resource in [Resource::Memory, Resource::Descriptors] {
+            budget.metrics.subtract(resource, cost.of(resource));
+            if releasing != Cost::default() {
+                budget.releasing[resource as usize].fetch_sub(releasing.of(resource), Ordering::Relaxed);
+            }
+        }
+    }
+}
+
+impl Reservation {
+    /// Sets the reserved memory. Growth may evict any charge, including its own.
+    pub fn resize(&mut self, bytes: u64) {
+        let before = std::mem::replace(&mut self.bytes, bytes);
+        let Holder { budget, reserved, .. } = &*self.holder;
+        if bytes > before {
+            reserved.fetch_add(bytes - before, Ordering::Relaxed);
+            budget.add(Resource::Memory, bytes - before);
+        } else if bytes < before {
+            reserved.fetch_sub(before - bytes, Ordering::Relaxed);
+            budget.metrics.subtract(Resource::Memory, before - bytes);
+        }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.resize(0);
+    }
+}

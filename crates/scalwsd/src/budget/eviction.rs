@@ -1,0 +1,164 @@
+//! Orders charges for eviction: idle connections first, and then the work of the heaviest user.
+//!
+//! A charge has up to three users: a client, a namespace and a backend. Charges are compared by the usage of their
+//! heaviest user, then of the second and the third. A user that has all the traffic, such as a load balancer or the
+//! only namespace, is common to all charges and so decides nothing. Among equals, the oldest goes first.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+use std::net::IpAddr;
+use std::sync::LazyLock;
+
+/// How long a client connection is treated like a request. Otherwise a proxy that is full of requests would close every
+/// new connection before reading from it.
+const IDLE_GRACE_NS: u64 = 1_000_000_000;
+/// An HTTP/2 connection that holds this many bytes, beside its streams, has stopped reading or has an incomplete head.
+const STALLED_BYTES: u64 = 256 << 10;
+
+/// Identifies a Service and its namespace by keyed hashes, which a request can copy without a shared write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BackendId {
+    namespace: u64,
+    service: u64,
+}
+
+impl BackendId {
+    /// Returns the same value for the same names throughout the process.
+    pub fn new(namespace: &str, service: &str) -> BackendId {
+        static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+        BackendId { namespace: HASHER.hash_one(namespace), service: HASHER.hash_one((namespace, service)) }
+    }
+}
+
+/// What the owner of a charge is doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Activity {
+    /// A connection without a complete request head.
+    Idle,
+    /// A request, tunnel or TCP stream, with its backend once that is known.
+    Request(Option<BackendId>),
+    /// An HTTP/2 connection with open streams, which have their own charges.
+    Multiplexing,
+    /// Not evictable.
+    Pinned,
+}
+
+/// The use of one resource by one charge.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Usage {
+    /// What an eviction would free.
+    pub(super) amount: u64,
+    pub(super) activity: Activity,
+    /// When the activity began.
+    pub(super) since_ns: u64,
+    pub(super) client: Option<IpAddr>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum User {
+    Client(IpAddr),
+    Namespace(u64),
+    Service(u64),
+    /// All work without a backend, so that a flood from many addresses weighs as much as a namespace of its size.
+    Unrouted,
+}
+
+impl Usage {
+    fn is_expendable(&self, now_ns: u64) -> bool {
+        let is_new = self.client.is_some() && now_ns.saturating_sub(self.since_ns) < IDLE_GRACE_NS;
+        self.activity == Activity::Idle && !is_new
+    }
+
+    fn users(&self) -> [Option<User>; 3] {
+        let client = self.client.map(User::Client);
+        match self.activity {
+            Activity::Request(Some(id)) => {
+                [client, Some(User::Namespace(id.namespace)), Some(User::Service(id.service))]
+            }
+            Activity::Request(None) | Activity::Idle => [client, Some(User::Unrouted), None],
+            Activity::Multiplexing if self.amount >= STALLED_BYTES => [client, Some(User::Unrouted), None],
+            Activity::Multiplexing | Activity::Pinned => [client, None, None],
+        }
+    }
+}
+
+/// Returns the indices of the charges that can be evicted, in the order of eviction.
+pub(super) fn order(usages: &[Usage], now_ns: u64) -> Vec<usize> {
+    let evictable = (0..usages.len()).filter(|at| usages[*at].amount > 0 && usages[*at].activity != Activity::Pinned);
+    let (mut idle, mut busy): (Vec<_>, Vec<_>) = evictable.partition(|at| usages[*at].is_expendable(now_ns));
+    idle.sort_by_key(|at| usages[*at].since_ns);
+    let mut totals = HashMap::<User, u64>::new();
+    for at in &busy {
+        for user in usages[*at].users().into_iter().flatten() {
+            *totals.entry(user).or_default() += usages[*at].amount;
+        }
+    }
+    busy.sort_by_cached_key(|at| {
+        let mut weights = usages[*at].users().map(|user| Reverse(user.map_or(0, |user| totals[&user])));
+        weights.sort_unstable();
+        (weights, usages[*at].since_ns)
+    });
+    idle.append(&mut busy);
+    idle
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    const NOW: u64 = 10 * IDLE_GRACE_NS;
+
+    fn usage(client: u32, activity: Activity, since_ns: u64) -> Usage {
+        Usage { amount: 1, activity, since_ns, client: Some(Ipv4Addr::from_bits(client).into()) }
+    }
+
+    fn request(client: u32, namespace: &str, service: impl ToString) -> Usage {
+        usage(client, Activity::Request(Some(BackendId::new(namespace, &service.to_string()))), NOW)
+    }
+
+    #[test]
+    fn idle_connections_go_first_by_age_unless_they_are_new() {
+        let usages = [
+            usage(1, Activity::Pinned, 0),
+            usage(2, Activity::Idle, NOW),
+            usage(1, Activity::Multiplexing, 0),
+            request(1, "a", "a"),
+            request(1, "a", "a"),
+            usage(2, Activity::Idle, 7),
+            usage(3, Activity::Idle, 5),
+            Usage { client: None, ..usage(0, Activity::Idle, NOW) },
+        ];
+        assert_eq!(order(&usages, NOW), [6, 5, 7, 3, 4, 2, 1]);
+    }
+
+    #[test]
+    fn stalled_http_2_connections_of_many_clients_weigh_together() {
+        let stalled = |client| Usage { amount: STALLED_BYTES, ..usage(client, Activity::Multiplexing, 0) };
+        let usages = [Usage { amount: 2 * STALLED_BYTES, ..request(0, "a", "a") }, stalled(1), stalled(2), stalled(3)];
+        assert_eq!(order(&usages, NOW), [1, 2, 3, 0]);
+    }
+
+    #[test]
+    fn the_heaviest_user_goes_first_whatever_it_shares_with_the_others_and_whoever_came_first() {
+        type Work = fn(u32) -> Usage;
+        let cases: [(&str, Work, Work); 7] = [
+            ("a client of the only backend", |_| request(0, "a", "a"), |n| request(n + 1, "a", "a")),
+            ("a client of many namespaces", |n| request(0, &n.to_string(), ""), |n| request(n + 1, "a", "a")),
+            ("a backend behind a load balancer", |_| request(0, "a", "a"), |_| request(0, "a", "b")),
+            ("a backend beside a busy client", |n| request(n + 1, "a", "a"), |_| request(0, "b", "b")),
+            ("a namespace with many backends", |n| request(0, "a", n), |_| request(0, "b", "b")),
+            ("new connections of many clients", |n| usage(n + 1, Activity::Idle, NOW), |_| request(0, "a", "a")),
+            ("a backend beside new connections", |_| request(0, "a", "a"), |_| usage(0, Activity::Idle, NOW)),
+        ];
+        for (name, heavy, light) in cases {
+            for since_ns in [NOW - 1, NOW + 1] {
+                let light = (0..30).map(light).map(|usage| Usage { since_ns, ..usage });
+                let usages: Vec<_> = light.chain((0..70).map(heavy)).collect();
+                assert!(order(&usages, NOW)[..70].iter().all(|at| *at >= 30), "{name}");
+            }
+        }
+    }
+}

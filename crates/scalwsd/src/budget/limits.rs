@@ -1,0 +1,75 @@
+//! Divides the limits of the process, and estimates what connections and requests cost.
+
+use rustix::process::getrlimit;
+
+/// The memory limit that is assumed if neither the cgroup nor `/proc` can be read. It is the chart's default.
+const FALLBACK_MEMORY: u64 = 1 << 30;
+/// Each flow takes an ephemeral UDP port, of which Linux has 28,232 by default.
+const FLOWS_MAX: u64 = 16_384;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Resource {
+    Memory,
+    Descriptors,
+}
+
+/// An amount of memory and file descriptors. It excludes the kernel's socket buffers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Cost {
+    /// Memory in bytes.
+    pub bytes: u64,
+    /// File descriptors.
+    pub descriptors: u64,
+}
+
+impl Cost {
+    /// The state of a request, including a head of ordinary size.
+    pub(crate) const REQUEST_BYTES: u64 = 12 << 10;
+    /// The state of an established TLS session.
+    pub(crate) const TLS_BYTES: u64 = 16 << 10;
+    /// The buffers and header tables of an HTTP/2 connection.
+    pub(crate) const HTTP2_BYTES: u64 = 48 << 10;
+    /// The buffers of a tunnel or a TCP stream.
+    pub(crate) const PIPE_BYTES: u64 = 32 << 10;
+
+    pub(super) const CLIENT_CONNECTION: Cost = Cost { bytes: 4 << 10, descriptors: 1 };
+    pub(super) const HTTP2_STREAM: Cost = Cost { bytes: Cost::REQUEST_BYTES, descriptors: 0 };
+    /// A connection to a member, the socket of a UDP flow, or a temporary file.
+    pub(crate) const DESCRIPTOR: Cost = Cost { bytes: 2 << 10, descriptors: 1 };
+
+    pub(super) fn of(self, resource: Resource) -> u64 {
+        match resource {
+            Resource::Memory => self.bytes,
+            Resource::Descriptors => self.descriptors,
+        }
+    }
+}
+
+/// What traffic may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// The limit for all charges.
+    pub total: Cost,
+    /// Further memory in bytes, for each of buffered requests, buffered responses and mirrored bodies.
+    pub buffer_bytes: u64,
+    /// The maximum number of UDP flows.
+    pub flows: usize,
+}
+
+impl Limits {
+    /// Derives the limits from the cgroup's memory limit, or else the machine's memory, and from `RLIMIT_NOFILE`.
+    pub fn of_process() -> Limits {
+        let descriptors = getrlimit(rustix::process::Resource::Nofile).current.unwrap_or(u32::MAX.into());
+        Limits::new(process::usage::memory_limit().unwrap_or(FALLBACK_MEMORY), descriptors)
+    }
+
+    /// Divides the limits of a process. What is left is for the configuration, reloads, listeners and the admin API.
+    pub fn new(memory_bytes: u64, descriptors: u64) -> Limits {
+        let reserved = (descriptors / 8).max(48).min(descriptors / 2);
+        Limits {
+            total: Cost { bytes: memory_bytes / 2, descriptors: descriptors - reserved },
+            buffer_bytes: memory_bytes / 32,
+            flows: (descriptors / 4).min(FLOWS_MAX) as usize,
+        }
+    }
+}

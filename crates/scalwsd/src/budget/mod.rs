@@ -1,0 +1,188 @@
+//! Keeps the proxy within its memory and file descriptor limits, and decides who gives way when they are reached.
+//!
+//! Every connection and every HTTP/2 stream holds a [`Charge`]. A charge is never denied. When the total exceeds a
+//! limit, the budget evicts charges in the order of `eviction`, and their owners close the connection or respond with
+//! 503. Usage per client, namespace and backend is computed only then, so a request pays for none of it.
+//!
+//! Work that can be done without the resource, such as buffering and compression, draws on a [`Quota`] instead.
+
+mod charge;
+mod eviction;
+mod limits;
+mod metrics;
+mod quota;
+
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::clock;
+use charge::Registry;
+pub use charge::{Charge, EncoderPermit, Reservation};
+use eviction::Activity;
+pub use eviction::BackendId;
+use limits::Resource;
+pub use limits::{Cost, Limits};
+pub use metrics::{BudgetMetrics, Overload};
+pub(crate) use quota::{Quota, QuotaShare};
+
+/// The reason in the access log for a request or stream that was evicted.
+pub(crate) const EVICTED: &str = "the proxy is overloaded, and this client, namespace or backend uses the most";
+
+/// An eviction frees this part of the limit beyond the excess, which amortizes its pass over all charges.
+const BATCH_DIVISOR: u64 = 32;
+const REGISTRIES: usize = 64;
+
+/// The memory and file descriptors of the process, and their holders.
+#[derive(Debug)]
+pub struct Budget {
+    limits: Limits,
+    /// Its gauges are the totals of all charges.
+    metrics: Arc<BudgetMetrics>,
+    /// What evicted charges are about to free, by [`Resource`].
+    releasing: [AtomicU64; 2],
+    registries: [Mutex<Registry>; REGISTRIES],
+    next_registry: AtomicUsize,
+    /// Held during an eviction. Threads that would exceed the limit further wait for it.
+    evicting: Mutex<()>,
+    encoders: Arc<Quota<Option<IpAddr>>>,
+}
+
+/// Returns what counts as one client: an IPv4 address, or an IPv6 /64, within which a host chooses freely (RFC 8981).
+pub fn client_key(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+        address @ IpAddr::V4(_) => address,
+    }
+}
+
+impl Budget {
+    /// Creates an unused budget that reports to `metrics`.
+    pub fn new(limits: Limits, metrics: Arc<BudgetMetrics>) -> Arc<Budget> {
+        metrics.set_limits(limits.total);
+        Arc::new(Budget {
+            limits,
+            metrics,
+            releasing: Default::default(),
+            registries: std::array::from_fn(|_| Mutex::default()),
+            next_registry: AtomicUsize::new(0),
+            evicting: Mutex::new(()),
+            encoders: Quota::new(limits.total.bytes / 2),
+        })
+    }
+
+    /// Returns the limits.
+    pub fn limits(&self) -> &Limits {
+        &self.limits
+    }
+
+    /// Counts a refusal that was decided outside the budget.
+    pub(crate) fn count(&self, reason: Overload) {
+        self.metrics.count(reason);
+    }
+
+    /// Charges a new client connection, which is idle until its first request.
+    pub fn accept(self: &Arc<Self>, client: IpAddr) -> Charge {
+        Charge::new(self, Cost::CLIENT_CONNECTION, Activity::Idle, Some(client_key(client)))
+    }
+
+    /// Charges something that is not evicted until its owner changes its activity.
+    pub(crate) fn pin(self: &Arc<Self>, cost: Cost) -> Charge {
+        Charge::new(self, cost, Activity::Pinned, None)
+    }
+
+    /// Gives evicted owners time to close their sockets. Call this before opening another.
+    pub(crate) async fn pace(&self) {
+        if self.metrics.used(Resource::Descriptors) > self.limits.total.descriptors {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    /// Adds to the total, and evicts if that exceeds the limit. The caller must hold no lock of the budget.
+    fn add(&self, resource: Resource, amount: u64) {
+        if amount > 0 && self.metrics.add(resource, amount) > self.limits.total.of(resource) {
+            self.evict(resource);
+        }
+    }
+
+    fn evict(&self, resource: Resource) {
+        let _evicting = self.evicting.lock();
+        let limit = self.limits.total.of(resource);
+        let releasing = self.releasing[resource as usize].load(Ordering::Relaxed);
+        let used = self.metrics.used(resource).saturating_sub(releasing);
+        if used <= limit {
+            return;
+        }
+        let mut holders = Vec::new();
+        for registry in &self.registries {
+            holders.extend(registry.lock().holders());
+        }
+        let usages: Vec<_> = holders.iter().map(|holder| holder.usage(resource)).collect();
+        let mut needed = used - limit + limit / BATCH_DIVISOR;
+        for index in eviction::order(&usages, clock::now_ns()) {
+            let usage = &usages[index];
+            if !holders[index].evict(usage) {
+                continue;
+            }
+            self.metrics.count(match resource {
+                _ if usage.activity == Activity::Idle => Overload::Idle,
+                Resource::Memory => Overload::Memory,
+                Resource::Descriptors => Overload::Descriptors,
+            });
+            needed = needed.saturating_sub(usage.amount);
+            if needed == 0 {
+                return;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn budget(bytes: u64, descriptors: u64) -> Arc<Budget> {
+        Budget::new(Limits { total: Cost { bytes, descriptors }, ..Limits::new(0, 0) }, Arc::default())
+    }
+
+    #[test]
+    fn nothing_is_evicted_below_the_limit_and_only_the_excess_above_it() {
+        let budget = budget(1 << 30, 64);
+        let accept = || budget.accept([192, 0, 2, 1].into());
+        let mut charges: Vec<_> = std::iter::repeat_with(accept).take(64).collect();
+        assert!(!charges.iter().any(Charge::is_evicted));
+        // The second and third fit in what the evicted charges are about to free.
+        charges.extend([accept(), accept(), accept()]);
+        assert_eq!(charges.iter().filter(|charge| charge.is_evicted()).count(), 3);
+        assert!(charges[..3].iter().all(Charge::is_evicted));
+        drop(charges);
+        for resource in [Resource::Memory, Resource::Descriptors] {
+            assert_eq!(budget.metrics.used(resource), 0);
+            assert_eq!(budget.releasing[resource as usize].load(Ordering::Relaxed), 0);
+        }
+    }
+
+    #[test]
+    fn a_reservation_counts_for_its_charge_and_may_outlive_it() {
+        let budget = budget(1 << 20, 64);
+        let [light, heavy] = [1, 2].map(|host| budget.accept([192, 0, 2, host].into()));
+        let mut reservation = heavy.reserve(900 << 10);
+        let small = light.reserve(200 << 10);
+        assert!(heavy.is_evicted() && !light.is_evicted());
+        drop((light, heavy, small));
+        reservation.resize(5);
+        assert_eq!(budget.metrics.used(Resource::Memory), 5);
+    }
+
+    #[test]
+    fn a_client_is_an_ipv4_address_or_an_ipv6_prefix() {
+        let key = |address: &str| client_key(address.parse().unwrap());
+        assert_eq!(key("2001:db8::1"), key("2001:db8::ffff:0:0:2"));
+        assert_ne!(key("2001:db8::1"), key("2001:db8:0:1::1"));
+        assert_eq!(key("::ffff:192.0.2.1"), key("192.0.2.1"));
+        assert_ne!(key("::ffff:192.0.2.1"), key("::ffff:192.0.2.2"));
+    }
+}

@@ -1,0 +1,342 @@
+//! Tests that the resource budget refuses the heaviest user, and only when a limit is reached.
+
+use config::{Action, ForwardAction, PoolName, Share, UpstreamProtocol};
+use http::Request;
+use serde_json::json;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::backend::{Backend, read_head, responding, scripted};
+use crate::client::{H2, connect, connect_from, get, read_reply, send, until, within};
+use crate::fixture::{Fixture, act, fragment, host, pool, pool_name, pool_named};
+
+const MIB: u64 = 1 << 20;
+const MEMORY: &str = "budget_used{resource=\"memory_bytes\"}";
+const DESCRIPTORS: &str = "budget_used{resource=\"descriptors\"}";
+
+// RFC 9113 section 6.
+const DATA: u8 = 0;
+const HEADERS: u8 = 1;
+const SETTINGS: u8 = 4;
+const PING: u8 = 6;
+const END_STREAM: u8 = 1;
+const END_HEADERS: u8 = 4;
+
+fn refusals(fixture: &Fixture, reason: &str) -> u64 {
+    fixture.metric(&format!("overload_refusals_total{{reason=\"{reason}\"}}"))
+}
+
+fn evictions(fixture: &Fixture) -> u64 {
+    ["idle", "memory", "descriptors"].map(|reason| refusals(fixture, reason)).iter().sum()
+}
+
+fn request(host: &str, path: &str) -> String {
+    format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n")
+}
+
+fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
+    [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
+}
+
+/// Returns the start of an HTTP/2 connection whose streams have this window.
+fn preface(window: u32) -> Vec<u8> {
+    let settings = frame(SETTINGS, 0, 0, &[&[0, 4][..], &window.to_be_bytes()].concat());
+    [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &settings].concat()
+}
+
+/// Returns the field block of a GET, with this many further fields.
+fn field_block(host: &str, path: &str, fields: usize) -> Vec<u8> {
+    let literal = |index: u8, value: &str| [&[index, value.len() as u8], value.as_bytes()].concat();
+    let mut block = [vec![0x82, 0x86], literal(4, path), literal(1, host)].concat();
+    for number in 0..fields {
+        block.extend(literal(0, &format!("x{number:03x}")));
+        block.push(0);
+    }
+    block
+}
+
+/// Returns the type of the next frame.
+async fn read_frame(stream: &mut TcpStream) -> u8 {
+    let mut header = [0; 9];
+    within(stream.read_exact(&mut header)).await.unwrap();
+    within(stream.read_exact(&mut vec![0; u16::from_be_bytes([header[1], header[2]]).into()])).await.unwrap();
+    header[3]
+}
+
+async fn until_closed(stream: &mut TcpStream) {
+    let _reset = within(tokio::io::copy(stream, &mut tokio::io::sink())).await;
+}
+
+/// Serves `a.example` and `b.example` from two Services of one namespace, and `other.example` from another namespace.
+async fn three_hosts(memory: u64, descriptors: u64) -> (Fixture, Backend) {
+    let (mut fixture, backend) = (Fixture::with_limits(memory, descriptors).await, Backend::start("one").await);
+    for domain in ["a.example", "b.example"] {
+        fixture.serve(domain, &[&backend.address], |_| {}).await;
+    }
+    fixture.members("other", &[&backend.address]);
+    let other = PoolName { namespace: "other".to_owned(), ..pool_name("other") };
+    let route = act(Action::Forward(ForwardAction::to(vec![Share::Pool { name: other.clone(), weight: 1 }])));
+    let edits = [
+        pool_named(&other, UpstreamProtocol::Http1),
+        host(fixture.http, "other.example", None),
+        fragment(&[fixture.http], "other.example", vec![("/", route)]),
+    ];
+    fixture.commit(edits).await;
+    (fixture, backend)
+}
+
+/// Sends a request from `127.0.0.{client}`, and waits until the backend has it.
+async fn start(fixture: &Fixture, backend: &Backend, client: u8, host: &str, path: &str) -> TcpStream {
+    let (mut stream, before) = (connect_from(client, fixture.http).await, backend.requests());
+    stream.write_all(request(host, path).as_bytes()).await.unwrap();
+    until(|| backend.requests() > before).await;
+    stream
+}
+
+#[tokio::test]
+async fn one_client_and_one_backend_may_use_the_whole_budget() {
+    // 40 descriptors are for traffic, and a request takes two.
+    let (fixture, backend) = three_hosts(1024 * MIB, 80).await;
+    let mut waiting = Vec::new();
+    for _ in 0..20 {
+        waiting.push(start(&fixture, &backend, 1, "a.example", "/gate").await);
+    }
+    assert_eq!(fixture.metric(DESCRIPTORS), 40);
+    backend.gate.add_permits(20);
+    for stream in &mut waiting {
+        assert_eq!(read_reply(stream).await.status, 200);
+    }
+    assert_eq!(evictions(&fixture), 0);
+    drop(waiting);
+    until(|| fixture.metric(DESCRIPTORS) == 20).await;
+
+    // The idle connections to the backend give way to clients.
+    let mut silent = Vec::new();
+    for _ in 0..40 {
+        silent.push(connect(fixture.http).await);
+    }
+    until(|| fixture.worker.proxy.connections.count() == 40 || refusals(&fixture, "idle") > 20).await;
+    assert_eq!(refusals(&fixture, "idle"), 20);
+    drop(silent);
+    until(|| fixture.metric(DESCRIPTORS) == 0 && fixture.metric(MEMORY) == 0).await;
+}
+
+#[tokio::test]
+async fn idle_and_incomplete_connections_are_closed_oldest_first_and_requests_are_not() {
+    let (fixture, backend) = three_hosts(1024 * MIB, 80).await;
+    let mut waiting = start(&fixture, &backend, 1, "a.example", "/gate").await;
+    let http2 = preface(0);
+    for (port, bytes) in [
+        (fixture.http, &b""[..]),
+        (fixture.http, b"GET / HTTP/1.1\r\nHost: a"),
+        (fixture.http, b"GET / HTTP/1.1\r\nHost: unknown\r\n\r\n"),
+        (fixture.http, &http2),
+        (fixture.https, b"\x16\x03\x01"),
+    ] {
+        let (mut idle, before) = (Vec::new(), evictions(&fixture));
+        for _ in 0..80 {
+            idle.push(connect(port).await);
+            let _evicted = idle.last_mut().unwrap().write_all(bytes).await;
+        }
+        until(|| evictions(&fixture) >= before + 40).await;
+        until_closed(&mut idle[0]).await;
+        assert_eq!(get(fixture.http, "a.example", "/").await.status, 200, "{bytes:?}");
+        drop(idle);
+        until(|| fixture.worker.proxy.connections.count() == 1).await;
+    }
+    assert!(refusals(&fixture, "idle") >= 80);
+    backend.gate.add_permits(1);
+    assert_eq!(read_reply(&mut waiting).await.status, 200);
+}
+
+#[tokio::test]
+async fn the_waiting_requests_of_the_heaviest_user_get_503_and_others_are_served() {
+    type Heavy = fn(u8) -> (u8, &'static str);
+    let cases: [(&str, Heavy, &str); 4] = [
+        ("a client", |_| (2, "a.example"), "a.example"),
+        ("a backend with many clients", |number| (number + 2, "a.example"), "b.example"),
+        ("a backend behind a load balancer", |_| (1, "a.example"), "b.example"),
+        ("a namespace", |number| (1, ["a.example", "b.example"][usize::from(number % 2)]), "other.example"),
+    ];
+    for (name, heavy, light_host) in cases {
+        for (memory, descriptors, reason) in [(1024 * MIB, 80, "descriptors"), (720 << 10, 1_000, "memory")] {
+            let (fixture, backend) = three_hosts(memory, descriptors).await;
+            let mut light = vec![start(&fixture, &backend, 1, light_host, "/gate").await];
+            let mut stuck = Vec::new();
+            for (client, host) in (0..30).map(heavy) {
+                stuck.push(start(&fixture, &backend, client, host, "/hang").await);
+            }
+            for _ in 0..4 {
+                light.push(start(&fixture, &backend, 1, light_host, "/gate").await);
+            }
+            let refused = read_reply(&mut stuck[0]).await;
+            assert_eq!((refused.status, refused.header("connection")), (503, Some("close")), "{name}, {reason}");
+            backend.gate.add_permits(light.len());
+            for stream in &mut light {
+                assert_eq!(read_reply(stream).await.status, 200, "{name}, {reason}");
+            }
+            assert!((15..20).contains(&refusals(&fixture, reason)), "{name}, {reason}: {}", evictions(&fixture));
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_evicted_stream_leaves_the_others_of_its_connection_alone() {
+    let (fixture, backend) = three_hosts(1024 * MIB, 80).await;
+    let (mut sender, connection) = within(h2::client::handshake(connect(fixture.http).await)).await.unwrap();
+    tokio::spawn(connection);
+    let mut responses = Vec::new();
+    for uri in std::iter::once("http://b.example/gate").chain(["http://a.example/hang"; 60]) {
+        responses.push(sender.send_request(Request::get(uri).body(()).unwrap(), true).unwrap().0);
+        until(|| backend.requests() == responses.len()).await;
+    }
+    assert_eq!(within(responses.remove(1)).await.unwrap().status(), 503);
+    backend.gate.add_permits(1);
+    assert_eq!(within(responses.remove(0)).await.unwrap().status(), 200);
+}
+
+#[tokio::test]
+async fn tunnels_of_the_heaviest_client_are_closed() {
+    let mut fixture = Fixture::with_limits(1024 * MIB, 80).await;
+    let (address, _) = scripted(|_, mut stream| async move {
+        read_head(&mut stream).await;
+        let _closed = stream.write_all(b"HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: tcp\r\n\r\n").await;
+        let _closed = stream.read_u8().await;
+    })
+    .await;
+    fixture.serve("a.example", &[&address], |_| {}).await;
+    let upgrade = "GET / HTTP/1.1\r\nHost: a.example\r\nConnection: upgrade\r\nUpgrade: tcp\r\n\r\n";
+    let mut tunnels = Vec::new();
+    for client in [1].into_iter().chain([2; 30]) {
+        tunnels.push(connect_from(client, fixture.http).await);
+        assert_eq!(send(tunnels.last_mut().unwrap(), upgrade).await.status, 101);
+    }
+    until_closed(&mut tunnels[1]).await;
+    assert_eq!(tunnels[0].try_read(&mut [0]).unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
+    drop(tunnels);
+    until(|| fixture.metric("tunnels_active") == 0).await;
+}
+
+#[tokio::test]
+async fn an_unread_http_2_response_does_not_keep_its_request_head() {
+    let fixture = Fixture::new().await;
+    let (mut client, block) = (connect(fixture.http).await, field_block("unknown", "/", 1_700));
+    let before = process::usage::resident_bytes().unwrap();
+    client.write_all(&preface(0)).await.unwrap();
+    for stream in (1..256).step_by(2) {
+        client.write_all(&frame(HEADERS, END_STREAM | END_HEADERS, stream, &block)).await.unwrap();
+        while read_frame(&mut client).await != HEADERS {}
+    }
+    assert_eq!(fixture.metric("requests_total{code=\"4xx\"}"), 128);
+    // The heads take more than 30 MiB.
+    let grown = process::usage::resident_bytes().unwrap() - before;
+    assert!(grown < 16 << 20, "{grown}");
+}
+
+#[tokio::test]
+async fn memory_that_a_client_fills_is_taken_back_from_that_client() {
+    let streams = |flags, block: Vec<u8>, count: u32| -> Vec<u8> {
+        (0..count).flat_map(|number| frame(HEADERS, flags, 2 * number + 1, &block)).collect()
+    };
+    let (get, large) = (field_block("a.example", "/hang", 0), field_block("a.example", "/hang", 1_700));
+    let upload =
+        [streams(END_HEADERS, field_block("silent.example", "/", 0), 1), frame(DATA, 0, 1, &[0; 16_000]).repeat(16)];
+    let download = streams(END_STREAM | END_HEADERS, field_block("large.example", "/", 0), 2);
+    // The first read of a connection is short, and must not complete the head.
+    let long_target = format!("/hang?{}", "x".repeat(2_000));
+    for (name, connections, bytes) in [
+        ("an incomplete head", 20, format!("GET / HTTP/1.1\r\nX: {}", "x".repeat(60_000)).into_bytes()),
+        ("pipelined input", 20, (request("a.example", &long_target) + &"x".repeat(60_000)).into_bytes()),
+        ("an incomplete HTTP/2 head", 20, [preface(0), streams(END_STREAM, large, 1)].concat()),
+        ("waiting streams", 20, [preface(0), streams(END_STREAM | END_HEADERS, get, 8)].concat()),
+        ("an unread upload", 15, [preface(0), upload.concat()].concat()),
+        ("an unread download", 20, [preface(0), download].concat()),
+    ] {
+        // Except with many streams, the fixed costs are within the 2 MiB for traffic.
+        let (mut fixture, backend) = three_hosts(4 * MIB, 1_000).await;
+        let silent = scripted(|_, mut stream| async move { drop(stream.read_to_end(&mut Vec::new()).await) }).await.0;
+        fixture.serve("silent.example", &[&silent], |_| {}).await;
+        fixture.commit([pool("silent.example", UpstreamProtocol::H2)]).await;
+        let large = responding(format!("HTTP/1.1 200 OK\r\n\r\n{}", "x".repeat(100_000))).await;
+        fixture.serve("large.example", &[&large], |_| {}).await;
+        let mut light = start(&fixture, &backend, 1, "a.example", "/gate").await;
+        let mut heavy = Vec::new();
+        for _ in 0..connections {
+            heavy.push(connect_from(2, fixture.http).await);
+            let _evicted = within(heavy.last_mut().unwrap().write_all(&bytes)).await;
+        }
+        let is_back_within_limit = async || evictions(&fixture) > 0 && fixture.metric(MEMORY) <= 2 * MIB;
+        testkit::until_async(std::time::Duration::from_secs(20), name, is_back_within_limit).await;
+        backend.gate.add_permits(1);
+        assert_eq!(read_reply(&mut light).await.status, 200, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_flood_of_control_frames_closes_its_connection() {
+    let fixture = Fixture::new().await;
+    let cancelled = |number: u32| {
+        let head = frame(HEADERS, END_STREAM | END_HEADERS, 2 * number + 1, &field_block("unknown", "/", 0));
+        [head, frame(3, 0, 2 * number + 1, &8_u32.to_be_bytes())].concat()
+    };
+    let floods: [(&str, &dyn Fn(u32) -> Vec<u8>); 6] = [
+        ("PING", &|_| frame(PING, 0, 0, &[0; 8])),
+        ("SETTINGS", &|_| frame(SETTINGS, 0, 0, &[])),
+        ("PRIORITY", &|_| frame(2, 0, 1, &[0; 5])),
+        ("WINDOW_UPDATE", &|_| frame(8, 0, 0, &1_u32.to_be_bytes())),
+        ("an unknown type", &|_| frame(0xee, 0, 0, &[])),
+        ("RST_STREAM", &cancelled),
+    ];
+    for (earlier, (name, flood)) in floods.into_iter().enumerate() {
+        let mut client = connect(fixture.http).await;
+        client.write_all(&preface(0)).await.unwrap();
+        // Each batch is below h2's own limit for streams that are reset before they are accepted.
+        let mut batches = (0..30).map(|batch| (batch * 100..(batch + 1) * 100).flat_map(flood).collect::<Vec<_>>());
+        while refusals(&fixture, "http2_flood") == earlier as u64 {
+            let batch = [batches.next().expect(name), frame(PING, 0, 0, b"the last")].concat();
+            let _closed = client.write_all(&batch).await;
+            let mut received = Vec::new();
+            while !received.windows(8).any(|bytes| bytes == b"the last") {
+                let Ok(1..) = within(client.read_buf(&mut received)).await else { break };
+            }
+        }
+        until_closed(&mut client).await;
+    }
+    assert_eq!(H2::over(connect(fixture.http).await).await.get("http://unknown/").await.status, 404);
+}
+
+#[tokio::test]
+async fn a_ping_for_every_response_is_no_flood() {
+    let fixture = Fixture::new().await;
+    let mut client = connect(fixture.http).await;
+    client.write_all(&preface(1_000)).await.unwrap();
+    for number in 0..1_500 {
+        let head = frame(HEADERS, END_STREAM | END_HEADERS, 2 * number + 1, &field_block("unknown", "/", 0));
+        client.write_all(&[frame(PING, 0, 0, &[0; 8]), head].concat()).await.unwrap();
+        while read_frame(&mut client).await != DATA {}
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_holds_encoders_leaves_compression_to_others() {
+    let mut fixture = Fixture::with_limits(64 * MIB, 1_000).await;
+    let (address, _) = scripted(|_, mut stream| async move {
+        read_head(&mut stream).await;
+        let _closed = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n\r\nthe start").await;
+        let _closed = stream.read_u8().await;
+    })
+    .await;
+    fixture.serve("a.example", &[&address], |_| {}).await;
+    fixture.listen_with(json!({"compression": {"encodings": ["gzip"], "types": ["*"], "minBytes": 1}})).await;
+    let (mut open, mut compressed) = (Vec::new(), Vec::new());
+    for client in [2; 70].into_iter().chain([1]) {
+        let mut stream = connect_from(client, fixture.http).await;
+        stream.write_all(b"GET / HTTP/1.1\r\nHost: a.example\r\nAccept-Encoding: gzip\r\n\r\n").await.unwrap();
+        compressed.push(within(read_head(&mut stream)).await.to_lowercase().contains("content-encoding: gzip"));
+        open.push(stream);
+    }
+    assert_eq!([compressed[0], compressed[69], compressed[70]], [true, false, true]);
+    assert_eq!(refusals(&fixture, "compression"), compressed.iter().filter(|is| !**is).count() as u64);
+    assert_eq!(evictions(&fixture), 0);
+}
