@@ -10,15 +10,14 @@ use http::{HeaderMap, HeaderName, Request};
 use router::RequestInfo;
 use tokio::sync::Semaphore;
 
+use crate::budget::Cost;
 use crate::protocol::body::RequestBody;
-use crate::protocol::headers::{as_host, has_token};
+use crate::protocol::headers::{as_host, excess_memory, has_token};
 use crate::upstream::Pool;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum mirror requests in flight per route.
 const MAX_PER_ROUTE: usize = 128;
-/// Limits the mirror requests in flight across all routes.
-static GLOBAL_SLOTS: Semaphore = Semaphore::const_new(512);
 
 /// Lists the proxies that have copied a request (RFC 8586 section 2).
 const CDN_LOOP: HeaderName = HeaderName::from_static("cdn-loop");
@@ -81,12 +80,18 @@ impl MirrorRequest<'_> {
 }
 
 async fn send(pool: Arc<Pool>, slots: Arc<Semaphore>, copy: Request<Bytes>) {
-    let (Ok(_route_slot), Ok(_global_slot)) = (slots.try_acquire(), GLOBAL_SLOTS.try_acquire()) else {
+    let Ok(_slot) = slots.try_acquire() else {
         tracing::warn!(repeats = true, "too many mirror requests in flight; dropping requests");
         return;
     };
-    match pool.send(copy, TIMEOUT).await {
-        Ok(response) => response.into_body().skip().await,
-        Err(error) => tracing::warn!(%error, repeats = true, "mirror request failed"),
-    }
+    let bytes = Cost::REQUEST_BYTES + excess_memory(copy.headers());
+    let charge = pool.account.buffers.budget.pin(Cost { bytes, descriptors: 0 });
+    charge.set_backend(pool.id);
+    let sending = async {
+        match pool.send(copy, TIMEOUT).await {
+            Ok(response) => response.into_body().skip().await,
+            Err(error) => tracing::warn!(%error, repeats = true, "mirror request failed"),
+        }
+    };
+    charge.unless_evicted(Box::pin(sending)).await;
 }

@@ -1,6 +1,6 @@
 //! Tests that the resource budget refuses the heaviest user, and only when a limit is reached.
 
-use config::{Action, ForwardAction, PoolName, Share, UpstreamProtocol};
+use config::{Action, ForwardAction, Mirror, PoolName, Share, UpstreamProtocol};
 use http::Request;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -194,6 +194,22 @@ async fn an_evicted_stream_leaves_the_others_of_its_connection_alone() {
     assert_eq!(within(responses.remove(1)).await.unwrap().status(), 503);
     backend.gate.add_permits(1);
     assert_eq!(within(responses.remove(0)).await.unwrap().status(), 200);
+}
+
+#[tokio::test]
+async fn copies_for_a_stuck_mirror_give_way_to_requests() {
+    let (mut fixture, backend) = three_hosts(1024 * MIB, 80).await;
+    let silent = scripted(|_, mut stream| async move { drop(stream.read_to_end(&mut Vec::new()).await) }).await.0;
+    fixture.serve("mirror", &[&silent], |_| {}).await;
+    let mirror = Mirror { pool: pool_name("mirror"), host: None, target: None, fraction: None, without_body: false };
+    fixture.serve("a.example", &[&backend.address], |forward| forward.options.mirrors = vec![mirror]).await;
+    let mut light = start(&fixture, &backend, 1, "other.example", "/gate").await;
+    for _ in 0..60 {
+        assert_eq!(get(fixture.http, "a.example", "/").await.status, 200);
+    }
+    backend.gate.add_permits(1);
+    assert_eq!(read_reply(&mut light).await.status, 200);
+    until(|| fixture.metric(DESCRIPTORS) <= 40).await;
 }
 
 #[tokio::test]
