@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
 
+use bytes::Bytes;
 use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 
@@ -269,7 +270,25 @@ impl Drop for Charge {
     }
 }
 
+/// Data that owns its reservation.
+struct ReservedData<T> {
+    data: T,
+    _reservation: Reservation,
+}
+
+impl<T: AsRef<[u8]>> AsRef<[u8]> for ReservedData<T> {
+    fn as_ref(&self) -> &[u8] {
+        self.data.as_ref()
+    }
+}
+
 impl Reservation {
+    /// Moves all reserved memory to `data`, which holds it until its last slice is dropped.
+    pub(crate) fn move_to(&mut self, data: impl AsRef<[u8]> + Send + 'static) -> Bytes {
+        let _reservation = Reservation { holder: Arc::clone(&self.holder), bytes: std::mem::take(&mut self.bytes) };
+        Bytes::from_owner(ReservedData { data, _reservation })
+    }
+
     /// Sets the reserved memory. Growth may evict any charge, including its own.
     pub fn resize(&mut self, bytes: u64) {
         let before = std::mem::replace(&mut self.bytes, bytes);

@@ -19,7 +19,7 @@ use tokio::task::coop::has_budget_remaining;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::http2_flood::Allowance;
-use crate::budget::{Charge, Cost, Reservation};
+use crate::budget::{Charge, Cost};
 use crate::clock;
 use crate::handler::Handler;
 use crate::peer::Peer;
@@ -40,25 +40,14 @@ pub(super) struct ConnectionContext<'a> {
     pub(super) limits: ClientLimits,
 }
 
-/// Bytes that count for a connection until h2 has sent or dropped them, which may be long after their stream ends.
-struct Unsent {
-    bytes: Bytes,
-    _reservation: Reservation,
-}
-
-impl AsRef<[u8]> for Unsent {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
 impl ConnectionContext<'_> {
+    /// Charges the connection until h2 has sent or dropped the data, which may be long after its stream ends.
     fn account_for_data(&self, bytes: Bytes) -> Bytes {
         self.allowance.add_response_frame(bytes.len());
         if bytes.len() <= UNCHARGED_BYTES {
             return bytes;
         }
-        Bytes::from_owner(Unsent { _reservation: self.charge.reserve(bytes.len() as u64), bytes })
+        self.charge.reserve(bytes.len() as u64).move_to(bytes)
     }
 
     /// Ties the memory of a large head to its `Date`, which h2 drops with it.
@@ -66,9 +55,8 @@ impl ConnectionContext<'_> {
         self.allowance.add_response_frame(0);
         let memory @ 1.. = excess_memory(headers) else { return };
         let Some(date) = headers.get_mut(DATE) else { return };
-        let unsent =
-            Unsent { bytes: Bytes::copy_from_slice(date.as_bytes()), _reservation: self.charge.reserve(memory) };
-        if let Ok(value) = HeaderValue::from_maybe_shared(Bytes::from_owner(unsent)) {
+        let unsent = self.charge.reserve(memory).move_to(date.as_bytes().to_vec());
+        if let Ok(value) = HeaderValue::from_maybe_shared(unsent) {
             *date = value;
             // This keeps the value out of the HPACK table.
             date.set_sensitive(true);

@@ -19,6 +19,7 @@ const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const SETTINGS: u8 = 4;
 const PING: u8 = 6;
+const ACK: u8 = 1;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 
@@ -266,7 +267,7 @@ async fn memory_that_a_client_fills_is_taken_back_from_that_client() {
         ("pipelined input", 20, (request("a.example", &long_target) + &"x".repeat(60_000)).into_bytes()),
         ("an incomplete HTTP/2 head", 20, [preface(0), streams(END_STREAM, large, 1)].concat()),
         ("waiting streams", 20, [preface(0), streams(END_STREAM | END_HEADERS, get, 8)].concat()),
-        ("an unread upload", 15, [preface(0), upload.concat()].concat()),
+        ("an unread upload", 15, [preface(0), frame(SETTINGS, ACK, 0, &[]), upload.concat()].concat()),
         ("an unread download", 20, [preface(0), download].concat()),
     ] {
         // Except with many streams, the fixed costs are within the 2 MiB for traffic.

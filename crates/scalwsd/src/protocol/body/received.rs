@@ -61,14 +61,6 @@ struct Inbox {
     reservation: Option<Reservation>,
 }
 
-impl Inbox {
-    fn update_reservation(&mut self) {
-        if let Some(reservation) = &mut self.reservation {
-            reservation.resize(self.data.capacity() as u64);
-        }
-    }
-}
-
 impl ReceivedBody {
     /// `None` is an empty body.
     pub(crate) fn http1(body: Option<IncomingBody>) -> ReceivedBody {
@@ -94,7 +86,7 @@ impl ReceivedBody {
         ReceivedBody(Kind::Http2(Box::new(Http2Body { inbox, flow_control, remaining, _receiver })))
     }
 
-    /// Counts the data that has arrived and is unread for `charge`. An HTTP/1 body holds none.
+    /// Counts the data that has arrived for `charge`, until it is passed on. An HTTP/1 body is not read ahead.
     pub(crate) fn charge_to(&self, charge: &Charge) {
         if let Kind::Http2(body) = &self.0 {
             let mut inbox = body.inbox.lock();
@@ -107,7 +99,10 @@ async fn receive(mut stream: RecvStream, inbox: Arc<Mutex<Inbox>>) {
     let deliver = |data: &[u8], last, is_closed| {
         let mut inbox = inbox.lock();
         inbox.data.extend_from_slice(data);
-        inbox.update_reservation();
+        let capacity = inbox.data.capacity() as u64;
+        if let Some(reservation) = &mut inbox.reservation {
+            reservation.resize(capacity);
+        }
         (inbox.last, inbox.is_closed) = (last, is_closed);
         inbox.reader.take().into_iter().for_each(Waker::wake);
     };
@@ -131,8 +126,11 @@ impl Http2Body {
             }
             return Poll::Ready(inbox.last.take().map(|last| last.map(Frame::trailers).map_err(BodyError::http)));
         }
-        let data = Bytes::from(std::mem::take(&mut inbox.data));
-        inbox.update_reservation();
+        let data = std::mem::take(&mut inbox.data);
+        let data = match &mut inbox.reservation {
+            Some(reservation) => reservation.move_to(data),
+            None => Bytes::from(data),
+        };
         drop(inbox);
         self.remaining = self.remaining.map(|remaining| remaining.saturating_sub(data.len() as u64));
         // This fails only for a stream that is already closed.
