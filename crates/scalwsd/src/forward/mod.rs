@@ -87,7 +87,8 @@ impl<'a> ForwardContext<'a> {
             let mut request = Request::new(body);
             match self.prepare(head, &mut request, origin, &mut plan, &mut record) {
                 Ok(()) => {
-                    let sent = self.charge.unless_evicted(pin!(self.send(&mut request, &plan, origin, &mut record))).await;
+                    let sent =
+                        self.charge.unless_evicted(pin!(self.send(&mut request, &plan, origin, &mut record))).await;
                     sent.unwrap_or_else(|| Err(SendError::new(StatusCode::SERVICE_UNAVAILABLE, EVICTED)))
                 }
                 Err(error) => Err(error),

@@ -3,6 +3,8 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -43,9 +45,19 @@ pub(super) struct ClientStream<S> {
 
 #[derive(Debug)]
 struct Http2Input {
-    /// The bytes read since the last pause.
-    burst: usize,
+    burst: ReadBurst,
     detector: FloodDetector,
+}
+
+/// Counts the bytes that were read since the streams of an HTTP/2 connection last ran.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ReadBurst(Arc<AtomicUsize>);
+
+impl ReadBurst {
+    /// Lets reading continue.
+    pub(super) fn reset(&self) {
+        self.0.store(0, Ordering::Relaxed);
+    }
 }
 
 impl<S: Socket> ClientStream<S> {
@@ -64,9 +76,9 @@ impl<S: Socket> ClientStream<S> {
         }
     }
 
-    /// Makes reads pause regularly, and fail once `detector` finds a flood.
-    pub(super) fn with_http2(self, detector: FloodDetector) -> ClientStream<S> {
-        ClientStream { http2: Some(Box::new(Http2Input { burst: 0, detector })), ..self }
+    /// Makes reads pause until `burst` is reset, and fail once `detector` finds a flood.
+    pub(super) fn with_http2(self, burst: ReadBurst, detector: FloodDetector) -> ClientStream<S> {
+        ClientStream { http2: Some(Box::new(Http2Input { burst, detector })), ..self }
     }
 
     fn update_buffers(&mut self) {
@@ -106,7 +118,7 @@ impl<S: Socket> Socket for ClientStream<S> {
 impl<S: Socket> AsyncRead for ClientStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let ClientStream { pending, socket, http2, .. } = &mut *self;
-        let earlier = http2.as_mut().map_or(0, |http2| std::mem::take(&mut http2.burst));
+        let earlier = http2.as_ref().map_or(0, |http2| http2.burst.0.load(Ordering::Relaxed));
         if earlier >= HTTP2_READ_BURST {
             cx.waker().wake_by_ref();
             return Poll::Pending;
@@ -119,7 +131,7 @@ impl<S: Socket> AsyncRead for ClientStream<S> {
         }
         let read = &buffer.filled()[before..];
         if let Some(http2) = http2 {
-            http2.burst = earlier + read.len();
+            http2.burst.0.store(earlier + read.len(), Ordering::Relaxed);
             http2.detector.inspect(read)?;
         }
         self.last_read = read.len();

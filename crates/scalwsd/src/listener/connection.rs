@@ -9,7 +9,7 @@ use config::ListenerName;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{Notify, watch};
 
-use super::client_stream::ClientStream;
+use super::client_stream::{ClientStream, ReadBurst};
 use super::http2_flood::{Allowance, FloodDetector};
 use super::{http1, http2};
 use crate::budget::Charge;
@@ -128,10 +128,11 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
         Version::Http1 => http1::serve(Connection::new(stream), &handler, &peer, &charge, limits, stopped).await,
         Version::Http2 => {
             let allowance = Arc::<Allowance>::default();
-            let stream =
-                stream.with_http2(FloodDetector::new(Arc::clone(&handler.proxy.budget), Arc::clone(&allowance)));
+            let burst = ReadBurst::default();
+            let detector = FloodDetector::new(Arc::clone(&handler.proxy.budget), Arc::clone(&allowance));
+            let stream = stream.with_http2(burst.clone(), detector);
             let context =
-                http2::ConnectionContext { handler: &handler, peer: &peer, charge: &charge, allowance, limits };
+                http2::ConnectionContext { handler: &handler, peer: &peer, charge: &charge, allowance, burst, limits };
             // Boxed, so that HTTP/1 connections do not pay for its size.
             Box::pin(http2::serve(stream, context, stopped)).await
         }

@@ -18,6 +18,7 @@ use hyper::body::Body;
 use tokio::task::coop::has_budget_remaining;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::client_stream::ReadBurst;
 use super::http2_flood::Allowance;
 use crate::budget::{Charge, Cost};
 use crate::clock;
@@ -37,6 +38,7 @@ pub(super) struct ConnectionContext<'a> {
     pub(super) peer: &'a Arc<Peer>,
     pub(super) charge: &'a Charge,
     pub(super) allowance: Arc<Allowance>,
+    pub(super) burst: ReadBurst,
     pub(super) limits: ClientLimits,
 }
 
@@ -96,6 +98,8 @@ pub(super) async fn serve(
     let (mut is_idle, mut is_closing) = (true, false);
     let mut is_multiplexing = false;
     poll_fn(|cx| {
+        // Every `poll_accept` reads, so without a limit this loop would decode all heads before any is handled.
+        context.burst.reset();
         while let Poll::Ready(accepted) = connection.poll_accept(cx) {
             let Some((request, respond)) = accepted.transpose()? else { return Poll::Ready(Ok(())) };
             if !is_multiplexing {

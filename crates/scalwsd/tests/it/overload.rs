@@ -236,13 +236,13 @@ async fn tunnels_of_the_heaviest_client_are_closed() {
 }
 
 #[tokio::test]
-async fn an_unread_http_2_response_does_not_keep_its_request_head() {
+async fn http_2_request_heads_are_neither_queued_nor_kept_for_unread_responses() {
     let fixture = Fixture::new().await;
     let (mut client, block) = (connect(fixture.http).await, field_block("unknown", "/", 1_700));
     let before = process::usage::resident_bytes().unwrap();
-    client.write_all(&preface(0)).await.unwrap();
-    for stream in (1..256).step_by(2) {
-        client.write_all(&frame(HEADERS, END_STREAM | END_HEADERS, stream, &block)).await.unwrap();
+    let heads = (1..256).step_by(2).flat_map(|stream| frame(HEADERS, END_STREAM | END_HEADERS, stream, &block));
+    within(client.write_all(&[preface(0), heads.collect()].concat())).await.unwrap();
+    for _ in 0..128 {
         while read_frame(&mut client).await != HEADERS {}
     }
     assert_eq!(fixture.metric("requests_total{code=\"4xx\"}"), 128);
