@@ -22,8 +22,10 @@ pub fn translate(cluster: &ClusterState) -> Translation {
     let mut translation = Translation::default();
     fleets(cluster, &mut stages, &mut translation);
     attach_all(cluster, &mut stages);
-    compile_policies(cluster, &mut stages, &mut translation);
     parse_all(cluster, &mut stages);
+    admit_all(cluster, &mut stages);
+    compile_policies(cluster, &mut stages, &mut translation);
+    resolve_ingresses(cluster, &mut stages);
     resolve_gateway_api(cluster, &mut stages);
     claim_all(cluster, &mut stages);
     assign_aliases(cluster, &mut stages);
@@ -132,20 +134,32 @@ fn fleets(cluster: &ClusterState, stages: &mut Stages, translation: &mut Transla
 
 fn parse_all(cluster: &ClusterState, stages: &mut Stages) {
     for key in cluster.ingress_keys() {
-        let unit = Unit::Parse(key.clone());
-        let view = View::new(cluster, stages, &unit);
-        let Some(parsed) = view.parse_ingress(key) else { continue };
-        match admission::capped_tenant(&view, &parsed) {
-            Some(tenant) => stages.request_admission(&tenant, parsed),
-            None => stages.ingresses.or_default(key).parsed = Some(parsed),
+        let Some(parsed) = View::new(cluster, stages, &Unit::Parse(key.clone())).parse_ingress(key) else { continue };
+        if let Some((fleet, ingress)) = parsed.fleet.as_ref().zip(cluster.ingress(key)) {
+            stages.request_admission(fleet, admission::age(&parsed), Some(admission::usage(ingress, &parsed)));
         }
+        stages.ingresses.or_default(key).requested = Some(parsed);
     }
-    let tenants: Vec<_> = stages.admission.sorted().into_iter().map(|(tenant, _)| tenant.clone()).collect();
-    for tenant in tenants {
-        for parsed in stages.admit(cluster, &tenant).ingresses {
-            stages.ingresses.or_default(&parsed.key).parsed = Some(Arc::clone(&parsed));
-        }
+}
+
+fn admit_all(cluster: &ClusterState, stages: &mut Stages) {
+    let fleets: Vec<_> = stages.budgets.sorted().into_iter().map(|(fleet, _)| fleet.clone()).collect();
+    for fleet in fleets {
+        stages.admit(cluster, &fleet, true);
     }
+    for key in cluster.ingress_keys() {
+        let Some(parsed) = stages.admitted_ingress(key) else { continue };
+        stages.ingresses.or_default(key).parsed = Some(parsed);
+    }
+    for id in gateway_ids(cluster, |kind| kind.ends_with("Route")) {
+        let Some(route) = stages.admitted_route(&id) else { continue };
+        route.entries().iter().for_each(|entry| stages.gateway.claims.add(entry));
+        route.policy_references().iter().for_each(|key| stages.filter_policies.count(&key.namespace, key, true));
+        stages.gateway.routes.insert(id, route);
+    }
+}
+
+fn resolve_ingresses(cluster: &ClusterState, stages: &mut Stages) {
     let reads = stages.ours().flat_map(|(_, parsed)| {
         let direct = parsed.services().map(Key::Backend).chain(parsed.secrets().map(Key::Certificate));
         direct.chain(annotation_reads(&parsed.annotations))
@@ -230,14 +244,13 @@ fn attach_all(cluster: &ClusterState, stages: &mut Stages) {
     for id in gateway_ids(cluster, |kind| kind == "Gateway" || kind == "ListenerSet") {
         let Some(parent) = View::new(cluster, stages, &Unit::Parent(id.clone())).parse_parent(&id) else { continue };
         stages.gateway.index_ports(&parent, true);
+        parent.fleet.iter().for_each(|fleet| stages.request_admission(fleet, parent.age(), Some(parent.usage())));
         stages.gateway.parents.insert(id, parent);
     }
     for id in gateway_ids(cluster, |kind| kind.ends_with("Route")) {
         let Some(route) = View::new(cluster, stages, &Unit::Route(id.clone())).attach_route(&id) else { continue };
-        route.entries().iter().for_each(|entry| stages.gateway.claims.add(entry));
-        stages.index_admission(&route, true);
-        route.policy_references().iter().for_each(|key| stages.filter_policies.count(&key.namespace, key, true));
-        stages.gateway.routes.insert(id, route);
+        route.fleets().iter().for_each(|fleet| stages.request_admission(fleet, route.age(), Some(route.usage(fleet))));
+        stages.gateway.requested_routes.insert(id, route);
     }
 }
 

@@ -6,11 +6,12 @@
 //! - [`collections`]: maps with a deterministic order.
 //! - [`spelling`]: suggestions for misspelled names.
 //! - [`objects`]: Kubernetes types, their validation, and our CRDs.
-//! - `fleet_name`, `claim_dates` and `cluster`: the input, all objects, the settings and the dates of edited claims.
+//! - `fleet_name`, `settings`, `claim_dates`, `waiting_objects` and `cluster`: the input, which is all objects, the
+//!   settings, the dates of edited claims and the objects that wait for room in a fleet.
 //! - `claim_record`: who claimed each host before a restart, from which the engine derives dates.
 //! - `model`: host claims, findings, drafts and the output.
 //! - `references`: Services and Secrets as pools, certificates and policies.
-//! - `tenancy`: host ownership and namespace caps, across both inputs.
+//! - `tenancy`: host ownership and budgets, across both inputs.
 //! - `ingress` and `gateway`: the two inputs, which never import each other. Annotations are listed in
 //!   `ingress/annotations/table.rs`.
 //! - `route_policy`: compiles the RoutePolicies that both inputs use.
@@ -33,9 +34,11 @@ mod model;
 pub mod objects;
 mod references;
 mod route_policy;
+mod settings;
 pub mod spelling;
 mod stages;
 mod tenancy;
+mod waiting_objects;
 pub mod webhook;
 
 pub use claim_dates::ClaimDates;
@@ -60,3 +63,4 @@ pub use objects::{DecodeError, NamespacedName, Object, ObjectId, SecretBytes};
 pub use references::certificate::leaf_of;
 pub use references::pool::set_name;
 pub use references::route_policy::route_policy_resources;
+pub use waiting_objects::WaitingObjects;

@@ -127,8 +127,8 @@ fn wrong() -> Vec<(Value, &'static str)> {
         (with(json!({ "headers": { "hide": ["Content-Length"] } })), "excluding reserved headers"),
         (with(json!({ "headers": { "response": { "X-A": "a\nb" } } })), "spec.ingress.headers.response"),
         (
-            with(json!({ "tenancy": { "namespaceCaps": { "a": { "hosts": -1 } } } })),
-            "spec.ingress.tenancy.namespaceCaps",
+            with(json!({ "tenancy": { "budget": { "namespaces": { "a": -1 } } } })),
+            "spec.ingress.tenancy.budget.namespaces",
         ),
     ]
 }

@@ -28,7 +28,7 @@ const NOT_SERVED: &[&str] = &[
     reasons::PATH_INVALID,
     reasons::TOO_LARGE,
     reasons::TLS_MODE_CONFLICT,
-    reasons::CAP_EXCEEDED,
+    reasons::BUDGET_EXCEEDED,
     reasons::EXTERNAL_NAME_REFUSED,
 ];
 /// Warnings for problems that also exist under ingress-nginx.

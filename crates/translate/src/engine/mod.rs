@@ -17,6 +17,7 @@ use crate::cluster::{Change, ClusterState, Settings};
 use crate::collections::{SmallSet, Table};
 use crate::model::{Delta, Translation};
 use crate::stages::{Key, Stages, Unit};
+use crate::waiting_objects::WaitingObjects;
 use entries::Edits;
 use ledger::Ledger;
 use refcounts::RefCounts;
@@ -86,6 +87,11 @@ impl Engine {
         self.ledger.finish()
     }
 
+    /// Makes the objects wait that waited in another engine. Call it before the first step.
+    pub fn restore_waiting_objects(&mut self, waiting: WaitingObjects) {
+        *self.cluster.waiting_objects_mut() = waiting;
+    }
+
     /// Returns a sorted copy of the whole translation.
     pub fn translation(&self) -> Translation {
         self.ledger.translation()
@@ -101,7 +107,7 @@ impl Engine {
     }
 
     /// Returns the number of units that the last step ran, as a measure of its cost. Each object that is checked against
-    /// the caps of its namespace counts as a unit.
+    /// a budget counts as a unit.
     pub fn units_run(&self) -> usize {
         self.units_run
     }

@@ -1,4 +1,4 @@
-//! A fleet offers ports to Gateways, and imposes its access control and caps on their routes.
+//! A fleet offers ports to Gateways, and imposes its access control on their routes.
 
 use config::{ListenerName, Recording, Transport};
 

@@ -1,74 +1,71 @@
-//! Admission decides which Ingresses of a namespace fit within its caps (ADR 0060).
+//! An Ingress has a cost, and is rejected if that exceeds the budget of its namespace or fleet (ADR 0098).
 
 use std::sync::Arc;
 
-use super::annotations::{Annotations, Rejection};
-use super::parse::Parsed;
-use super::rules::FleetView;
-use crate::collections::SmallSet;
+use super::annotations::{self, Annotations, Rejection};
+use super::parse::{Parsed, Route};
 use crate::model::{Finding, reasons};
-use crate::objects::{Caps, ObjectId};
-use crate::tenancy::caps::{self, Age, Exceeded, Tenant, Usage};
+use crate::objects::{Ingress, IngressSettings, NamespacedName, ObjectId, StringMap};
+use crate::tenancy::admission::{Age, Refusal};
+use crate::tenancy::cost::{self, Usage};
 
-pub(crate) fn tenant(parsed: &Parsed) -> Option<Tenant> {
-    Some(Tenant { fleet: parsed.fleet.clone()?, namespace: Arc::from(&*parsed.key.namespace) })
-}
+/// The most annotation text that the action of one path repeats.
+const ACTION_BYTES_MAX: usize = 8 << 10;
 
-/// Returns the tenant of an Ingress if any cap applies to it.
-pub(crate) fn capped_tenant(view: &dyn FleetView, parsed: &Parsed) -> Option<Tenant> {
-    let caps = caps::of(&view.rules(parsed.fleet.as_ref()?)?.settings.tenancy, &parsed.key.namespace);
-    if caps == Caps::default() { None } else { tenant(parsed) }
-}
+/// The paths of other Ingresses that an alias is charged for copying.
+const ALIAS_PATHS: u64 = 16;
 
 pub(crate) fn age(parsed: &Parsed) -> Age {
     Age::new(parsed.created, ObjectId::new("Ingress", parsed.key.clone()))
 }
 
-/// Returns an Ingress after admission, marked as rejected if it does not fit.
-pub(crate) fn admitted(parsed: &Arc<Parsed>, exceeded: Option<Exceeded>) -> Arc<Parsed> {
-    let Some((what, cap)) = exceeded else { return Arc::clone(parsed) };
-    let why = format!("this Ingress would put namespace {} above its cap ({what}: {cap})", parsed.key.namespace);
-    Arc::new(reject(parsed, &why))
-}
-
-/// Rejects an Ingress. It keeps all its claims, or its requests would reach another route or namespace.
-fn reject(requested: &Parsed, why: &str) -> Parsed {
+/// Rejects an Ingress. It keeps its claims if it may, or its requests would reach another route or namespace.
+pub(crate) fn refuse(requested: &Parsed, refusal: &Refusal) -> Parsed {
     let mut parsed = requested.clone();
-    let message = format!(
-        "{why}, and older Ingresses and routes take precedence; remove some, or ask the fleet owner to raise the cap in spec.ingress.tenancy"
-    );
-    parsed.findings.push(Finding::warning(reasons::CAP_EXCEEDED, "spec", message));
-    Arc::make_mut(&mut parsed.annotations)
-        .rejections
-        .push(Rejection { annotation: String::new(), why: why.to_owned() });
+    if !refusal.keeps_claims {
+        parsed.domains = Default::default();
+        parsed.canary_routes = Box::default();
+        parsed.tls = Vec::new();
+        parsed.acme = None;
+        let none = annotations::read(&StringMap::default(), &parsed.key.namespace, &IngressSettings::default());
+        parsed.annotations = Arc::new(none);
+    }
+    let message = refusal.message(&age(requested).id);
+    parsed.findings.push(Finding::warning(reasons::BUDGET_EXCEEDED, "spec", message));
+    let rejection = Rejection { annotation: String::new(), why: "the Ingress exceeds a budget".to_owned() };
+    Arc::make_mut(&mut parsed.annotations).rejections.push(rejection);
     parsed
 }
 
-/// Returns one key per pool of an Ingress. Services are not read, so creating one cannot change admission.
-fn pools(parsed: &Parsed) -> SmallSet<String> {
-    let Annotations { access, upstream, .. } = &*parsed.annotations;
-    let options = format!("{:?}", (upstream.protocol, &upstream.tls, upstream.unverified, upstream.service_upstream));
-    let routes = parsed.routes();
-    let backends = routes.filter_map(|route| route.service.as_ref());
-    let servers = access
-        .external
-        .iter()
-        .flat_map(|external| &external.server)
-        .chain(upstream.mirror.iter().map(|mirror| &mirror.server));
-    let pools = backends.map(|(service, port)| format!("{service} {port} {options}"));
-    let others =
-        servers.map(|server| format!("{server:?}")).chain(upstream.default_backend.iter().map(ToString::to_string));
-    pools.chain(others).map(|pool| (pool, ())).collect()
+/// Returns what an Ingress asks of the budget.
+pub(crate) fn usage(ingress: &Ingress, parsed: &Parsed) -> Usage {
+    let annotation_bytes: usize = ingress.metadata.annotations.iter().map(|(_, value)| value.len()).sum();
+    let of_route = |route: &Route| {
+        let regex = route.expression.as_ref().filter(|expression| !expression.is_plain && expression.text.is_ok());
+        let regex = regex.map_or(0, |expression| cost::regex(route.written()).max(expression.bytes as u64));
+        cost::PATH + cost::text(route.written().len()) + annotation_bytes.min(ACTION_BYTES_MAX) as u64 + regex
+    };
+    let mut bytes = cost::OBJECT + cost::text(annotation_bytes);
+    bytes += parsed.canary_routes.iter().map(|(_, route)| of_route(route)).sum::<u64>();
+    for claim in parsed.domains.values() {
+        let routes: u64 = claim.routes.iter().map(of_route).sum();
+        bytes += cost::HOST + routes + claim.copies() as u64 * (routes + ALIAS_PATHS * cost::PATH);
+    }
+    Usage::new(&parsed.key.namespace, bytes, references(parsed))
 }
 
-/// Returns what an Ingress counts against the caps.
-pub(crate) fn usage(parsed: &Parsed) -> Usage {
-    let (mut hosts, mut routes) = (SmallSet::default(), parsed.canary_routes.len());
-    for (domain, claim) in parsed.domains.iter().filter(|(_, claim)| !claim.weak) {
-        hosts.insert(domain.clone(), ());
-        routes += claim.routes.len() * (1 + claim.copies());
-    }
-    let Annotations { access, routing, .. } = &*parsed.annotations;
+fn references(parsed: &Parsed) -> impl Iterator<Item = ObjectId> {
+    let Annotations { access, routing, upstream, .. } = &*parsed.annotations;
+    let of = |kind: &'static str| move |name: &NamespacedName| ObjectId::new(kind, name.clone());
+    let secrets = parsed.tls.iter().flat_map(|entry| &entry.secret);
+    let secrets = secrets
+        .chain(access.basic.iter().map(|basic| &basic.secret))
+        .chain(access.client_certificates.iter().map(|wanted| &wanted.secret))
+        .chain(upstream.tls.iter().flat_map(|tls| &tls.secret));
     let config_maps = access.external.iter().flat_map(|external| &external.headers).chain(&routing.custom_headers);
-    Usage { hosts, routes, pools: pools(parsed), config_maps: config_maps.map(|name| (name.clone(), ())).collect() }
+    let services = parsed.services().map(|name| ObjectId::new("Service", name));
+    services
+        .chain(secrets.map(of("Secret")))
+        .chain(config_maps.map(of("ConfigMap")))
+        .chain(access.policies.iter().map(of("RoutePolicy")))
 }

@@ -2,7 +2,7 @@
 //!
 //! 1. [`class`] finds the fleet, whose [`rules`] and [`policies`] supply the defaults.
 //! 2. [`parse`] reads the spec, with [`annotations`] and [`regex`] paths.
-//! 3. [`admission`] applies the caps of the namespace.
+//! 3. [`admission`] applies the budgets.
 //! 4. [`tls`] chooses certificates; [`resolve`] reads the Secrets and ConfigMaps that annotations refer to.
 //! 5. [`claims`] lists what the Ingress competes for; [`hosts`], [`path_claims`] and [`canary`] pick the winners.
 //! 6. [`output`] builds the routes and the status draft.

@@ -19,7 +19,6 @@ use crate::references::grant::Referrer;
 use crate::references::policy::Policy;
 use crate::references::pool::Server;
 use crate::references::route_policy::Compiled;
-use crate::tenancy::caps;
 
 /// The end of the rejection for a missing Secret, ConfigMap or RoutePolicy.
 pub(crate) const MISSING: &str = "does not exist; create it";
@@ -165,7 +164,7 @@ impl<'a> Resolver<'a> {
     fn route_policy(&mut self, key: &NamespacedName) -> Result<Arc<Compiled>, String> {
         let view = self.view;
         let policy = view.route_policy(key).ok_or_else(|| format!("RoutePolicy {key} {MISSING}"))?;
-        let policy = policy.bind(&key.namespace, caps::of(&self.settings.tenancy, &key.namespace).policy_bytes)?;
+        let policy = policy.bind(&key.namespace)?;
         policy
             .response_header_names
             .iter()

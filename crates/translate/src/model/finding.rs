@@ -89,8 +89,8 @@ reasons! {
     CLIENT_CERTIFICATES = "ClientCertificates";
     /// A path has no effect because its host uses TLS passthrough.
     PASSTHROUGH = "Passthrough";
-    /// The namespace would exceed a cap of the fleet.
-    CAP_EXCEEDED = "CapExceeded";
+    /// The object would exceed the budget of its namespace or fleet.
+    BUDGET_EXCEEDED = "BudgetExceeded";
     /// A host is not a valid DNS name.
     HOST_INVALID = "HostInvalid";
     /// A path cannot be matched as it is written.

@@ -225,10 +225,8 @@ pub struct Tenancy {
     /// The headers that `custom-headers` may set (`global-allowed-response-headers`).
     #[schemars(schema_with = "header_names")]
     pub allowed_response_headers: Vec<String>,
-    /// The default limits per namespace.
-    pub caps: Caps,
-    /// Limits for individual namespaces, which replace `caps`.
-    pub namespace_caps: BTreeMap<String, Caps>,
+    /// The memory that each namespace and the whole fleet may use.
+    pub budget: Budget,
 }
 
 /// Namespace names; `*` matches all.
@@ -243,20 +241,38 @@ impl Namespaces {
     }
 }
 
-/// The limits of one namespace; 0 means unlimited. The newest Ingresses that exceed a limit are rejected.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// Limits on estimated memory, in bytes. An ordinary route costs about 8 KiB.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Caps {
-    /// The maximum number of hosts.
-    pub hosts: u32,
-    /// The maximum number of paths across all hosts.
-    pub routes: u32,
-    /// The maximum number of upstream pools.
-    pub pools: u32,
-    /// The maximum total size of referenced ConfigMaps, in bytes.
-    pub config_map_bytes: u32,
-    /// The maximum total size of RoutePolicies, in bytes. The built-in limit of 1 MiB always applies.
-    pub policy_bytes: u32,
+pub struct Budget {
+    /// The budget for the objects of each namespace. The data that they refer to may cost half as much again. The newest objects that exceed it are rejected.
+    pub namespace_bytes: u64,
+    /// Budgets for individual namespaces, which replace `namespaceBytes`.
+    pub namespaces: BTreeMap<String, u64>,
+    /// The total above which new objects are rejected. Served objects may grow to half as much again.
+    pub fleet_bytes: u64,
+}
+
+impl Budget {
+    /// The default of `namespaceBytes`, which holds 10,000 routes with a certificate each.
+    pub const NAMESPACE_BYTES: u64 = 128 << 20;
+    /// The default of `fleetBytes`, which holds 50,000 routes and fits the memory limits of the chart.
+    pub const FLEET_BYTES: u64 = 512 << 20;
+
+    /// Returns the budget of a namespace.
+    pub fn of(&self, namespace: &str) -> u64 {
+        self.namespaces.get(namespace).copied().unwrap_or(self.namespace_bytes)
+    }
+}
+
+impl Default for Budget {
+    fn default() -> Budget {
+        Budget {
+            namespace_bytes: Budget::NAMESPACE_BYTES,
+            namespaces: BTreeMap::new(),
+            fleet_bytes: Budget::FLEET_BYTES,
+        }
+    }
 }
 
 /// An invalid or unknown fleet setting.

@@ -37,7 +37,7 @@ pub use ingress::{
     Backend, ClassParameters, HttpPath, HttpRule, Ingress, IngressClass, IngressClassSpec, IngressSpec, IngressTls,
     PortRef, ResourceBackend, Rule, ServiceBackend,
 };
-pub use ingress_settings::{BadSetting, Caps, GlobalAuth, IngressSettings, Namespaces, RouteDefaults, Tenancy};
+pub use ingress_settings::{BadSetting, Budget, GlobalAuth, IngressSettings, Namespaces, RouteDefaults, Tenancy};
 pub use kind::supported_kinds;
 pub use listener_settings::{
     AccessLog, ClientSettings, CompressionSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts,
@@ -135,6 +135,18 @@ impl Object {
             Object::ProxyFleet(o) => &o.metadata,
             Object::FleetTemplate(o) => &o.metadata,
             Object::Gateway(o) => &o.metadata,
+        }
+    }
+
+    /// Returns the size of the data that is kept of a Secret or ConfigMap, and 0 for other kinds.
+    pub fn data_bytes(&self) -> usize {
+        match self {
+            Object::Secret(secret) => secret.data.iter().map(|(key, value)| key.len() + value.as_slice().len()).sum(),
+            Object::ConfigMap(map) => {
+                let headers = if map.headers.is_ok() { map.bytes } else { 0 };
+                headers + map.data.values().map(String::len).sum::<usize>()
+            }
+            _ => 0,
         }
     }
 

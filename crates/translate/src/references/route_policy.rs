@@ -26,8 +26,6 @@ pub fn route_policy_resources(key: &NamespacedName) -> [ResourceId; 2] {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RoutePolicy {
     pub(crate) key: NamespacedName,
-    /// The size of this policy and of the older ones in its namespace.
-    pub(crate) total_bytes: usize,
     /// The error has the field and the problem.
     pub(crate) compiled: Result<Arc<Compiled>, String>,
 }
@@ -64,17 +62,13 @@ impl fmt::Debug for Compiled {
 }
 
 impl RoutePolicy {
-    /// Returns the policy for a route in `namespace`. `cap` is the fleet's `policyBytes` for the policy's namespace.
-    pub(crate) fn bind(&self, namespace: &str, cap: u32) -> Result<&Arc<Compiled>, String> {
+    /// Returns the policy for a route in `namespace`.
+    pub(crate) fn bind(&self, namespace: &str) -> Result<&Arc<Compiled>, String> {
         let key = &self.key;
         match &self.compiled {
             // The reason may name the Secrets and servers of another namespace.
             Err(_) if *key.namespace != *namespace => Err(format!("RoutePolicy {key} is invalid; contact its owner")),
             Err(why) => Err(format!("RoutePolicy {key}: {why}")),
-            Ok(_) if cap > 0 && self.total_bytes > cap as usize => Err(format!(
-                "RoutePolicy {key} puts its namespace above its cap (policyBytes: {cap}), and older policies take \
-                 precedence; remove some, or ask the fleet owner to raise the cap in spec.ingress.tenancy"
-            )),
             Ok(compiled) => Ok(compiled),
         }
     }

@@ -130,7 +130,7 @@ pub(crate) fn build(
             (Ok(compiled), None) => Ok(Arc::clone(compiled)),
             (_, problem) => Err(problem.iter().map(|it| format!("{}: {}", it.field, it.message)).collect()),
         };
-        let result = Arc::new(RoutePolicy { key: key.clone(), total_bytes, compiled });
+        let result = Arc::new(RoutePolicy { key: key.clone(), compiled });
         // An invalid policy keeps its targets, so that they fail closed.
         let targets = spec.target_refs.iter();
         let targets = targets.filter_map(|to| Some((references::target_id(namespace, to)?, to.section_name.clone())));

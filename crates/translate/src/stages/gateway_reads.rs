@@ -82,7 +82,7 @@ pub(super) fn parent_status(stages: &Stages, id: &ObjectId) -> Vec<Key> {
 }
 
 pub(super) fn route_output(cluster: &ClusterState, route: &route::Route) -> Vec<Key> {
-    let mut keys = vec![Key::ExceededCaps(route.id.clone())];
+    let mut keys = Vec::new();
     for attachment in &route.attachments {
         keys.extend(attachment.fleet.clone().map(Key::Fleet));
         keys.extend(attachment.has_client_certificate.then(|| Key::ClientCertificate(attachment.gateway.clone())));

@@ -28,13 +28,14 @@ pub(crate) struct GatewayStages {
     pub(crate) placements: Placements,
     pub(crate) parents: Table<ObjectId, Arc<Parent>>,
     pub(crate) resolved: Table<ObjectId, Arc<Resolved>>,
+    /// The routes before admission.
+    pub(crate) requested_routes: Table<ObjectId, Arc<Route>>,
     pub(crate) routes: Table<ObjectId, Arc<Route>>,
     pub(crate) outputs: Table<ObjectId, Arc<RouteOutput>>,
     pub(crate) policies: Table<NamespacedName, Arc<TlsPolicy>>,
     /// By Service.
     pub(crate) policies_of: Table<NamespacedName, TlsPolicies>,
     port_requests: Table<FleetName, SmallMap<ListenerName, PortRequests>>,
-    pub(crate) exceeded_caps: Table<ObjectId, SmallMap<FleetName, String>>,
     pub(crate) claims: PortClaimIndex,
     /// Only hosts that the Gateway API claims have an entry.
     pub(crate) owners: Table<HostKey, SmallMap<ListenerName, PortOwner>>,

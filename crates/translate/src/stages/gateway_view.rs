@@ -43,7 +43,7 @@ impl View<'_> {
     }
 
     pub(crate) fn resolve_parent(&self, id: &ObjectId) -> Option<Arc<Resolved>> {
-        Some(Arc::new(resolve::resolve(self, self.stages.gateway.parents.get(id)?)))
+        Some(Arc::new(resolve::resolve(self, &*self.stages.admitted_parent(id)?)))
     }
 
     pub(crate) fn resolve_policy(&self, id: &ObjectId) -> Option<Arc<TlsPolicy>> {
@@ -60,7 +60,7 @@ impl View<'_> {
     }
 
     pub(crate) fn parent_draft(&self, id: &ObjectId) -> Option<Arc<Draft>> {
-        Some(status::draft(self, self.stages.gateway.parents.get(id)?, self.stages.gateway.resolved.get(id)?))
+        Some(status::draft(self, &*self.stages.admitted_parent(id)?, self.stages.gateway.resolved.get(id)?))
     }
 
     /// In a cluster, a policy belongs to this controller only while one of its routes uses a Service of the policy.
@@ -188,10 +188,5 @@ impl RouteView for View<'_> {
         self.reads(|| Key::ClientCertificate(gateway.clone()));
         let resolved = self.stages.gateway.resolved.get(&ObjectId::new("Gateway", gateway.clone()))?;
         resolved.client_certificate.clone().map(Result::ok)
-    }
-
-    fn exceeded_cap(&self, route: &ObjectId, fleet: &FleetName) -> Option<&str> {
-        self.reads(|| Key::ExceededCaps(route.clone()));
-        self.stages.gateway.exceeded_caps.get(route)?.get(fleet).map(String::as_str)
     }
 }

@@ -7,7 +7,6 @@ use crate::cluster::FleetName;
 use crate::ingress::path_claims::PathSlot;
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, ObjectId};
-use crate::tenancy::caps::Tenant;
 
 /// An object or an earlier result. Observing that it is absent counts as a read.
 ///
@@ -60,8 +59,6 @@ pub(crate) enum Key {
     Alias(HostKey),
     /// The names covered by a certificate that an Ingress already reads.
     Coverage(NamespacedName),
-    /// The Ingresses and routes of a capped namespace before admission.
-    AdmissionQueue(Tenant),
     /// A Gateway API object, read by its own first unit and by the RoutePolicies that target it.
     Object(ObjectId),
     GatewayClass(CompactString),
@@ -79,7 +76,6 @@ pub(crate) enum Key {
     ClientCertificate(NamespacedName),
     /// The BackendTLSPolicies of a Service.
     TlsPolicies(NamespacedName),
-    ExceededCaps(ObjectId),
     /// Who serves a host that the Gateway API claims, on each port.
     PortOwners(HostKey),
     /// The routes and ListenerSets of a parent, or the Gateways of a policy.

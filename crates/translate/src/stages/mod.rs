@@ -1,6 +1,6 @@
 //! This module connects the inputs: it lists the units of work, stores their results and checks what they read.
 
-mod caps;
+mod budget;
 pub(crate) mod emit;
 mod gateway_reads;
 mod gateway_results;

@@ -23,8 +23,8 @@ use crate::references::certificate::CertificateState;
 use crate::references::derived::DerivedSets;
 use crate::references::files::Files;
 use crate::route_policy::NamespacePolicies;
-use crate::tenancy::caps::{Admission, Tenant};
 use crate::tenancy::claims::Claims;
+use crate::tenancy::fleet_budget::FleetBudget;
 
 /// The results of all units.
 #[derive(Clone, Debug, Default)]
@@ -52,15 +52,16 @@ pub(crate) struct Stages {
     pub(crate) hosts: Table<HostKey, Arc<HostState>>,
     pub(crate) alias_claims: Table<HostKey, SmallSet<AliasClaim>>,
     pub(crate) aliases: Table<HostKey, AliasState>,
-    /// Only namespaces with caps have an entry.
-    pub(crate) admission: Table<Tenant, Admission>,
+    pub(crate) budgets: Table<FleetName, FleetBudget>,
+    /// By namespace, the number of its objects in each of `budgets`.
+    pub(crate) fleets_of_namespaces: Table<CompactString, SmallMap<FleetName, u32>>,
     pub(crate) gateway: GatewayStages,
 }
 
 /// The results of the units of one Ingress.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct IngressStages {
-    /// The Ingress before admission, if its namespace has caps.
+    /// The Ingress before admission.
     pub(crate) requested: Option<Arc<Parsed>>,
     pub(crate) parsed: Option<Arc<Parsed>>,
     pub(crate) tls: Option<Arc<TlsChoices>>,

@@ -12,7 +12,6 @@ use crate::ingress::hosts::{AliasClaim, Mode};
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, Object, ObjectId};
 use crate::references::{acme, certificate};
-use crate::tenancy::caps::{Admission, Tenant};
 
 /// A unit of work. Units run in variant order and read only the results of earlier units.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -23,12 +22,12 @@ pub(crate) enum Unit {
     Fleet(FleetName),
     /// Parses a Gateway or, after all of them, a ListenerSet.
     Parent(ObjectId),
-    /// Attaches a route to listeners and registers its claims.
+    /// Attaches a route to listeners.
     Route(ObjectId),
     /// Parses an Ingress.
     Parse(NamespacedName),
-    /// Admits the Ingresses and routes of a namespace with caps.
-    Caps(Tenant),
+    /// Admits the objects of a fleet, and registers the claims of its routes.
+    Budget(FleetName),
     /// Declares the reads of [`Unit::Policies`], once for any number of changed policies.
     PolicyReads(CompactString),
     /// Resolves a Service and its EndpointSlices.
@@ -75,7 +74,6 @@ impl Key {
             Key::Decisions(key) => Some(Unit::Canary(key.clone())),
             Key::Tls(key) => Some(Unit::Output(key.clone())),
             Key::AliasClaims(key) => Some(Unit::Alias(key.clone())),
-            Key::AdmissionQueue(tenant) => Some(Unit::Caps(tenant.clone())),
             Key::Claims(key) => Some(Unit::host(key.clone())),
             Key::PoliciesOf(id) if id.kind().ends_with("Route") => Some(Unit::RouteOutput(id.clone())),
             _ => None,
@@ -126,8 +124,8 @@ impl Unit {
 
     /// Returns whether the unit runs before any host is decided. These units register all claims.
     pub(crate) fn precedes_hosts(&self) -> bool {
-        use Unit::{Backend, Caps, Certificate, Files, Fleet, Listeners, Parent, Parse, Placements, Route, Tls};
-        matches!(self, Placements | Fleet(_) | Parent(_) | Route(_) | Parse(_) | Caps(_))
+        use Unit::{Backend, Budget, Certificate, Files, Fleet, Listeners, Parent, Parse, Placements, Route, Tls};
+        matches!(self, Placements | Fleet(_) | Parent(_) | Route(_) | Parse(_) | Budget(_))
             || matches!(self, Backend(_) | Certificate(_) | Files(_) | Tls(_) | Listeners(_))
             || matches!(self, Unit::PolicyReads(_) | Unit::Policies(_))
     }
@@ -205,11 +203,7 @@ impl Unit {
                     }
                 }
             }
-            Unit::Caps(tenant) => {
-                keys.extend([Key::Fleet(tenant.fleet.clone()), Key::AdmissionQueue(tenant.clone())]);
-                let config_maps = stages.admission.get(tenant).into_iter().flat_map(Admission::config_maps);
-                keys.extend(config_maps.cloned().map(Key::ConfigMap));
-            }
+            Unit::Budget(name) => keys.push(Key::Fleet(name.clone())),
             Unit::Alias(key) => {
                 keys.extend([Key::AliasClaims(key.clone()), Key::Host(key.clone())]);
                 for AliasClaim { host, .. } in stages.alias_claims.get(key).into_iter().flat_map(SmallMap::keys) {

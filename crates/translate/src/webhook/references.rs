@@ -176,7 +176,7 @@ impl<'a> View<'a> {
             certificate: CertificateState::Invalid(String::new()),
             files: Files::read(&Secret::default()),
             config_map: ConfigMap { metadata, data: BTreeMap::new(), headers, bytes: 0 },
-            policy: RoutePolicy { key: NamespacedName::default(), total_bytes: 0, compiled: Err(String::new()) },
+            policy: RoutePolicy { key: NamespacedName::default(), compiled: Err(String::new()) },
         }
     }
 

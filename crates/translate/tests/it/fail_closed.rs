@@ -92,9 +92,8 @@ impl Cluster {
             }
             3 | 4 => format!("refused Ingress {at}: {}", refuse(rng, &mut self.ingresses[at])),
             5 => {
-                self.tenancy["namespaceCaps"][&namespace] =
-                    json!({*rng.pick(&["hosts", "routes", "pools", "policyBytes"]): 1});
-                format!("capped {}", self.tenancy)
+                self.tenancy["budget"]["namespaces"][&namespace] = json!(rng.index(40) << 10);
+                format!("lowered the budget: {}", self.tenancy)
             }
             6 => format!("enlarged Ingress {at}: {}", enlarge(rng, &mut self.ingresses[at])),
             _ => {

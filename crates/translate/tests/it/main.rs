@@ -3,6 +3,7 @@
 
 mod acme;
 mod annotations;
+mod budget;
 mod decode;
 mod edits;
 mod equality;

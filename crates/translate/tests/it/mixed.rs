@@ -116,8 +116,8 @@ impl Cluster {
             }
             6 => {
                 let mut fleet = self.0.get("ProxyFleet/scalws/default")?.clone();
-                let cap = json!({*rng.pick(&["hosts", "routes", "pools", "policyBytes"]): 1 + rng.index(2)});
-                fleet["spec"]["ingress"]["tenancy"]["namespaceCaps"][*rng.pick(&NAMESPACES)] = cap;
+                let bytes = json!(rng.index(60) << 10);
+                fleet["spec"]["ingress"]["tenancy"]["budget"]["namespaces"][*rng.pick(&NAMESPACES)] = bytes;
                 self.put(fleet)
             }
             7 => {
@@ -265,7 +265,7 @@ fn fleet(rng: &mut Rng) -> Value {
         ("/spec/ingress", "blockedUserAgents", json!([rng.pick(&["a", "b"])])),
         ("/spec/ingress", "globalAuth", json!({"url": "http://h.x.io/p"})),
         ("/spec/ingress/tenancy", "globalAuthOptOut", json!(["a"])),
-        ("/spec/ingress/tenancy", "caps", json!({"routes": 3, "policyBytes": 200})),
+        ("/spec/ingress/tenancy", "budget", json!({"namespaceBytes": 40 << 10})),
     ];
     for (at, field, value) in options.into_iter().filter(|_| rng.one_in(3)) {
         fleet.pointer_mut(at).unwrap()[field] = value;

@@ -206,7 +206,7 @@ fn the_findings_of_an_ingress_are_bounded() {
 }
 
 #[test]
-fn host_modes_and_unrelated_caps_keep_a_point_change_cheap() {
+fn host_modes_and_unrelated_budgets_keep_a_point_change_cheap() {
     let cost = |n| {
         let mut engine = engine(n, true);
         let annotated = |name: &str, path: &str| {
@@ -217,7 +217,7 @@ fn host_modes_and_unrelated_caps_keep_a_point_change_cheap() {
             });
             put(value)
         };
-        let tenancy = json!({"crossNamespacePaths": true, "namespaceCaps": {"other": {"hosts": 1}}});
+        let tenancy = json!({"crossNamespacePaths": true, "budget": {"namespaces": {"other": 1}}});
         engine.apply(vec![annotated("a", "/a.*"), put(support::shared_hosts::fleet(&tenancy))]);
         [annotated("b", "/b.*"), annotated("b", "/longer.*"), annotated("a", "/c.*")].map(|change| {
             let delta = engine.apply(vec![change]);
@@ -230,25 +230,27 @@ fn host_modes_and_unrelated_caps_keep_a_point_change_cheap() {
 }
 
 #[test]
-fn a_change_in_a_namespace_with_caps_costs_the_same_however_large_it_is() {
+fn a_change_in_a_full_namespace_costs_the_same_however_large_it_is() {
     let route = |i: usize, path: &str| {
         let rule = json!({"matches": [{"path": {"value": path}}], "backendRefs": [{"name": "s0", "port": 80}]});
         let spec = json!({"parentRefs": [{"name": "g"}], "hostnames": [format!("r{i}.x.io")], "rules": [rule]});
         put(gateway_api::manifest("HTTPRoute", "demo", &format!("r{i:05}"), 0, spec))
     };
+    let mut over = with_paths(&(0..4_000).map(|i| format!("/{i}")).collect::<Vec<_>>());
+    over["metadata"]["name"] = json!("over");
     let [few, many] = [10, testkit::scaled(300, 3_000)].map(|n| {
         let mut engine = engine(n, false);
         let gateway =
             json!({"gatewayClassName": "scalws", "listeners": [{"name": "l", "port": 80, "protocol": "HTTP"}]});
-        let caps = json!({"caps": {"hosts": 2 * n + 1, "routes": 9 * n, "pools": 9 * n}});
-        let first =
-            [put(gateway_api::manifest("Gateway", "demo", "g", 0, gateway)), put(support::shared_hosts::fleet(&caps))];
+        // This leaves room for an ordinary Ingress, but not for one with 4,000 paths.
+        let fleet = support::shared_hosts::fleet(&json!({"budget": {"namespaceBytes": (16 * n + 100) << 10}}));
+        let first = [put(gateway_api::manifest("Gateway", "demo", "g", 0, gateway)), put(fleet)];
         engine.apply(first.into_iter().chain((0..n).map(|i| route(i, "/"))).collect());
         let changes = [
             put(ingress("i00005", "h5.x.io", "/edited", "s0", true)),
             route(5, "/edited"),
             put(ingress("last", "last.x.io", "/", "s0", false)),
-            put(ingress("over", "over.x.io", "/", "s0", false)),
+            put(over.clone()),
             route(6, "/edited"),
             Change::Delete(object(ingress("i00007", "h7.x.io", "/", "s0", true)).reference()),
         ];
@@ -259,7 +261,8 @@ fn a_change_in_a_namespace_with_caps_costs_the_same_however_large_it_is() {
         })
     });
     assert_eq!(few, many);
-    assert_eq!(many.map(|(.., rejected)| rejected), [0, 0, 0, 1, 0, 0]);
+    // The deletion changes the excess that the rejected Ingress reports.
+    assert_eq!(many.map(|(.., rejected)| rejected), [0, 0, 0, 1, 0, 1]);
 }
 
 /// Returns the units run and resources sent for changes among `n` routes and `n / 10` ListenerSets on one Gateway.

@@ -82,14 +82,14 @@ stories:
         - "Gateway/infra/strict Warning HostConflict ... other settings for client certificates"
         - HTTPRoute/infra/admin Warning ListenerInvalid
 
-  caps count Ingresses and routes together, and a route over the cap keeps its claims:
-    fleet: {tenancy: {caps: {routes: 2}}}
+  the budget counts Ingresses and routes together, and a route over it keeps its claims:
+    fleet: {tenancy: {budget: {namespaces: {a: 10240}}}}
     ingresses: [{name: a/i, created: 1, rules: [i.x.io / Prefix web:80]}]
     gatewayApi: {Gateway/infra/g: *open, HTTPRoute/a/r: *first}
     expect:
       actions: {"*:80 only h.x.io prefix /": disabled}
-      conditions: [HTTPRoute/a/r on g Accepted=false CapExceeded]
-      findings: ["HTTPRoute/a/r Warning Rejected ... (routes: 2)"]
+      conditions: [HTTPRoute/a/r on g Accepted=false BudgetExceeded]
+      findings: ["HTTPRoute/a/r Warning Rejected ... over its budget of 10 KiB"]
 
   the tracing defaults of the fleet apply to routes:
     fleet: {defaults: {enableOpentelemetry: true, opentelemetryTrustIncomingSpan: false}}

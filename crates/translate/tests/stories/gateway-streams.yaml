@@ -193,14 +193,14 @@ stories:
         - "TLSRoute/z/r Warning HostConflict ... host h.x.io"
         - "TLSRoute/z/r Warning HostConflict ... Ingress a/i claims it"
 
-  the address lists and caps of the fleet apply, and globalAuth refuses streams unless the namespace may opt out:
+  the address lists and budget of the fleet apply, and globalAuth refuses streams unless the namespace may opt out:
     fleet:
       blockedSources: [192.0.2.0/24]
       defaults: {allowlistSourceRange: [10.0.0.0/8]}
       globalAuth: {url: "http://auth.x.io/"}
-      tenancy: {globalAuthOptOut: [a], namespaceCaps: {a: {routes: 1}}}
+      tenancy: {globalAuthOptOut: [a], budget: {namespaces: {a: 20480}}}
     gatewayApi:
-      Gateway/a/g: {gatewayClassName: scalws, listeners: [{name: a, port: 9000, protocol: TCP}, {name: b, port: 9001, protocol: TCP}]}
+      Gateway/a/g: {created: 1, gatewayClassName: scalws, listeners: [{name: a, port: 9000, protocol: TCP}, {name: b, port: 9001, protocol: TCP}]}
       Gateway/z/g: {gatewayClassName: scalws, listeners: [{name: a, port: 443, protocol: TLS, hostname: z.x.io, tls: {mode: Passthrough}}]}
       TCPRoute/a/old: {created: 1, parentRefs: [{name: g, port: 9000}], rules: [{backendRefs: [{name: web, port: 80}]}]}
       TCPRoute/a/new: {created: 2, parentRefs: [{name: g, port: 9001}], rules: [{backendRefs: [{name: web, port: 80}]}]}
@@ -210,7 +210,7 @@ stories:
         "*:9000 stream": {policies: [scalws/default/fleet-blocked, scalws/default/fleet-allow]}
         "*:9001 prefix /": disabled
         z.x.io:443 prefix /: disabled
-      conditions: [TCPRoute/a/new on g Accepted=false CapExceeded, TLSRoute/z/r on g Accepted=false AuthenticationRequired]
+      conditions: [TCPRoute/a/new on g Accepted=false BudgetExceeded, TLSRoute/z/r on g Accepted=false AuthenticationRequired]
       findings:
         - "TCPRoute/a/new Warning Rejected ... refuses all traffic"
         - "TLSRoute/z/r Warning Rejected ... globalAuthOptOut"

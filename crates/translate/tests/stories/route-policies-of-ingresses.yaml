@@ -112,18 +112,6 @@ stories:
       - "RoutePolicy/a/typo Warning Rejected: spec.basicAuht"
       - RoutePolicy/a/secret Warning ReferenceInvalid
       - RoutePolicy/a/private Warning ReferenceInvalid
-  the oldest policies fit within the cap of the fleet:
-    fleet: {tenancy: {caps: {policyBytes: 50}}}
-    gatewayApi:
-      RoutePolicy/a/new: {created: 2, denySourceRanges: [10.0.0.0/8]}
-      RoutePolicy/a/old: {created: 1, denySourceRanges: [10.0.0.0/8]}
-    ingresses:
-    - {name: a/i, annotations: {scalws.io/policy: old}, rules: [h.x.io /i Prefix web:80]}
-    - {name: a/j, annotations: {scalws.io/policy: new}, rules: [h.x.io /j Prefix web:80]}
-    expect:
-      conditions: []
-      actions: {h.x.io prefix /i: {policies: [a/old/RoutePolicy]}, h.x.io prefix /j: disabled}
-      findings: ["Ingress/a/j Warning Rejected ... above its cap (policyBytes: 50)"]
   authRequestHeaders join those of auth-url, and the first policy takes precedence:
     gatewayApi:
       RoutePolicy/a/one: {authRequestHeaders: {set: [{name: X-A, value: one}]}}

@@ -45,7 +45,7 @@ pub(crate) struct Options {
     /// Numbers of routes
     #[arg(long, value_delimiter = ',', default_value = "100,1000,10000,50000")]
     sizes: Vec<usize>,
-    /// Routes on one host, and in one namespace with and without caps
+    /// Routes on one host, and in one namespace
     #[arg(long, default_value_t = 1_000)]
     together: usize,
     /// Interleaved rounds; the figure is the median of their medians
@@ -66,8 +66,6 @@ enum Layout {
     /// A host belongs to one namespace, so all routes are in it. They share ten Services.
     OneHost,
     OneNamespace,
-    /// One namespace with caps that it does not reach.
-    Capped,
 }
 
 struct Workload {
@@ -87,7 +85,7 @@ const KINDS: [&str; 2] = ["path", "endpoint"];
 pub(crate) fn run(options: &Options) -> Result<()> {
     ensure!(!options.annotated || options.api == Api::Ingress, "--annotated requires --api ingress");
     let spread = options.sizes.iter().map(|size| (*size, Layout::Spread));
-    let together = [Layout::OneHost, Layout::OneNamespace, Layout::Capped].map(|layout| (options.together, layout));
+    let together = [Layout::OneHost, Layout::OneNamespace].map(|layout| (options.together, layout));
     let workloads = spread.chain(together).map(|(size, layout)| Workload::new(options, size, layout));
     let mut workloads = workloads.collect::<Result<Vec<_>>>()?;
     for round in 0..options.rounds {
@@ -110,7 +108,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     };
     let mut growth: f64 = 0.0;
     for index in 0..KINDS.len() {
-        ratio(index, workloads.len() - 1, workloads.len() - 2);
         growth = growth.max(ratio(index, options.sizes.len() - 1, 0));
     }
     ensure!(growth <= GROWTH, "a point change grows with the number of objects, by more than {GROWTH} x");
@@ -124,7 +121,6 @@ impl Workload {
             Layout::Spread => "",
             Layout::OneHost => " on one host",
             Layout::OneNamespace => " in one namespace",
-            Layout::Capped => " in one namespace with caps",
         };
         let name = format!("{size} {}{suffix}", api.plural());
         let (engine, results) = (Engine::new(Settings::local(80, 443)), Default::default());
@@ -134,8 +130,8 @@ impl Workload {
         if api == Api::HttpRoute {
             changes.push(put(serde_saphyr::from_str(GATEWAY)?)?);
         }
-        if layout == Layout::Capped {
-            changes.push(fleet_with_caps(10 * size)?);
+        if annotated {
+            changes.push(large_fleet()?);
         }
         for number in 0..size {
             changes.extend([service(number, layout)?, slice(number, 0, layout)?, workload.route(number, 0)?]);
@@ -216,11 +212,12 @@ fn namespace(number: usize, layout: Layout) -> String {
     format!("team-{}", if layout == Layout::Spread { number / 10 } else { 0 })
 }
 
-fn fleet_with_caps(cap: usize) -> Result<Change> {
+/// Returns a fleet with room for 50,000 Ingresses with twenty annotations each.
+fn large_fleet() -> Result<Change> {
     put(
         json!({"apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"name": "default", "namespace": "scalws"},
         "spec": {"workload": {"kind": "Deployment", "name": "proxies"},
-            "ingress": {"tenancy": {"caps": {"hosts": cap, "routes": cap, "pools": cap}}}}}),
+            "ingress": {"tenancy": {"budget": {"fleetBytes": 1 << 30}}}}}),
     )
 }
 

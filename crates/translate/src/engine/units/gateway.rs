@@ -8,6 +8,7 @@ use crate::engine::Engine;
 use crate::engine::entries::Entry;
 use crate::gateway::class;
 use crate::gateway::parent::Parent;
+use crate::gateway::route::Route;
 use crate::gateway::route::output::RouteOutput;
 use crate::model::Served;
 use crate::objects::ObjectId;
@@ -57,6 +58,13 @@ impl Engine {
         self.declare_while(unit, self.cluster.object(id).is_some());
         let new = View::new(&self.cluster, &self.stages, unit).parse_parent(id);
         let Some(old) = replace(&mut self.stages.gateway.parents, id, &new) else { return };
+        for (parent, usage) in [(&old, None), (&new, new.as_ref().map(|new| new.usage()))] {
+            if let Some(parent) = parent
+                && let Some(fleet) = &parent.fleet
+            {
+                self.request_admission(fleet, parent.age(), usage);
+            }
+        }
         let fleets: BTreeSet<_> = old.iter().chain(&new).filter_map(|parent| parent.fleet.as_ref()).collect();
         let before: Vec<_> =
             fleets.into_iter().map(|fleet| (fleet, self.stages.gateway.requested_ports(fleet))).collect();
@@ -79,12 +87,22 @@ impl Engine {
     pub(super) fn route(&mut self, unit: &Unit, id: &ObjectId) {
         self.declare_while(unit, self.cluster.object(id).is_some());
         let new = View::new(&self.cluster, &self.stages, unit).attach_route(id);
-        let Some(old) = replace(&mut self.stages.gateway.routes, id, &new) else { return };
-        for (route, add) in [(&old, false), (&new, true)] {
-            let Some(route) = route else { continue };
-            self.stages.index_admission(route, add);
-            route.capped.iter().for_each(|tenant| self.invalidate(&Key::AdmissionQueue(tenant.clone())));
+        let Some(old) = replace(&mut self.stages.gateway.requested_routes, id, &new) else { return };
+        if let Some(old) = old {
+            old.fleets().iter().for_each(|fleet| self.request_admission(fleet, old.age(), None));
         }
+        let fleets = new.as_ref().map(|route| route.fleets()).unwrap_or_default();
+        match new {
+            Some(new) if !fleets.is_empty() => {
+                fleets.iter().for_each(|fleet| self.request_admission(fleet, new.age(), Some(new.usage(fleet))));
+            }
+            new => self.set_route(id, new),
+        }
+    }
+
+    /// Stores a route after admission, registers its claims and queues its output.
+    pub(super) fn set_route(&mut self, id: &ObjectId, new: Option<Arc<Route>>) {
+        let Some(old) = replace(&mut self.stages.gateway.routes, id, &new) else { return };
         let named = [&old, &new].map(|route| route.as_ref().map(|route| route.policy_references()).unwrap_or_default());
         self.replace_filter_policies(&named[0], &named[1]);
         let [old, entries] = [&old, &new].map(|route| route.as_ref().map(|route| route.entries()).unwrap_or_default());

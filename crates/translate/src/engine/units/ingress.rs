@@ -18,12 +18,19 @@ impl Engine {
         let exists = self.cluster.ingress(key).is_some();
         let declared_reads = if exists { unit.declared_reads(&self.cluster, &self.stages) } else { Vec::new() };
         self.declare(unit, declared_reads);
-        let view = View::new(&self.cluster, &self.stages, unit);
-        let new = view.parse_ingress(key);
-        if let Some(tenant) = new.as_ref().and_then(|parsed| admission::capped_tenant(&view, parsed)) {
-            self.set_pending(key, new.map(|parsed| (tenant, parsed)));
+        let new = View::new(&self.cluster, &self.stages, unit).parse_ingress(key);
+        let old = std::mem::replace(&mut self.stages.ingresses.or_default(key).requested, new.clone());
+        if let Some(old) = old
+            && let Some(fleet) = &old.fleet
+        {
+            self.request_admission(fleet, admission::age(&old), None);
+        }
+        if let Some(new) = &new
+            && let Some(fleet) = &new.fleet
+            && let Some(ingress) = self.cluster.ingress(key)
+        {
+            self.request_admission(fleet, admission::age(new), Some(admission::usage(ingress, new)));
         } else {
-            self.set_pending(key, None);
             self.set_parsed(key, new);
         }
     }

@@ -30,6 +30,7 @@ impl Engine {
         }
         for object in [old.as_ref(), new].into_iter().flatten() {
             let key = object.key().clone();
+            self.queue_budgets_for(object);
             if let Some(fleet) = fleet::named_by(self.cluster.settings(), object) {
                 self.invalidate(&Key::Consent(fleet));
             }
@@ -133,7 +134,7 @@ impl Engine {
 
     /// Returns the units of a fleet's Ingresses, routes and hosts. A class that left the fleet has queued its own Ingresses.
     fn readers_of_fleet(&self, name: &FleetName) -> Vec<Unit> {
-        let mut readers = Vec::new();
+        let mut readers = vec![Unit::Budget(name.clone())];
         let classes = class_reads(&self.cluster, name);
         for unit in classes.iter().flat_map(|class| self.readers_of(class)) {
             let Unit::Parse(key) = unit else { continue };
@@ -147,8 +148,6 @@ impl Engine {
             let Unit::Parent(parent) = unit else { continue };
             for id in self.routes_of(parent) {
                 readers.extend([Unit::Route(id.clone()), Unit::RouteOutput(id.clone())]);
-                let capped = self.stages.gateway.routes.get(id).into_iter().flat_map(|route| &route.capped);
-                readers.extend(capped.cloned().map(Unit::Caps));
             }
         }
         let any = HostKey::any(name);

@@ -1,6 +1,6 @@
 //! This is the only part of the engine that knows object kinds: it runs each unit and stores its result.
 
-mod caps;
+mod budget;
 mod fleets;
 mod gateway;
 mod hosts;
@@ -35,7 +35,7 @@ impl Engine {
             Unit::PolicyStatus(id) => self.policy_status(unit, id),
             Unit::ClassStatus(id) => self.class_status(unit, id),
             Unit::Parse(key) => self.parse(unit, key),
-            Unit::Caps(tenant) => self.caps(unit, tenant),
+            Unit::Budget(name) => self.budget(name),
             Unit::Backend(key) => self.backend(unit, key),
             Unit::Certificate(key) => self.certificate(unit, key),
             Unit::Files(key) => self.files(unit, key),

@@ -1,6 +1,7 @@
 //! A Gateway or ListenerSet is parsed into the listeners that routes attach to, without reading any Secret.
 
 mod acme;
+mod admission;
 pub(crate) mod listener;
 pub(crate) mod resolve;
 pub(crate) mod status;
@@ -42,6 +43,7 @@ pub(crate) struct Parent {
     dates: Option<Arc<ObjectDates>>,
     /// The parent itself, or the Gateway that it attaches to.
     pub(crate) gateway: NamespacedName,
+    created: i64,
     generation: i64,
     /// `None` if the fleet is missing or rejected.
     pub(crate) fleet: Option<FleetName>,
@@ -144,6 +146,7 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
         claim: Claim::of_gateway(id.clone(), object.metadata.creation_timestamp),
         dates: view.claim_dates(id),
         gateway: id.key().clone(),
+        created: object.metadata.creation_timestamp,
         generation: object.metadata.generation,
         fleet: fleet.ok(),
         refusal: unknown.map(of_class).or(addresses.clone().err()),
@@ -217,6 +220,7 @@ fn listener_set(
         claim: gateway.claim.attached(ClaimKind::ListenerSet, id.clone(), object.metadata.creation_timestamp),
         dates: view.claim_dates(id),
         gateway: name.clone(),
+        created: object.metadata.creation_timestamp,
         generation: object.metadata.generation,
         fleet: gateway.fleet.clone().filter(|_| is_allowed),
         refusal,

@@ -9,7 +9,7 @@ use super::rule::Rules;
 use crate::objects::ObjectId;
 
 /// The limit for the text and the compiled regexes in all fragments of a route. It is below that of one resource.
-const ROUTE_BYTES_MAX: usize = 6 << 20;
+pub(super) const ROUTE_BYTES_MAX: usize = 6 << 20;
 
 /// How much of each match the fragments of a route keep. Anything less than `Whole` returns 503.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

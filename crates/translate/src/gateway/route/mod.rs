@@ -3,6 +3,7 @@
 //! [`output`] later builds its [`fragment`]s from the [`matches`] and the [`rule`]s, with their [`filters`],
 //! [`policies`] and [`backend`]s. A [`stream`] route has only backends.
 
+mod admission;
 pub(crate) mod backend;
 mod filters;
 mod fragment;
@@ -27,8 +28,7 @@ use super::problem::Problem;
 use crate::claim_dates::ObjectDates;
 use crate::cluster::FleetName;
 use crate::model::HostKey;
-use crate::objects::{Caps, GatewayObject, NamespacedName, Object, ObjectId};
-use crate::tenancy::caps::{self, Age, Tenant, Usage};
+use crate::objects::{GatewayObject, NamespacedName, Object, ObjectId};
 use crate::tenancy::port_claims::{Claim, ClaimKind, ClaimedBy, ListenerId, ListenerMode, PortEntry};
 
 /// A route with a parent of this controller.
@@ -38,8 +38,6 @@ pub(crate) struct Route {
     object: Arc<Object>,
     dates: Option<Arc<ObjectDates>>,
     pub(crate) attachments: Box<[Attachment]>,
-    /// The fleets in which a cap applies to the namespace.
-    pub(crate) capped: Vec<Tenant>,
 }
 
 /// The result of one `parentRef`.
@@ -54,6 +52,8 @@ pub(crate) struct Attachment {
     claim: Claim,
     /// At least one listener, or why none admits the route.
     sites: Result<Box<[Site]>, Box<Problem>>,
+    /// Set if the route exceeds a budget in the fleet, and keeps its claims.
+    refusal: Option<Box<Problem>>,
 }
 
 /// A listener that admits the route.
@@ -74,11 +74,6 @@ impl Route {
     fn spec(&self) -> Option<RouteSpec<'_>> {
         let Object::Gateway(object) = &*self.object else { return None };
         Some(RouteSpec(object))
-    }
-
-    /// Returns a key that sorts oldest first.
-    pub(crate) fn age(&self) -> Age {
-        Age::new(self.object.metadata().creation_timestamp, self.id.clone())
     }
 
     /// Returns the claims of the route, possibly with duplicates.
@@ -122,26 +117,6 @@ impl Route {
         let sites = self.attachments.iter().flat_map(|attachment| attachment.sites.iter().flatten());
         gateways.chain(sites.map(|site| site.listener.parent.clone())).chain([self.id.clone()]).collect()
     }
-
-    /// Returns what the route counts against the caps of a fleet. Services are not read, so that creating one cannot
-    /// change admission.
-    pub(crate) fn usage(&self, fleet: &FleetName) -> Usage {
-        let attachments = self.attachments.iter().filter(|attachment| attachment.fleet.as_ref() == Some(fleet));
-        let sites = attachments.flat_map(|attachment| attachment.sites.iter().flatten());
-        let hosts: BTreeSet<_> = sites.flat_map(|site| &site.hostnames).map(|(domain, _)| domain).collect();
-        let Some(spec) = self.spec().filter(|_| !hosts.is_empty()) else { return Usage::default() };
-        let (routes, references) = (hosts.len() * spec.match_count(), spec.service_references());
-        // Streams do not share a pool with HTTP, nor TCP with UDP.
-        let protocol = match spec.0.kind() {
-            "UDPRoute" => " udp",
-            _ if spec.is_stream() => " raw",
-            _ => "",
-        };
-        let pools = references.iter();
-        let pools = pools.filter_map(|to| Some(format!("{} {}{protocol}", backend::service(&self.id, to)?, to.port?)));
-        let hosts = hosts.into_iter().map(|host| (host.clone(), ())).collect();
-        Usage { hosts, routes, pools: pools.map(|pool| (pool, ())).collect(), ..Usage::default() }
-    }
 }
 
 /// Returns the Gateway or ListenerSet that a route in `namespace` refers to.
@@ -169,23 +144,12 @@ pub(crate) fn attach(view: &dyn ParentView, id: &ObjectId, object: &Arc<Object>)
             has_client_certificate: parent.client_certificate.is_some(),
             claim: parent.claim.attached(ClaimKind::Route, id.clone(), route.metadata.creation_timestamp),
             sites: sites(view, route, &format!("spec.parentRefs[{index}]"), reference, parent).map_err(Box::new),
+            refusal: None,
         })
     });
     let attachments: Box<[_]> = attachments.collect();
-    let fleets: BTreeSet<_> = attachments.iter().filter_map(|attachment| attachment.fleet.as_ref()).collect();
-    let has_caps = |fleet: &&FleetName| {
-        view.gateway_fleet(fleet).is_some_and(|fleet| caps::of(&fleet.tenancy, namespace) != Caps::default())
-    };
-    let tenant = |fleet: &FleetName| Tenant { fleet: fleet.clone(), namespace: namespace.into() };
-    let capped = fleets.into_iter().filter(has_caps).map(tenant).collect();
     let is_ours = !attachments.is_empty() || view.controller_settings().builtin_classes;
-    is_ours.then(|| Route {
-        id: id.clone(),
-        object: Arc::clone(object),
-        dates: view.claim_dates(id),
-        attachments,
-        capped,
-    })
+    is_ours.then(|| Route { id: id.clone(), object: Arc::clone(object), dates: view.claim_dates(id), attachments })
 }
 
 /// Narrows the listeners of a parent down step by step, so that the error names the step that left none.

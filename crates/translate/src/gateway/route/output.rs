@@ -28,8 +28,6 @@ use crate::tenancy::port_owner::{Conflict, Decision};
 /// Read access to the results of all earlier stages.
 pub(crate) trait RouteView: TlsPolicyView + PolicyView + GatewayClassView {
     fn client_certificate(&self, gateway: &NamespacedName) -> ClientCertificate;
-    /// Returns why a route exceeds a cap of the fleet.
-    fn exceeded_cap(&self, route: &ObjectId, fleet: &FleetName) -> Option<&str>;
 }
 
 /// The translation of one route, without the bodies of its fragments.
@@ -252,7 +250,7 @@ impl<'a> Builder<'a> {
     /// Places the route on the listeners of one parent. Fails if the parent does not accept it.
     fn place(&mut self, attachment: &'a Attachment) -> Result<Placed<'a>, Problem> {
         let field = format!("spec.parentRefs[{}]", attachment.index);
-        let rejection = attachment.fleet.as_ref().and_then(|fleet| self.rejection(fleet, &field));
+        let rejection = self.rejection(attachment, &field);
         let (mut placed, mut conflicts, first) = (Placed::default(), Vec::new(), self.findings.len());
         for site in attachment.sites.as_ref().map_err(|problem| Problem::clone(problem))? {
             let (before, variant) = (conflicts.len(), self.variant(attachment, Some(site)));
@@ -290,9 +288,9 @@ impl<'a> Builder<'a> {
     }
 
     /// Returns why the fleet rejects the whole route. It keeps its claims.
-    fn rejection(&self, fleet: &FleetName, field: &str) -> Option<Problem> {
-        let capped = self.view.exceeded_cap(&self.route.id, fleet).map(|why| (reasons::CAP_EXCEEDED, why));
-        let fleet = self.view.gateway_fleet(fleet)?;
+    fn rejection(&self, attachment: &Attachment, field: &str) -> Option<Problem> {
+        let over_budget = attachment.refusal.as_ref().map(|problem| (problem.reason, problem.message.as_str()));
+        let fleet = self.view.gateway_fleet(attachment.fleet.as_ref()?)?;
         let invalid = fleet.closed.as_deref().map(|why| ("FleetInvalid", why));
         let is_exempt = || fleet.tenancy.global_auth_opt_out.contains(&self.route.id.key().namespace);
         let unauthenticated = (self.spec.is_stream() && fleet.global_auth.is_some() && !is_exempt()).then_some((
@@ -300,7 +298,7 @@ impl<'a> Builder<'a> {
             "the fleet's globalAuth cannot be enforced without HTTP; ask the fleet owner to add the namespace to \
              spec.ingress.tenancy.globalAuthOptOut",
         ));
-        let (reason, why) = capped.or(invalid).or(unauthenticated)?;
+        let (reason, why) = over_budget.or(invalid).or(unauthenticated)?;
         Some(Problem::new(reason, field, why).so(&format!("the route {} until this is fixed", self.spec.refusal())))
     }
 

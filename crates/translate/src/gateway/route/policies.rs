@@ -15,7 +15,6 @@ use crate::model::HostKey;
 use crate::objects::{NamespacedName, ObjectId};
 use crate::references::ReferenceView;
 use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
-use crate::tenancy::caps;
 use crate::tenancy::port_owner::Decision;
 
 /// The maximum number of different lists of policies among the listeners of a route. Each builds all rules again.
@@ -137,8 +136,7 @@ impl<'a> PolicyContext<'a> {
             } else if bound.len() == POLICIES_MAX {
                 return Err(invalid(field, format!("more than {POLICIES_MAX} policies apply; remove some")));
             }
-            let cap = self.fleet.map_or(0, |fleet| caps::of(&fleet.tenancy, &policy.key.namespace).policy_bytes);
-            let compiled = policy.bind(&self.route.key().namespace, cap).map_err(|why| invalid(field, why))?;
+            let compiled = policy.bind(&self.route.key().namespace).map_err(|why| invalid(field, why))?;
             bound.push(BoundPolicy { key: &policy.key, compiled, is_inherited, is_own: !is_inherited });
         }
         Ok(bound)

@@ -55,11 +55,6 @@ impl<'a> RouteSpec<'a> {
         scope.is_some_and(|scope| scope != "None")
     }
 
-    /// Returns the number of matches, of which a stream route has one.
-    pub(super) fn match_count(self) -> usize {
-        usize::from(self.is_stream()) + self.rules().iter().map(|rule| rule.matches.len().max(1)).sum::<usize>()
-    }
-
     /// Returns the rules of an HTTPRoute or GRPCRoute.
     pub(super) fn rules(self) -> Vec<RuleSpec<'a>> {
         match &self.0.spec {

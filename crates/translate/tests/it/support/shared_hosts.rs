@@ -84,16 +84,9 @@ pub(crate) fn start() -> Vec<Change> {
 }
 
 pub(crate) fn change() -> impl Strategy<Value = Change> {
-    let caps = vec![
-        json!({}),
-        json!({}),
-        json!({"hosts": 2}),
-        json!({"routes": 3}),
-        json!({"pools": 1}),
-        json!({"configMapBytes": 8}),
-    ];
-    let tenancy = (prop::bool::weighted(0.7), select(caps)).prop_map(|(shared, caps)| {
-        fleet(&json!({"crossNamespacePaths": shared, "caps": caps, "allowedResponseHeaders": ["x-a"]}))
+    let budgets = vec![json!({}), json!({}), json!({"namespaceBytes": 16 << 10}), json!({"namespaceBytes": 48 << 10})];
+    let tenancy = (prop::bool::weighted(0.7), select(budgets)).prop_map(|(shared, budget)| {
+        fleet(&json!({"crossNamespacePaths": shared, "budget": budget, "allowedResponseHeaders": ["x-a"]}))
     });
     let value = prop_oneof![
         12 => ingress(),

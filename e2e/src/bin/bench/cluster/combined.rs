@@ -25,6 +25,12 @@ use crate::stats::{Samples, millis, ms};
 /// The time that one point of the plot covers.
 const WINDOW: Duration = Duration::from_millis(250);
 
+/// All routes are in one namespace, which needs more than the default budget.
+const FLEET: &str = "
+{apiVersion: scalws.io/v1alpha1, kind: ProxyFleet, metadata: {name: default, namespace: scalws},
+ spec: {workload: {kind: Deployment, name: proxies}, ingress: {tenancy: {budget: {namespaceBytes: 536870912}}}}}
+";
+
 #[derive(Args)]
 #[command(after_help = "\
 Runs a real API server, three controllers with the chart's election settings, simulated agents, and one real proxy under
@@ -81,6 +87,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let began = Instant::now();
     let report = |step: &str| println!("{:.0} s: {step} (load {})", began.elapsed().as_secs_f64(), usage::load());
     let Some(environment) = &Environment::start("bench combined", agents + 1, TIMES)? else { return Ok(()) };
+    environment.plane.define_fleets()?;
+    environment.plane.apply(FLEET)?;
     let runtime = &environment.runtime;
     let workload = runtime.block_on(Workload::create(environment.client.clone(), services, 5, STILL))?;
     report(&format!("created {services} Services"));

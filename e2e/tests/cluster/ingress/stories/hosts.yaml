@@ -158,13 +158,13 @@
     https://h.test/ | sni b.test => 421
     https://b.test/ => b | @certificate: b
 
-- story: A namespace over its cap loses its newest Ingress, whose hosts return 503. Other namespaces are unaffected.
-  fleet: {tenancy: {caps: {hosts: 1}}}
+- story: A namespace over its budget loses its newest Ingress, whose hosts return 503. Other namespaces are unaffected.
+  fleet: {tenancy: {budget: {namespaceBytes: 14336}}}
   ingresses: {a: {}, b: {at: h.test/b + b.test/}, other/c: {at: c.test/}}
   requests: |
     / => a
     /b b.test/ => 503
     c.test/ => c
-  findings: [b CapExceeded*hosts, b Rejected]
+  findings: [b BudgetExceeded*budget, b Rejected]
   then:
-  - {fleet: {tenancy: {caps: {hosts: 2}}}, requests: /b b.test/ => b}
+  - {fleet: {tenancy: {budget: {namespaceBytes: 65536}}}, requests: /b b.test/ => b}

@@ -1,0 +1,38 @@
+//! A Gateway or ListenerSet has a cost, and is not served if that exceeds a budget (ADR 0098).
+
+use super::Parent;
+use crate::gateway::ca_bundle::CaSource;
+use crate::gateway::problem::Problem;
+use crate::model::reasons;
+use crate::objects::ObjectId;
+use crate::tenancy::admission::{Age, Refusal};
+use crate::tenancy::cost::{self, Usage};
+
+/// A listener has a host and a status of its own.
+const LISTENER: u64 = 2 * cost::HOST;
+
+impl Parent {
+    pub(crate) fn age(&self) -> Age {
+        Age::new(self.created, self.id().clone())
+    }
+
+    /// Returns what the parent asks of the budget.
+    pub(crate) fn usage(&self) -> Usage {
+        let namespace = &self.id().key().namespace;
+        let secrets = self.secrets().map(|name| ObjectId::new("Secret", name));
+        let authorities = self.ca_sources().map(|source| match source {
+            CaSource::ConfigMap(name) => ObjectId::new("ConfigMap", name),
+            CaSource::Secret(name) => ObjectId::new("Secret", name),
+        });
+        let references = secrets.chain(authorities).chain([cost::attached_policies(namespace)]);
+        Usage::new(namespace, cost::OBJECT + self.listeners.len() as u64 * LISTENER, references)
+    }
+
+    /// Closes all listeners. Without a port, a listener claims nothing.
+    pub(crate) fn refuse(&mut self, refusal: &Refusal) {
+        self.refusal = Some(Problem::new(reasons::BUDGET_EXCEEDED, "spec", refusal.message(self.id())));
+        if !refusal.keeps_claims {
+            self.listeners.iter_mut().for_each(|listener| listener.container_port = None);
+        }
+    }
+}

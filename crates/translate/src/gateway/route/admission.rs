@@ -1,0 +1,94 @@
+//! A route has a cost in each of its fleets, and is not served where that exceeds a budget (ADR 0098).
+
+use std::collections::BTreeSet;
+
+use config::limits::MATCHES_MAX;
+use gateway_types::ValueMatch;
+
+use super::Route;
+use super::fragment::ROUTE_BYTES_MAX;
+use super::spec::{MatchSpec, RuleSpec};
+use crate::cluster::FleetName;
+use crate::gateway::problem::Problem;
+use crate::model::reasons;
+use crate::objects::ObjectId;
+use crate::tenancy::admission::{Age, Refusal};
+use crate::tenancy::cost::{self, Usage};
+
+/// One backend in an action.
+const BACKEND: u64 = 128;
+
+impl Route {
+    pub(crate) fn age(&self) -> Age {
+        Age::new(self.object.metadata().creation_timestamp, self.id.clone())
+    }
+
+    /// Returns the fleets of the route's parents.
+    pub(crate) fn fleets(&self) -> BTreeSet<FleetName> {
+        self.attachments.iter().filter_map(|attachment| attachment.fleet.clone()).collect()
+    }
+
+    /// Returns what the route asks of the budget in a fleet.
+    pub(crate) fn usage(&self, fleet: &FleetName) -> Usage {
+        let attachments = self.attachments.iter().filter(|attachment| attachment.fleet.as_ref() == Some(fleet));
+        let sites = attachments.flat_map(|attachment| attachment.sites.iter().flatten());
+        let claims: Vec<_> = sites.flat_map(|site| site.hostnames.iter().map(|(name, _)| (&site.host, name))).collect();
+        // The ports of a hostname share one fragment.
+        let fragments = claims.iter().collect::<BTreeSet<_>>().len() as u64;
+        let rules = self.spec().map(|spec| spec.rules()).unwrap_or_default();
+        let fragment = rules.iter().map(of_rule).sum::<u64>().max(cost::PATH);
+        // Larger fragments are cut down.
+        let most = (MATCHES_MAX as u64 + fragments) * cost::PATH + cost::text(ROUTE_BYTES_MAX);
+        let bytes = cost::OBJECT + claims.len() as u64 * cost::HOST + (fragments * fragment).min(most);
+
+        let namespace = &self.id.key().namespace;
+        let services = self.services().into_iter().map(|name| ObjectId::new("Service", name));
+        let policies = self.policy_references().into_iter().map(|name| ObjectId::new("RoutePolicy", name));
+        Usage::new(namespace, bytes, services.chain(policies).chain([cost::attached_policies(namespace)]))
+    }
+
+    /// Closes the route in a fleet, or detaches it there if it may not keep its claims.
+    pub(crate) fn refuse(&mut self, fleet: &FleetName, refusal: &Refusal) {
+        let message = refusal.message(&self.id);
+        for attachment in self.attachments.iter_mut().filter(|attachment| attachment.fleet.as_ref() == Some(fleet)) {
+            let field = format!("spec.parentRefs[{}]", attachment.index);
+            let problem = Box::new(Problem::new(reasons::BUDGET_EXCEEDED, field, &message));
+            if refusal.keeps_claims {
+                attachment.refusal = Some(problem);
+            } else {
+                attachment.sites = Err(problem);
+            }
+        }
+    }
+}
+
+/// Returns the cost of a rule in one fragment, where each match has its own copy of the action.
+fn of_rule(rule: &RuleSpec<'_>) -> u64 {
+    let backends: u64 = rule.backends.iter().map(|backend| BACKEND + cost::json(&backend.filters)).sum();
+    let action = cost::PATH + cost::json(&rule.filters) + backends;
+    action * rule.matches.len().max(1) as u64 + rule.matches.iter().map(|one| of_match(*one)).sum::<u64>()
+}
+
+fn of_match(spec: MatchSpec<'_>) -> u64 {
+    let of_text = |kind: Option<&str>, text: Option<&str>| match (kind, text) {
+        (Some("RegularExpression"), Some(pattern)) => cost::regex(pattern),
+        _ => cost::text(text.map_or(0, str::len)),
+    };
+    let of_values = |values: &[ValueMatch]| {
+        let of_value = |one: &ValueMatch| cost::text(one.name.len()) + of_text(one.kind.as_deref(), Some(&one.value));
+        values.iter().map(of_value).sum::<u64>()
+    };
+    match spec {
+        MatchSpec::Http(spec) => {
+            let path = spec.path.as_ref().map_or(0, |path| of_text(path.kind.as_deref(), path.value.as_deref()));
+            path + of_values(&spec.headers) + of_values(&spec.query_params)
+        }
+        MatchSpec::Grpc(spec) => {
+            let method = spec.method.as_ref().map_or(0, |method| {
+                let kind = method.kind.as_deref();
+                of_text(kind, method.service.as_deref()) + of_text(kind, method.method.as_deref())
+            });
+            method + of_values(&spec.headers)
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! The cost of an object is an estimate of its memory, in bytes, in the process that needs the most (ADR 0098).
+//!
+//! The constants follow the measurements in `docs/performance.md`.
+
+use std::io;
+
+use crate::cluster::ClusterState;
+use crate::objects::{DecodedRoutePolicy, GatewayObjectSpec, NamespacedName, Object, ObjectId};
+
+/// An object with its status.
+pub(crate) const OBJECT: u64 = 2_560;
+/// A claim for a host, with its resources.
+pub(crate) const HOST: u64 = 2 << 10;
+/// A path or match, without its text.
+pub(crate) const PATH: u64 = 1 << 10;
+/// A reference to a Service, with its pool.
+const SERVICE: u64 = 2 << 10;
+/// A reference to a Secret, ConfigMap or RoutePolicy.
+const REFERENCE: u64 = 4 << 10;
+/// One port of one endpoint.
+const ENDPOINT: u64 = 192;
+/// What the RoutePolicies of a namespace cost at the limits of `route_policy`, which rejects the rest.
+const POLICIES_MAX: u64 = 24 << 20;
+/// The size up to which a Secret or ConfigMap costs only its references, so that a renewal changes no cost.
+const ORDINARY_DATA_BYTES: usize = 8 << 10;
+
+/// Returns the cost of text, which is held once as written and once translated.
+pub(crate) fn text(bytes: usize) -> u64 {
+    2 * bytes as u64
+}
+
+/// Returns the cost of a value by its length as JSON.
+pub(crate) fn json(value: &impl serde::Serialize) -> u64 {
+    struct Length(usize);
+    impl io::Write for Length {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0 += bytes.len();
+            Ok(bytes.len())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+    let mut length = Length(0);
+    serde_json::to_writer(&mut length, value).map_or(0, |()| text(length.0))
+}
+
+/// Returns the cost of a regex in a proxy, without compiling it. Counted repetitions and Unicode classes are large.
+pub(crate) fn regex(pattern: &str) -> u64 {
+    let is_large = pattern.contains('{') || pattern.contains("(?") && pattern.contains('u');
+    let fixed = if is_large { 128 << 10 } else { 4 << 10 };
+    fixed + 128 * pattern.len() as u64
+}
+
+/// What one object asks of the budget of its namespace.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Usage {
+    /// The cost of the object, which depends on no data that it refers to.
+    pub(crate) bytes: u64,
+    /// The objects whose [`data`] counts, once for all that refer to it. Sorted and unique.
+    pub(crate) references: Box<[ObjectId]>,
+}
+
+impl Usage {
+    /// Adds the cost of `references` to `bytes`. Data in another namespace does not count, so that its owner cannot
+    /// exhaust this namespace's budget.
+    pub(crate) fn new(namespace: &str, bytes: u64, references: impl Iterator<Item = ObjectId>) -> Usage {
+        let mut references: Vec<_> = references.collect();
+        references.sort_unstable();
+        references.dedup();
+        let cost = |id: &ObjectId| match id.kind() {
+            "Service" => SERVICE,
+            _ if id.key().name.is_empty() => 0,
+            _ => REFERENCE,
+        };
+        let bytes = bytes + references.iter().map(cost).sum::<u64>();
+        references.retain(|id| *id.key().namespace == *namespace);
+        Usage { bytes, references: references.into() }
+    }
+}
+
+/// Returns a reference that stands for all RoutePolicies of a namespace that have `targetRefs`.
+pub(crate) fn attached_policies(namespace: &str) -> ObjectId {
+    ObjectId::new("RoutePolicy", NamespacedName::new(namespace, ""))
+}
+
+/// Returns the references whose [`data`] depends on an object.
+pub(crate) fn affected_by(object: &Object) -> impl Iterator<Item = ObjectId> + use<> {
+    let own = match object {
+        Object::EndpointSlice(slice) => slice.service().map(|service| ObjectId::new("Service", service)),
+        Object::Service(_) | Object::Secret(_) | Object::ConfigMap(_) => Some(object.id()),
+        _ => policy(object).map(|_| object.id()),
+    };
+    own.into_iter().chain(policy(object).map(|_| attached_policies(&object.key().namespace)))
+}
+
+/// Returns the cost of the data behind a reference; 0 if the object does not exist.
+pub(crate) fn data(cluster: &ClusterState, id: &ObjectId) -> u64 {
+    if id.kind() == "RoutePolicy" && id.key().name.is_empty() {
+        let policies = cluster.route_policies(&id.key().namespace).into_iter().filter_map(|object| policy(object));
+        return policies
+            .filter(|policy| !policy.spec.target_refs.is_empty())
+            .map(of_policy)
+            .sum::<u64>()
+            .min(POLICIES_MAX);
+    }
+    match cluster.object(id).map(|object| &**object) {
+        Some(Object::Service(service)) => {
+            let endpoints: usize = cluster.slices_of(id.key()).map(|slice| slice.endpoints.len()).sum();
+            ENDPOINT * endpoints as u64 * service.spec.ports.len() as u64
+        }
+        Some(object) => match policy(object) {
+            Some(policy) => of_policy(policy),
+            None => text(object.data_bytes().saturating_sub(ORDINARY_DATA_BYTES)),
+        },
+        None => 0,
+    }
+}
+
+fn policy(object: &Object) -> Option<&DecodedRoutePolicy> {
+    let Object::Gateway(object) = object else { return None };
+    let GatewayObjectSpec::RoutePolicy(policy) = &object.spec else { return None };
+    Some(policy)
+}
+
+fn of_policy(policy: &DecodedRoutePolicy) -> u64 {
+    let mut bytes = 4 * text(policy.bytes.min(DecodedRoutePolicy::BYTES_MAX));
+    for condition in policy.spec.rules.iter().flat_map(|rule| &rule.when) {
+        let of_texts = condition.path.iter().chain(&condition.host).flat_map(|values| &values.regex);
+        let patterns = of_texts.chain(condition.header.iter().flat_map(|header| &header.regex));
+        bytes += patterns.map(|pattern| regex(pattern)).sum::<u64>();
+    }
+    bytes.min(POLICIES_MAX)
+}

@@ -1,0 +1,253 @@
+//! The budgets of a namespace and of a fleet bound what objects cost, and refuse no older object for a newer one.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use testkit::Rng;
+use translate::{Change, Engine, Served, Settings, translate};
+
+use crate::support::proxy::{Outcome, Proxy, Request};
+use crate::support::{self, gateway_api, object, shared_hosts};
+
+const KIB: usize = 1 << 10;
+
+fn put(value: Value) -> Change {
+    Change::Put(object(value))
+}
+
+fn delete(value: Value) -> Change {
+    Change::Delete(object(value).reference())
+}
+
+fn fleet(budget: &Value) -> Change {
+    put(shared_hosts::fleet(&json!({"budget": budget})))
+}
+
+fn metadata(namespace: &str, name: &str, created: usize) -> Value {
+    let time = format!("2024-01-01T{:02}:{:02}:{:02}Z", created / 3600, created / 60 % 60, created % 60);
+    json!({"namespace": namespace, "name": name, "creationTimestamp": time})
+}
+
+/// Returns an Ingress for the Service of its name. It costs 6.5 KiB, and 1 KiB for each path.
+fn ingress(namespace: &str, name: &str, created: usize, paths: usize) -> Value {
+    let backend = json!({"service": {"name": name, "port": {"number": 80}}});
+    let paths = (0..paths).map(|i| json!({"path": format!("/{i}"), "pathType": "Prefix", "backend": backend}));
+    let rule = json!({"host": format!("{name}.{namespace}.io"), "http": {"paths": paths.collect::<Vec<_>>()}});
+    json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata(namespace, name, created),
+        "spec": {"ingressClassName": "nginx", "rules": [rule]},
+    })
+}
+
+fn service(namespace: &str, name: &str) -> Change {
+    let spec = json!({"ports": [{"port": 80}]});
+    put(json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata(namespace, name, 0), "spec": spec}))
+}
+
+fn slice(namespace: &str, name: &str, endpoints: usize) -> Change {
+    let endpoints: Vec<_> =
+        (0..endpoints).map(|i| json!({"addresses": [format!("10.0.{}.{}", i / 250, i % 250)]})).collect();
+    put(json!({
+        "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+        "metadata": {"namespace": namespace, "name": name, "labels": {"kubernetes.io/service-name": name}},
+        "endpoints": endpoints, "ports": [{"port": 8080}],
+    }))
+}
+
+fn secret(namespace: &str, name: &str, bytes: usize) -> Change {
+    let data = json!({"tls.crt": "x".repeat(bytes)});
+    put(json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata(namespace, name, 0), "stringData": data}))
+}
+
+fn with_tls(mut ingress: Value, secret: &str) -> Value {
+    ingress["spec"]["tls"] = json!([{"hosts": [ingress["spec"]["rules"][0]["host"]], "secretName": secret}]);
+    ingress
+}
+
+fn start(changes: impl IntoIterator<Item = Change>) -> Engine {
+    let mut engine = Engine::new(Settings::local(80, 443));
+    engine.apply(changes.into_iter().collect());
+    engine
+}
+
+/// Returns the message of each object that exceeds a budget, after comparing the engine with a full translation.
+fn refusals(engine: &Engine) -> BTreeMap<String, String> {
+    let translation = engine.translation();
+    assert_eq!(translation, translate(engine.cluster()));
+    let refusals = translation.drafts.iter().filter_map(|(id, draft)| {
+        let finding = draft.findings.iter().find(|finding| finding.message.contains("tenancy.budget"))?;
+        assert_eq!(draft.served, Served::Refused, "{id}");
+        Some((id.key().to_string(), finding.message.to_string()))
+    });
+    refusals.collect()
+}
+
+fn refused(engine: &Engine) -> Vec<String> {
+    refusals(engine).into_keys().collect()
+}
+
+fn get(engine: &Engine, host: &str) -> (Outcome, Option<String>) {
+    let response = Proxy::new(&engine.translation()).send(Request { tls: false, host, path: "/0", ca: None });
+    (response.outcome, response.owner)
+}
+
+#[test]
+fn ten_thousand_routes_with_certificates_fit_and_twice_as_many_do_not() {
+    let route = |i: usize| put(with_tls(ingress("a", &format!("application-{i}"), i, 1), &format!("tls-{i}")));
+    let scale = testkit::scaled(50, 1);
+    let budget = fleet(&json!({"namespaceBytes": translate::objects::Budget::NAMESPACE_BYTES / scale as u64}));
+    let mut engine = start((0..10_000 / scale).map(route).chain([budget]));
+    assert_eq!(refused(&engine), [""; 0]);
+    engine.apply((10_000 / scale..20_000 / scale).map(route).collect());
+    assert!(refused(&engine).len() > 5_000 / scale);
+}
+
+#[test]
+fn data_counts_once_and_refuses_only_the_objects_that_refer_to_it() {
+    let objects = [
+        put(with_tls(ingress("a", "one", 1, 1), "shared")),
+        put(with_tls(ingress("a", "two", 2, 1), "shared")),
+        put(with_tls(ingress("a", "three", 3, 1), "own")),
+        put(ingress("a", "four", 4, 1)),
+        service("a", "four"),
+        secret("a", "shared", 28 * KIB),
+        secret("a", "unused", 900 * KIB),
+    ];
+    let mut engine = start(objects.into_iter().chain([fleet(&json!({"namespaceBytes": 100 * KIB}))]));
+    assert_eq!(refused(&engine), [""; 0]);
+    engine.apply(vec![secret("a", "own", 28 * KIB)]);
+    assert!(refusals(&engine)["a/three"].contains("put namespace a 31 KiB over the 50 KiB"), "{:?}", refusals(&engine));
+    engine.apply(vec![secret("a", "own", KIB), slice("a", "four", 100)]);
+    assert_eq!(refused(&engine), ["a/four"]);
+    engine.apply(vec![slice("a", "four", 10)]);
+    assert_eq!(refused(&engine), [""; 0]);
+}
+
+#[test]
+fn renewals_and_endpoints_are_admitted_in_a_full_namespace_and_a_full_fleet() {
+    let budget = fleet(&json!({"namespaceBytes": 24 * KIB, "fleetBytes": 24 * KIB}));
+    let served = ["one", "two"].map(|name| put(with_tls(ingress("a", name, 1, 1), name)));
+    let mut engine = start(served.into_iter().chain([budget, service("a", "two"), secret("a", "two", 2 * KIB)]));
+    engine.apply(vec![put(ingress("a", "new", 2, 1)), put(ingress("b", "new", 2, 1))]);
+    engine.apply(vec![secret("a", "one", 7 * KIB), secret("a", "two", 7 * KIB), slice("a", "two", 50)]);
+    assert_eq!(refused(&engine), ["a/new", "b/new"]);
+    let request = Request { tls: true, host: "two.a.io", path: "/0", ca: None };
+    assert_eq!(Proxy::new(&engine.translation()).send(request).outcome, Outcome::Forwarded("a".to_owned()));
+}
+
+#[test]
+fn gateways_listener_sets_and_policies_count() {
+    let listeners = |name: &str, count: usize| {
+        let listener =
+            |i| json!({"name": format!("l{i}"), "port": 80, "protocol": "HTTP", "hostname": format!("{name}{i}.a.io")});
+        (0..count).map(listener).collect::<Vec<_>>()
+    };
+    let of = |kind, name, created, spec| put(gateway_api::manifest(kind, "a", name, created, spec));
+    let all = json!({"namespaces": {"from": "All"}});
+    let gateway = |name, count| json!({"gatewayClassName": "scalws", "listeners": listeners(name, count), "allowedListeners": all});
+    let mut engine = start([
+        fleet(&json!({"namespaceBytes": 40 * KIB})),
+        of("Gateway", "small", 1, gateway("s", 1)),
+        of("Gateway", "large", 2, gateway("l", 10)),
+        of("ListenerSet", "set", 3, json!({"parentRef": {"name": "small"}, "listeners": listeners("t", 10)})),
+    ]);
+    assert_eq!(refused(&engine), ["a/large", "a/set"]);
+    assert_eq!(get(&engine, "l9.a.io").1.as_deref(), Some("a"));
+
+    let rules = json!([{"when": [{"path": {"regex": ["/a{1,9}"]}}], "respond": {"status": 403}}]);
+    let mut named = ingress("a", "named", 4, 1);
+    named["metadata"]["annotations"] = json!({"scalws.io/policy": "p"});
+    engine.apply(vec![of("RoutePolicy", "p", 0, json!({"rules": rules})), put(named), put(ingress("a", "z", 5, 1))]);
+    assert_eq!(refused(&engine), ["a/large", "a/named", "a/set"]);
+}
+
+#[test]
+fn refused_objects_keep_their_claims_only_up_to_a_limit() {
+    let listener =
+        |i| json!({"name": format!("l{i}"), "port": 80, "protocol": "HTTP", "hostname": format!("*.l{i}.io")});
+    let gateway = json!({"gatewayClassName": "scalws", "listeners": (0..2).map(listener).collect::<Vec<_>>()});
+    // Each route costs about 20 MiB, because its 2 fragments have 5,000 matches each and large actions.
+    let set = [json!({"name": "x", "value": "x".repeat(1_000)})];
+    let rule = json!({"matches": vec![json!({}); 5_001], "filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": set}}]});
+    let route = |i: usize| {
+        let hostnames = [format!("r{i}.l0.io"), format!("r{i}.l1.io")];
+        let spec = json!({"parentRefs": [{"name": "g"}], "hostnames": hostnames, "rules": [rule]});
+        put(gateway_api::manifest("HTTPRoute", "a", &format!("r{i}"), i, spec))
+    };
+    let first =
+        [fleet(&json!({"namespaceBytes": 100 * KIB})), put(gateway_api::manifest("Gateway", "a", "g", 0, gateway))];
+    let engine = start(first.into_iter().chain((1..9).map(route)));
+    let messages = refusals(&engine);
+    assert!(
+        !messages["a/r7"].contains("does not claim") && messages["a/r8"].contains("does not claim"),
+        "{messages:?}"
+    );
+    assert_eq!(get(&engine, "r7.l0.io").0, Outcome::Status(503));
+    assert_eq!(get(&engine, "r8.l0.io").0, Outcome::Status(404));
+}
+
+/// Returns a fleet that four Ingresses of two namespaces fill.
+fn full_fleet() -> Engine {
+    let objects = [("a", "one", 1), ("a", "two", 2), ("b", "one", 3), ("b", "two", 4)];
+    let objects = objects.map(|(namespace, name, created)| put(ingress(namespace, name, created, 1)));
+    start(objects.into_iter().chain([fleet(&json!({"fleetBytes": 32 * KIB}))]))
+}
+
+#[test]
+fn a_full_fleet_refuses_new_objects_until_there_is_room() {
+    let mut engine = full_fleet();
+    // Even a timestamp before all others takes nobody's place.
+    engine.apply(vec![put(ingress("c", "first", 0, 1)), put(ingress("a", "second", 6, 1))]);
+    assert_eq!(refused(&engine), ["a/second", "c/first"]);
+    assert!(refusals(&engine)["c/first"].contains("costs 8 KiB, and the fleet has less than that left of its 32 KiB"));
+    assert_eq!(get(&engine, "first.c.io"), (Outcome::Status(503), Some("c".to_owned())));
+    engine.apply(vec![delete(ingress("b", "one", 3, 1))]);
+    assert_eq!(refused(&engine), ["a/second"]);
+    engine.apply(vec![fleet(&json!({"fleetBytes": 64 * KIB}))]);
+    assert_eq!(refused(&engine), [""; 0]);
+}
+
+#[test]
+fn an_old_object_that_grows_in_a_full_fleet_displaces_no_other() {
+    let mut engine = full_fleet();
+    engine.apply(vec![put(ingress("a", "one", 1, 10))]);
+    assert_eq!(refused(&engine), [""; 0], "it fits in the reserve");
+    let restarted = start(engine.cluster().iter().cloned().map(Change::Put));
+    assert_eq!(refused(&restarted), [""; 0]);
+
+    engine.apply(vec![put(ingress("a", "one", 1, 30))]);
+    assert_eq!(refused(&engine), ["a/one"]);
+    assert_eq!(get(&engine, "one.a.io"), (Outcome::Status(503), Some("a".to_owned())));
+    let mut settings = Settings::local(80, 443);
+    settings.allow_loopback_endpoints = true;
+    engine.apply(vec![Change::Settings(settings)]);
+    assert_eq!(refused(&engine), ["a/one"], "a full translation keeps the order");
+    engine.apply(vec![put(ingress("a", "one", 1, 1))]);
+    assert_eq!(refused(&engine), [""; 0]);
+}
+
+#[test]
+fn no_change_in_one_namespace_refuses_a_served_object_of_another() {
+    for seed in 0..testkit::scaled(20, 500) {
+        let mut rng = Rng::new(seed as u64);
+        let mut engine = start([fleet(&json!({"namespaceBytes": 48 * KIB, "fleetBytes": 64 * KIB}))]);
+        let mut before: Vec<String> = Vec::new();
+        for _ in 0..40 {
+            let (namespace, name) = (*rng.pick(&["a", "b", "c"]), *rng.pick(&["p", "q", "r", "s"]));
+            let value = ingress(namespace, name, rng.index(3), 1 + rng.index(20));
+            engine.apply(match rng.index(6) {
+                0 => vec![delete(value)],
+                1 => vec![service(namespace, name), slice(namespace, name, rng.index(100))],
+                _ => vec![put(value)],
+            });
+            let after = refused(&engine);
+            // An object that gets room in the fleet takes precedence over newer ones of its own namespace.
+            let admitted = before.iter().filter(|key| !after.contains(key));
+            let changed: Vec<_> = admitted.map(|key| &key[..1]).chain([namespace]).collect();
+            let is_hurt = |key: &&String| !before.contains(*key) && !changed.contains(&&key[..1]);
+            assert_eq!(after.iter().find(is_hurt), None, "seed {seed}");
+            support::assert_consistent(&engine.translation());
+            before = after;
+        }
+    }
+}
