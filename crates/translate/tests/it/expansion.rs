@@ -37,10 +37,6 @@ fn big(paths: usize, annotations: &Value) -> Value {
 
 /// Adds Ingresses next to open routes for `h0.x.io` and for unknown hosts, and checks the work of adding the last.
 fn add(ingresses: Vec<Value>) -> (Proxy, Served) {
-    add_within(ingresses, SIZE_MAX)
-}
-
-fn add_within(ingresses: Vec<Value>, limit: usize) -> (Proxy, Served) {
     let open =
         ingress("open", &["h0.x.io".to_owned(), String::new()], &["/".to_owned(), "/big/0/x".to_owned()], &json!({}));
     let mut changes: Vec<_> = [open].into_iter().chain(ingresses).map(|value| Change::Put(object(value))).collect();
@@ -53,8 +49,8 @@ fn add_within(ingresses: Vec<Value>, limit: usize) -> (Proxy, Served) {
     let work: usize =
         claims.map(|claims| 1 + claims.iter().flat_map(|claims| &claims.matches).map(cost).sum::<usize>()).sum();
     // The allowance is for the resources of 100 aliases that return 503.
-    assert!(work <= limit + 500, "{work} resources and matches are sent");
-    assert!(engine.units_run() <= limit, "{} units ran", engine.units_run());
+    assert!(work <= SIZE_MAX + 500, "{work} resources and matches are sent");
+    assert!(engine.units_run() <= SIZE_MAX, "{} units ran", engine.units_run());
     let translation = engine.translation();
     let draft = translation.drafts.iter().find(|(object, _)| &*object.key().name == "big").unwrap().1;
     assert_eq!(draft.served == Served::Refused, draft.findings.iter().any(|finding| finding.reason == "TooLarge"));
@@ -178,12 +174,18 @@ fn too_many_paths_hosts_or_regexes_close_their_common_prefix() {
 }
 
 #[test]
-fn an_oversized_ingress_claims_each_of_its_hosts_once() {
-    let hosts = numbered("h#.x.io", 3_000);
-    let (proxy, served) = add_within(vec![ingress("big", &hosts, &numbered("/big/#", 3), &json!({}))], 4 * hosts.len());
-    assert_eq!(served, Served::Refused);
-    for host in &hosts {
-        assert_eq!(get(&proxy, host, "/big/0"), Outcome::Status(503), "{host}");
+fn an_oversized_ingress_claims_no_more_hosts_than_an_accepted_one_and_its_rules_first() {
+    let served = numbered("h#.x.io", 1_000);
+    let mut with_rules = ingress("big", &numbered("h#.x.io", 3_000), &numbered("/big/#", 3), &json!({}));
+    let mut with_names = ingress("big", &served, &numbered("/big/#", 1), &json!({}));
+    with_names["spec"]["tls"] = json!([{"hosts": numbered("a#.x.io", 10_000)}]);
+    with_rules["spec"]["tls"] = with_names["spec"]["tls"].clone();
+    for ingress in [with_rules, with_names, ingress("big", &served, &numbered("/big/#", 1), &aliases(1_000))] {
+        let (proxy, state) = add(vec![ingress]);
+        assert_eq!(state, Served::Refused);
+        for host in &served {
+            assert_eq!(get(&proxy, host, "/big/0"), Outcome::Status(503), "{host}");
+        }
     }
 }
 

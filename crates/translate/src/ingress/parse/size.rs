@@ -1,8 +1,9 @@
 //! The size of an Ingress is checked before its routes are built, so that one object cannot delay the changes of others.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{DomainClaim, Parsed, Route};
+use super::{DomainClaim, Field, Parsed, Route};
 use crate::ingress::annotations::Rejection;
 use crate::ingress::hosts::{AliasKind, NAMES_MAX, SIZE_MAX};
 use crate::ingress::path_claims::PathKind;
@@ -12,8 +13,8 @@ use crate::model::{Finding, reasons};
 /// The size of a host without paths, which has three resources.
 const HOST_SIZE: usize = 4;
 
-/// The number of `spec.tls` entries that an oversized Ingress keeps. The other hosts get the default certificate.
-const TLS_ENTRIES_MAX: usize = SIZE_MAX / HOST_SIZE;
+/// The number of hosts and of `spec.tls` entries that an oversized Ingress keeps. No accepted Ingress has more hosts.
+const HOSTS_MAX: usize = SIZE_MAX / HOST_SIZE;
 
 /// The bytes of path text, and of compiled regex, that count as one more path.
 const TEXT_BYTES: usize = 256;
@@ -66,9 +67,34 @@ impl Parsed {
         hosts.chain(canary).sum::<usize>() + self.tls.len()
     }
 
+    /// Keeps the hosts that the Ingress is most likely to have served: the catch-all, those of its rules in order, its
+    /// aliases, and then the names in `spec.tls`. Returns the number of the others.
+    fn truncate_hosts(&mut self) -> usize {
+        self.tls.truncate(HOSTS_MAX);
+        let rank = |field: Field| match field {
+            Field::Host(_) => 0,
+            Field::TlsHost(..) => 2,
+            _ => 1,
+        };
+        let ranked = self.domains.iter().map(|(name, claim)| (!name.is_any(), rank(claim.field), claim.field, name));
+        let mut ranked: Vec<_> = ranked.collect();
+        ranked.sort_unstable();
+        let unclaimed: BTreeSet<_> = ranked.into_iter().skip(HOSTS_MAX).map(|(.., name)| name.clone()).collect();
+        for name in &unclaimed {
+            self.domains.remove(name);
+        }
+        for (_, claim) in self.domains.iter_mut() {
+            claim.names = claim.names.iter().filter(|(name, _)| !unclaimed.contains(name)).cloned().collect();
+        }
+        for entry in &mut self.tls {
+            entry.hosts = entry.hosts.iter().filter(|name| !unclaimed.contains(name)).cloned().collect();
+        }
+        unclaimed.len()
+    }
+
     /// Rejects an Ingress above [`SIZE_MAX`], and reduces its claims to fewer, wider ones that return 503.
     ///
-    /// Every host stays claimed, or its requests would reach the default backend of another namespace.
+    /// Up to [`HOSTS_MAX`] hosts stay claimed, or their requests would reach the default backend of another namespace.
     ///
     /// If the fleet `shares_hosts`, the paths are not merged. The Ingress may be a non-owner, and one prefix cannot both
     /// cover its paths and leave the owner's protected paths alone.
@@ -78,6 +104,7 @@ impl Parsed {
             return;
         }
         let merges = self.size(|_| 0) > SIZE_MAX;
+        let unclaimed = self.truncate_hosts();
         for (_, claim) in self.domains.iter_mut() {
             let copies = claim.names.iter_mut().filter(|(_, kind)| kind.copies_routes());
             copies.for_each(|(_, kind)| *kind = AliasKind::Unavailable);
@@ -89,11 +116,13 @@ impl Parsed {
             }
         }
         self.canary_routes = Box::default();
-        self.tls.truncate(TLS_ENTRIES_MAX);
-        let message = format!(
+        let mut message = format!(
             "its hosts, aliases and paths expand to {size} routes, and the limit is {SIZE_MAX}; remove aliases or \
              split the Ingress"
         );
+        if unclaimed > 0 {
+            message += &format!("; it does not claim {unclaimed} of its hosts");
+        }
         self.findings.push(Finding::warning(reasons::TOO_LARGE, "spec", message));
         let rejection = Rejection { annotation: String::new(), why: "the Ingress is too large".to_owned() };
         Arc::make_mut(&mut self.annotations).rejections.push(rejection);
