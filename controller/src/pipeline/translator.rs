@@ -88,6 +88,11 @@ impl Translator {
         self.engine.restore_claim_record(record);
     }
 
+    /// See [`Engine::take_changed_references`].
+    pub(super) fn take_changed_references(&mut self) -> BTreeSet<ObjectId> {
+        self.engine.take_changed_references()
+    }
+
     /// Returns the active objects.
     pub fn cluster(&self) -> &ClusterState {
         self.engine.cluster()
@@ -158,6 +163,7 @@ impl Translator {
         let record = self.engine.claim_record().clone();
         let failed = self.engine.cluster();
         let mut state = ClusterState::new(failed.settings().clone());
+        let waiting = failed.waiting_objects().clone();
         let mut published = None;
         if let Some(before) = before {
             let untouched = failed.iter().filter(|object| !before.contains_key(&object.id()));
@@ -166,6 +172,7 @@ impl Translator {
             // Translation is deterministic, so this is what was published.
             self.engine = Engine::new(state.settings().clone());
             self.engine.restore_claim_dates(dates.clone());
+            self.engine.restore_waiting_objects(waiting.clone());
             self.engine.apply(objects);
             published = Some(self.engine.translation());
         }
@@ -178,6 +185,7 @@ impl Translator {
         self.engine = Engine::new(state.settings().clone());
         self.engine.restore_claim_dates(dates.clone());
         self.engine.restore_claim_record(record);
+        self.engine.restore_waiting_objects(waiting);
         // Each object has kept its limit. If all together take long, another restart would not help.
         let Some(whole) = self.attempt(puts(state.iter()), &Step::default(), Some(Duration::MAX)) else {
             // Only the full translation panics, so keep the engine of a search.

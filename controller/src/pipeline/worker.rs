@@ -440,7 +440,12 @@ impl Worker {
             self.publisher.fleets.declare(Declared::of(self.translator.cluster()));
         }
         drop(timer);
+        let references = self.translator.take_changed_references();
+        let reloaded = self.source.review_data(self.translator.engine(), &changed, references);
         self.update_status_inputs(changed);
+        if reloaded.is_some() {
+            self.process(reloaded, seen.at);
+        }
     }
 
     /// Updates what only status writes depend on. Runs after publishing, so that it does not delay the push.

@@ -4,8 +4,10 @@ pub mod api_server;
 mod batch;
 pub mod cluster;
 mod dispatch;
+mod retention;
 mod stored;
 mod version;
 
 pub use batch::{Batch, Listing, Seen};
 pub use dispatch::Source;
+pub use retention::Retention;

@@ -287,6 +287,20 @@ impl Index {
             .collect()
     }
 
+    /// Stores `new` in place of `old` without reporting a change, unless the object has changed since.
+    pub(crate) fn replace(&mut self, old: &Arc<Object>, new: Arc<Object>) {
+        if let Some(owned) = self.objects.get_mut(&old.id()).filter(|owned| Arc::ptr_eq(&owned.object, old)) {
+            owned.object = new;
+        }
+    }
+
+    /// Makes [`Index::take_changes`] report an object even if it is unchanged, and returns its file.
+    pub(crate) fn report_again(&mut self, id: &ObjectId) -> Option<FilePath> {
+        let file = self.objects.get(id)?.file.clone();
+        self.touched.insert(id.clone(), None);
+        Some(file)
+    }
+
     fn touch(&mut self, reference: &ObjectId) {
         if !self.touched.contains_key(reference) {
             let before = self.objects.get(reference).map(|owned| owned.object.clone());

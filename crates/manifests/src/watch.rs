@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use translate::Change;
+use translate::{Change, Object, ObjectId};
 
 use crate::index::{Content, FileFinding, Index, UNREADABLE};
 use crate::inotify::{Event, Watcher};
@@ -185,6 +186,18 @@ impl Directory {
         }
         update.findings.extend(self.take_findings());
         update
+    }
+
+    /// Stores a smaller copy in place of an object that an update has reported. [`Directory::reload`] undoes this.
+    pub fn replace(&mut self, old: &Arc<Object>, new: Arc<Object>) {
+        self.index.replace(old, new);
+    }
+
+    /// Reads the files of some objects again, and reports these objects even if they are unchanged.
+    pub fn reload(&mut self, ids: &[ObjectId], now: Instant) -> Update {
+        let files: BTreeSet<_> = ids.iter().filter_map(|id| self.index.report_again(id)).collect();
+        self.read(files.into_iter().collect(), now);
+        Update { observed: self.index.take_changes(), listed: None, findings: self.take_findings() }
     }
 
     /// Merges a rescan into `update`.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use config::ObjectRef;
 use translate::{Change, NamespacedName, Object};
 
+use crate::source::retention::Retention;
 use crate::source::stored::Stored;
 use crate::source::version::{Uid, Version};
 
@@ -21,6 +22,11 @@ pub trait Watched: std::fmt::Debug + PartialEq + Sized {
     fn translation_input(_: &Arc<Self>) -> Option<Arc<Object>> {
         None
     }
+
+    /// Returns what to cache of a new version.
+    fn retained(object: Arc<Self>, _: &Retention) -> Arc<Self> {
+        object
+    }
 }
 
 impl Watched for Object {
@@ -32,6 +38,10 @@ impl Watched for Object {
 
     fn translation_input(object: &Arc<Object>) -> Option<Arc<Object>> {
         Some(Arc::clone(object))
+    }
+
+    fn retained(object: Arc<Object>, retention: &Retention) -> Arc<Object> {
+        retention.filter(object)
     }
 }
 
@@ -90,6 +100,7 @@ pub struct Cache<T: Watched = Object> {
     written: Option<u32>,
     findings: BTreeMap<NamespacedName, Option<String>>,
     stored: Vec<(NamespacedName, Option<Arc<Stored>>)>,
+    pub(super) retention: Option<Arc<Retention>>,
 }
 
 impl<T: Watched> Cache<T> {
@@ -105,6 +116,7 @@ impl<T: Watched> Cache<T> {
             written: None,
             findings: BTreeMap::new(),
             stored: Vec::new(),
+            retention: None,
         }
     }
 
@@ -183,6 +195,26 @@ impl<T: Watched> Cache<T> {
         self.entries.insert(key, new);
     }
 
+    /// Applies an object that was read again. Any other version than the cached one comes with an event instead.
+    pub(super) fn reload(&mut self, item: Item<T>) {
+        let is_same = |cached: &Cached<T>| cached.version == item.version;
+        let is_cached = self.entries.get(&item.key).is_some_and(is_same);
+        let is_listed = self.pending_list.get(&item.key).is_some_and(is_same);
+        if !is_cached && !is_listed {
+            return;
+        }
+        let (key, new) = self.next(item);
+        if let Some(listed) = self.pending_list.get_mut(&key).filter(|listed| listed.version == new.version) {
+            listed.object.clone_from(&new.object);
+        }
+        if is_cached {
+            let old = self.entries.remove(&key);
+            let change = self.diff(&key, old.as_ref(), Some(&new));
+            self.changes.extend(change);
+            self.entries.insert(key, new);
+        }
+    }
+
     /// Applies a `DELETED` event unless it is stale.
     pub fn remove(&mut self, deleted: ObjectVersion) {
         if let Some(cached) = self.entries.get(&deleted.key) {
@@ -250,6 +282,10 @@ impl<T: Watched> Cache<T> {
     fn next(&self, item: Item<T>) -> (NamespacedName, Cached<T>) {
         let Item { key, uid, version, written, object, mut stored } = item;
         let old = self.entries.get(&key);
+        let object = match &self.retention {
+            Some(retention) => object.map(|object| T::retained(object, retention)),
+            None => object,
+        };
         let (object, error) = match object {
             // Reuse the allocation, so that pointer equality means no change.
             Ok(object) => match old.and_then(|cached| cached.object.as_ref()).filter(|known| ***known == *object) {

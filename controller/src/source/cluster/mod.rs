@@ -13,6 +13,7 @@ mod metrics;
 mod namespace_gate;
 mod parse;
 mod policy_gate;
+mod reload;
 mod requests;
 mod selector;
 mod source;

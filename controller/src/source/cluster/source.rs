@@ -1,6 +1,6 @@
 //! Combines the watches of all kinds into one source for the pipeline.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -21,12 +21,13 @@ use super::kinds::{KINDS, Kind};
 use super::namespace_gate::NamespaceGate;
 use super::policy_gate::{PolicyGate, PolicyWatch};
 use super::requests::Scope;
-use super::state::{EXCLUSION_FIX, Update, WatchStates};
+use super::state::{EXCLUSION_FIX, Update, WatchKey, WatchStates};
 use super::types::{Output, State, Timing};
 use super::watcher::Watcher;
 use crate::fleets::declared::Declared;
 use crate::source::Seen;
 use crate::source::api_server::Connections;
+use crate::source::retention::Retention;
 use crate::source::{Batch, Listing};
 use crate::tasks::Tasks;
 
@@ -123,6 +124,9 @@ struct WatchHandle {
 #[derive(Debug)]
 pub struct Cluster {
     watches: Vec<WatchHandle>,
+    pub(in crate::source) retention: Arc<Retention>,
+    /// The watches that can read an object again, by kind and namespace.
+    reloaders: BTreeMap<WatchKey, mpsc::UnboundedSender<NamespacedName>>,
     namespaces: NamespaceGate,
     states: Arc<WatchStates>,
     started: Instant,
@@ -146,6 +150,8 @@ impl Cluster {
         let (sender, updates) = mpsc::channel(QUEUE_CAPACITY);
         states.set_queue(&sender);
         let mut watches = Vec::new();
+        let retention = Arc::default();
+        let mut reloaders = BTreeMap::new();
         let (scopes, mut gate) = (settings.scopes(), PolicyGate::default());
         let tenants = scopes.iter().map(|scope| (scope.kind.name, settings.tenant(scope)));
         let namespaces = NamespaceGate::new(tenants, settings.timing.access_check_ms);
@@ -159,6 +165,11 @@ impl Cluster {
             let timing = Timing { watch_s: settings.timing.watch_s.min(longest), ..settings.timing };
             let place = (scope.kind.name, scope.namespace.as_deref().unwrap_or_default().to_owned());
             let mut watcher = Watcher::new(connections.clone(), scope, timing);
+            // The controller itself reads the Secrets of ACME.
+            let is_acme = place.0 == "Secret" && settings.acme_namespace.as_ref() == Some(&place.1);
+            if Retention::applies_to(place.0) && !is_acme {
+                reloaders.insert(place.clone(), watcher.retain_with(&retention));
+            }
             let (sender, wake, states) = (sender.clone(), Arc::clone(&wake), Arc::clone(states));
             states.set(&place, &watcher.kind, watcher.last_activity);
             let task = tasks.spawn("watch", async move {
@@ -215,7 +226,7 @@ impl Cluster {
             watches.push(WatchHandle { kind, control, objects: None, _task: AbortOnDropHandle::new(task) });
         }
         let (states, started) = (Arc::clone(states), Instant::now());
-        Ok(Cluster { watches, namespaces, states, started, updates, wake, last_ticket: 0 })
+        Ok(Cluster { watches, retention, reloaders, namespaces, states, started, updates, wake, last_ticket: 0 })
     }
 
     /// Returns a descriptor that is readable when [`Cluster::step`] has work.
@@ -306,6 +317,16 @@ impl Cluster {
                     None => Some(Batch { part, observed: changes, ..Batch::default() }),
                 }
             }
+        }
+    }
+
+    /// Requests that an object is read again. It arrives as a change.
+    pub(in crate::source) fn reload(&self, id: &ObjectId) {
+        let kind = if id.kind() == "Secret" { "Secret" } else { "ConfigMap" };
+        let watch_of = |namespace: &str| self.reloaders.get(&(kind, namespace.to_owned()));
+        if let Some(watch) = watch_of(&id.key().namespace).or_else(|| watch_of("")) {
+            // Fails only if the watch task has exited, which ends the controller.
+            let _ = watch.send(id.key().clone());
         }
     }
 

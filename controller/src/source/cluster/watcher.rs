@@ -1,16 +1,21 @@
 //! Performs the I/O for one [`KindWatch`]: sends its requests and feeds it the responses.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::OptionFuture;
+use tokio::sync::mpsc::UnboundedSender;
+use translate::NamespacedName;
 
 use super::failure::{Failure, FailureKind};
 use super::kind_watch::KindWatch;
 use super::parse::Decode;
+use super::reload::Reloader;
 use super::requests::Scope;
 use super::stream::{InFlight, Received};
 use super::types::{Moment, RequestId, State, Timing};
 use crate::source::api_server::Connections;
+use crate::source::retention::Retention;
 
 /// A running list and watch of one kind. Dropping it cancels its requests.
 pub(crate) struct Watcher<T: Decode> {
@@ -25,6 +30,7 @@ pub(crate) struct Watcher<T: Decode> {
     started: Instant,
     request: Option<(RequestId, InFlight<T>)>,
     verification: Option<(RequestId, InFlight<T>)>,
+    reloader: Option<Reloader<T>>,
     logged: Option<(State, Option<FailureKind>)>,
 }
 
@@ -41,8 +47,17 @@ impl<T: Decode> Watcher<T> {
             started,
             request: None,
             verification: None,
+            reloader: None,
             logged: None,
         }
+    }
+
+    /// Passes all objects through `retention`. Returns where to send the names of those to read again.
+    pub(super) fn retain_with(&mut self, retention: &Arc<Retention>) -> UnboundedSender<NamespacedName> {
+        let (reloader, requests) = Reloader::new();
+        self.reloader = Some(reloader);
+        self.kind.cache.retention = Some(Arc::clone(retention));
+        requests
     }
 
     pub(super) fn moment(&self) -> Moment {
@@ -63,7 +78,13 @@ impl<T: Decode> Watcher<T> {
             self.kind.wake_at().map(|ms| tokio::time::sleep_until((self.started + Duration::from_millis(ms)).into()));
         let [request, verification] = [&mut self.request, &mut self.verification]
             .map(|sent| OptionFuture::from(sent.as_mut().map(|(_, in_flight)| in_flight.next())));
+        let reloaded =
+            self.reloader.as_mut().map(|it| it.next(&self.connections, &self.scope, self.kind.api_version()));
         let (response, verifies) = tokio::select! {
+            Some(item) = OptionFuture::from(reloaded) => {
+                self.kind.cache.reload(item);
+                return self.kind.flush();
+            }
             Some(response) = request => (response, false),
             Some(response) = verification => (response, true),
             Some(()) = OptionFuture::from(timer) => return self.kind.tick(self.moment()),

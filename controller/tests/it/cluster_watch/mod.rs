@@ -6,3 +6,4 @@ mod faults;
 mod fixture;
 mod missed_events;
 mod namespaces;
+mod unused_data;

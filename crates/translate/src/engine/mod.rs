@@ -1,5 +1,6 @@
 //! The incremental engine turns changes into deltas, at a cost proportional to the change.
 
+mod data_references;
 mod edits;
 mod entries;
 mod ledger;
@@ -16,6 +17,7 @@ use crate::claim_record::ClaimRecord;
 use crate::cluster::{Change, ClusterState, Settings};
 use crate::collections::{SmallSet, Table};
 use crate::model::{Delta, Translation};
+use crate::objects::ObjectId;
 use crate::stages::{Key, Stages, Unit};
 use crate::waiting_objects::WaitingObjects;
 use entries::Edits;
@@ -35,6 +37,7 @@ pub struct Engine {
     refcounts: RefCounts,
     readers: Table<Key, SmallSet<Unit>>,
     unit_reads: Table<Unit, Arc<[Key]>>,
+    changed_references: BTreeSet<ObjectId>,
     subdomains: Subdomains,
     queue: BTreeSet<Unit>,
     /// Set during a step that dates claims, until they are dated.
@@ -57,6 +60,7 @@ impl Engine {
             refcounts: RefCounts::default(),
             readers: Table::default(),
             unit_reads: Table::default(),
+            changed_references: BTreeSet::new(),
             subdomains: Subdomains::default(),
             queue: BTreeSet::new(),
             edits: None,

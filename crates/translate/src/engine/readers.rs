@@ -40,16 +40,17 @@ impl Engine {
                 units.remove(unit);
                 if units.is_empty() {
                     self.readers.remove(key);
-                    self.queue.extend(key.source());
+                    self.note_readers_changed(key);
                 }
             }
         }
         for key in keys.iter().filter(|key| old.binary_search(key).is_err()) {
             let units = self.readers.or_default(key);
-            if units.is_empty() {
-                self.queue.extend(key.source());
-            }
+            let is_first = units.is_empty();
             units.insert(unit.clone(), ());
+            if is_first {
+                self.note_readers_changed(key);
+            }
         }
     }
 }

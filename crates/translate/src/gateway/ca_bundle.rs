@@ -29,8 +29,8 @@ impl CaSource {
     fn read(&self, view: &dyn GrantView, from: &ObjectId, field: &str) -> Result<SecretFile, Problem> {
         let (kind, name, found) = match self {
             CaSource::ConfigMap(name) => {
-                let read = |pem: &String| files::ca_bundle(pem.as_bytes(), None);
-                ("ConfigMap", name, view.config_map(name).map(|map| map.data.get("ca.crt").map(read)))
+                let read = |pem: &[u8]| files::ca_bundle(pem, None);
+                ("ConfigMap", name, view.config_map(name).map(|map| map.parse("ca.crt", read)))
             }
             CaSource::Secret(name) => ("Secret", name, view.files(name).map(|files| files.ca_bundle.clone())),
         };

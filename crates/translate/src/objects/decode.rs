@@ -276,5 +276,5 @@ fn secret(mut value: Value) -> Result<Secret, Fault> {
     let data: BTreeMap<_, _> = data.into_iter().filter(read).collect();
     let metadata: Value = value.get_mut("metadata").map(Value::take).unwrap_or_default();
     let metadata: ObjectMeta = typed(metadata).map_err(|(f, v, w)| (format!("metadata.{f}"), v, w))?;
-    Ok(Secret { metadata, kind, other_values: all - data.len(), data })
+    Ok(Secret { metadata, kind, other_values: all - data.len(), data, dropped_bytes: None })
 }

@@ -54,6 +54,7 @@ pub use route_policy::{
     PolicyResponseHeader, PolicyResponseHeaders, PolicyRule, PolicySatisfy, PolicyTarget, PolicyTextMatch,
     PolicyUsersFormat, RoutePolicySpec,
 };
+pub(crate) use secret::DATA_DROPPED;
 pub use secret::{ConfigMap, Namespace, Secret, SecretBytes};
 pub use service::{
     AddressType, Endpoint, EndpointConditions, EndpointHints, EndpointPort, EndpointSlice, Hint, IntOrString,
@@ -89,6 +90,10 @@ pub enum Object {
 }
 
 impl Object {
+    /// The size up to which the data of a Secret or ConfigMap counts against no budget, so that a certificate can always
+    /// be renewed.
+    pub const ORDINARY_DATA_BYTES: usize = 8 << 10;
+
     /// Decodes and validates an object.
     ///
     /// # Errors
@@ -138,9 +143,11 @@ impl Object {
         }
     }
 
-    /// Returns the size of the data that is kept of a Secret or ConfigMap, and 0 for other kinds.
+    /// Returns the size of the usable data of a Secret or ConfigMap, even if it was dropped, and 0 for other kinds.
     pub fn data_bytes(&self) -> usize {
         match self {
+            Object::Secret(Secret { dropped_bytes: Some(bytes), .. })
+            | Object::ConfigMap(ConfigMap { dropped_bytes: Some(bytes), .. }) => *bytes,
             Object::Secret(secret) => secret.data.iter().map(|(key, value)| key.len() + value.as_slice().len()).sum(),
             Object::ConfigMap(map) => {
                 let headers = if map.headers.is_ok() { map.bytes } else { 0 };
@@ -148,6 +155,43 @@ impl Object {
             }
             _ => 0,
         }
+    }
+
+    /// Returns a Secret or ConfigMap without its data, labels and annotations. Whatever refers to it fails closed.
+    /// Objects of other kinds are copied.
+    pub fn without_data(&self) -> Object {
+        let (key, uid) = (self.key().clone(), self.metadata().uid.clone());
+        let metadata = ObjectMeta {
+            key,
+            uid,
+            labels: StringMap::default(),
+            annotations: StringMap::default(),
+            ..*self.metadata()
+        };
+        let dropped_bytes = Some(self.data_bytes());
+        match self {
+            Object::Secret(_) => Object::Secret(Secret { metadata, dropped_bytes, ..Secret::default() }),
+            Object::ConfigMap(map) => {
+                let headers = Err(DATA_DROPPED.into());
+                Object::ConfigMap(ConfigMap {
+                    metadata,
+                    data: Default::default(),
+                    headers,
+                    bytes: map.bytes,
+                    dropped_bytes,
+                })
+            }
+            _ => self.clone(),
+        }
+    }
+
+    /// Returns whether the object is a result of [`Object::without_data`].
+    pub fn is_data_dropped(&self) -> bool {
+        matches!(
+            self,
+            Object::Secret(Secret { dropped_bytes: Some(_), .. })
+                | Object::ConfigMap(ConfigMap { dropped_bytes: Some(_), .. })
+        )
     }
 
     /// Returns the kind, namespace and name as owned strings.

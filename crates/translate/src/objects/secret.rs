@@ -37,6 +37,10 @@ impl fmt::Debug for SecretBytes {
     }
 }
 
+/// Why a Secret or ConfigMap without its data is invalid.
+pub(crate) const DATA_DROPPED: &str = "its data is not loaded; if this persists, the Secrets and ConfigMaps that its \
+    namespace uses exceed half of the namespace's budget, so remove or shrink some";
+
 /// A Secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Secret {
@@ -48,6 +52,8 @@ pub struct Secret {
     pub data: BTreeMap<String, SecretBytes>,
     /// The number of values that were discarded.
     pub other_values: usize,
+    /// Set if all data was dropped, to its size.
+    pub dropped_bytes: Option<usize>,
 }
 
 impl Secret {
@@ -72,6 +78,8 @@ pub struct ConfigMap {
     pub headers: Result<StringMap, Box<str>>,
     /// The total size of all keys and values.
     pub bytes: usize,
+    /// Set if all data was dropped, to the size of what was usable.
+    pub dropped_bytes: Option<usize>,
 }
 
 impl fmt::Debug for ConfigMap {
@@ -86,6 +94,18 @@ impl fmt::Debug for ConfigMap {
 impl ConfigMap {
     /// The keys that are kept: the CA bundle of a BackendTLSPolicy, and the key set of a RoutePolicy.
     pub const VALUES: [&str; 2] = ["ca.crt", "jwks.json"];
+
+    /// Parses the value of one of [`ConfigMap::VALUES`]. Returns `None` if the key is missing.
+    pub(crate) fn parse<T>(
+        &self,
+        key: &str,
+        parse: impl FnOnce(&[u8]) -> Result<T, String>,
+    ) -> Option<Result<T, String>> {
+        if self.dropped_bytes.is_some() {
+            return Some(Err(DATA_DROPPED.to_owned()));
+        }
+        self.data.get(key).map(|text| parse(text.as_bytes()))
+    }
 }
 
 /// The size limits of a ConfigMap that is used for headers.
@@ -104,7 +124,7 @@ impl From<RawConfigMap> for ConfigMap {
         let bytes = data.iter().map(|(key, value)| key.len() + value.len()).sum();
         let headers = headers(&data, bytes).map_err(String::into_boxed_str);
         let data = data.into_iter().filter(|(key, _)| ConfigMap::VALUES.contains(&key.as_str())).collect();
-        ConfigMap { metadata, data, headers, bytes }
+        ConfigMap { metadata, data, headers, bytes, dropped_bytes: None }
     }
 }
 

@@ -10,7 +10,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use zeroize::Zeroizing;
 
 use super::pem;
-use crate::objects::{NamespacedName, ObjectId, Secret, SecretBytes};
+use crate::objects::{DATA_DROPPED, NamespacedName, ObjectId, Secret, SecretBytes};
 
 /// The size limit of a PEM chain. Real chains have a few kilobytes, and clients accept about 64 KiB.
 const CHAIN_BYTES_MAX: usize = 256 << 10;
@@ -62,6 +62,9 @@ pub fn leaf_of(secret: &Secret) -> Result<Leaf, String> {
 }
 
 fn usable(secret: &Secret) -> Result<Certificate, String> {
+    if secret.dropped_bytes.is_some() {
+        return Err(DATA_DROPPED.to_owned());
+    }
     let value = |key: &str| {
         let bytes = secret.data.get(key).map(SecretBytes::as_slice).filter(|bytes| !bytes.is_empty());
         bytes.ok_or_else(|| format!("{key} is missing or empty"))

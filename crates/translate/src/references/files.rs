@@ -11,7 +11,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::pem;
 use crate::model::SecretFile;
-use crate::objects::{Secret, SecretBytes};
+use crate::objects::{DATA_DROPPED, Secret, SecretBytes};
 
 /// The API server's size limit for a Secret, which a manifest directory does not enforce.
 const FILE_BYTES_MAX: usize = 1 << 20;
@@ -50,6 +50,17 @@ pub(crate) const HASHES: &str = "a supported hash: bcrypt (cost up to 14), apr1,
 
 impl Files {
     pub(crate) fn read(secret: &Secret) -> Arc<Files> {
+        if secret.dropped_bytes.is_some() {
+            let why = || DATA_DROPPED.to_owned();
+            return Arc::new(Files {
+                htpasswd: Err(why()),
+                user_map: Err(why()),
+                ca_bundle: Some(Err(why())),
+                pinned: None,
+                has_private_key: false,
+                key_set: Some(Err(why())),
+            });
+        }
         let value = |key| secret.data.get(key).map(SecretBytes::as_slice).filter(|bytes| !bytes.is_empty());
         let no_key =
             || "the key auth is missing or empty; store an htpasswd file there, or use the auth-map type".into();

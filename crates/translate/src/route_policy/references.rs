@@ -95,7 +95,7 @@ impl<'a> FileReader<'a> {
             let view = self.view;
             let file = self.key_sets.entry(key).or_insert_with_key(|key| {
                 let map = view.config_map(key).ok_or_else(|| format!("ConfigMap {key} {MISSING}"))?;
-                let file = map.data.get(files::JWKS).map_or_else(no_key, |text| files::key_set(text.as_bytes()));
+                let file = map.parse(files::JWKS, files::key_set).unwrap_or_else(no_key);
                 file.map_err(|why| format!("ConfigMap {key} is invalid: {why}"))
             });
             ("spec.jwt.jwks.configMapName", file.clone())

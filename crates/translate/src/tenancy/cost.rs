@@ -21,8 +21,6 @@ const REFERENCE: u64 = 4 << 10;
 const ENDPOINT: u64 = 192;
 /// What the RoutePolicies of a namespace cost at the limits of `route_policy`, which rejects the rest.
 const POLICIES_MAX: u64 = 24 << 20;
-/// The size up to which a Secret or ConfigMap costs only its references, so that a renewal changes no cost.
-const ORDINARY_DATA_BYTES: usize = 8 << 10;
 
 /// Returns the cost of text, which is held once as written and once translated.
 pub(crate) fn text(bytes: usize) -> u64 {
@@ -112,7 +110,7 @@ pub(crate) fn data(cluster: &ClusterState, id: &ObjectId) -> u64 {
         }
         Some(object) => match policy(object) {
             Some(policy) => of_policy(policy),
-            None => text(object.data_bytes().saturating_sub(ORDINARY_DATA_BYTES)),
+            None => text(object.data_bytes().saturating_sub(Object::ORDINARY_DATA_BYTES)),
         },
         None => 0,
     }

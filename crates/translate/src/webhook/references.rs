@@ -175,7 +175,7 @@ impl<'a> View<'a> {
             grants: Vec::new(),
             certificate: CertificateState::Invalid(String::new()),
             files: Files::read(&Secret::default()),
-            config_map: ConfigMap { metadata, data: BTreeMap::new(), headers, bytes: 0 },
+            config_map: ConfigMap { metadata, data: BTreeMap::new(), headers, bytes: 0, dropped_bytes: None },
             policy: RoutePolicy { key: NamespacedName::default(), compiled: Err(String::new()) },
         }
     }

@@ -337,7 +337,7 @@ impl<T: Watched> KindWatch<T> {
         }
     }
 
-    fn flush(&mut self) {
+    pub(super) fn flush(&mut self) {
         let changes = self.cache.take_changes();
         if !changes.is_empty() {
             self.outputs.push(Output::Observed(changes));
