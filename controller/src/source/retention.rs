@@ -51,13 +51,6 @@ struct State {
 #[derive(Debug, Default)]
 pub struct Retention(Mutex<State>);
 
-/// Returns the bytes that dropping the data of an object frees, or has freed.
-fn droppable_bytes(object: &Object) -> usize {
-    let metadata = object.metadata();
-    let texts = metadata.labels.iter().chain(metadata.annotations.iter());
-    object.data_bytes() + texts.map(|(name, value)| 32 + name.len() + value.len()).sum::<usize>()
-}
-
 impl Retention {
     /// Returns whether objects of a kind have data that can be dropped.
     pub(super) fn applies_to(kind: &str) -> bool {
@@ -69,7 +62,8 @@ impl Retention {
         if !Retention::applies_to(object.kind()) || object.is_data_dropped() {
             return object;
         }
-        let (id, bytes) = (object.id(), droppable_bytes(&object));
+        let id = object.id();
+        let bytes = object.size();
         let mut state = self.0.lock();
         let has_not_grown = state.take(&id).is_some_and(|old| old.is_held && bytes <= old.bytes);
         let is_held = has_not_grown || state.has_room(&id, bytes);
@@ -136,7 +130,7 @@ impl State {
             self.stop_awaiting(id);
         }
         let Some(object) = engine.cluster().object(id) else { return false };
-        let old = known.unwrap_or_else(|| Entry { bytes: droppable_bytes(object), is_held: !object.is_data_dropped() });
+        let old = known.unwrap_or_else(|| Entry { bytes: object.size(), is_held: !object.is_data_dropped() });
         let namespace = &id.key().namespace;
         self.accounts.entry(namespace.to_string()).or_default().budget = engine.largest_budget(namespace);
         let has_room = self.has_room(id, old.bytes);

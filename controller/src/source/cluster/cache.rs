@@ -6,6 +6,7 @@ use std::sync::Arc;
 use config::ObjectRef;
 use translate::{Change, NamespacedName, Object};
 
+use super::large_objects::LargeObjects;
 use crate::source::retention::Retention;
 use crate::source::stored::Stored;
 use crate::source::version::{Uid, Version};
@@ -23,6 +24,11 @@ pub trait Watched: std::fmt::Debug + PartialEq + Sized {
         None
     }
 
+    /// Returns the size that counts against the limit for large objects.
+    fn limited_size(&self) -> usize {
+        0
+    }
+
     /// Returns what to cache of a new version.
     fn retained(object: Arc<Self>, _: &Retention) -> Arc<Self> {
         object
@@ -38,6 +44,11 @@ impl Watched for Object {
 
     fn translation_input(object: &Arc<Object>) -> Option<Arc<Object>> {
         Some(Arc::clone(object))
+    }
+
+    fn limited_size(&self) -> usize {
+        let is_exempt = Retention::applies_to(self.kind()) || self.key().namespace.is_empty();
+        if is_exempt { 0 } else { self.size() }
     }
 
     fn retained(object: Arc<Object>, retention: &Retention) -> Arc<Object> {
@@ -101,6 +112,7 @@ pub struct Cache<T: Watched = Object> {
     findings: BTreeMap<NamespacedName, Option<String>>,
     stored: Vec<(NamespacedName, Option<Arc<Stored>>)>,
     pub(super) retention: Option<Arc<Retention>>,
+    pub(super) large_objects: LargeObjects,
 }
 
 impl<T: Watched> Cache<T> {
@@ -117,6 +129,7 @@ impl<T: Watched> Cache<T> {
             findings: BTreeMap::new(),
             stored: Vec::new(),
             retention: None,
+            large_objects: LargeObjects::default(),
         }
     }
 
@@ -222,6 +235,7 @@ impl<T: Watched> Cache<T> {
                 return;
             }
             let old = self.entries.remove(&deleted.key);
+            self.large_objects.remove(&deleted.key);
             self.diff(&deleted.key, old.as_ref(), None).into_iter().for_each(|change| self.changes.push(change));
         }
         let known =
@@ -273,15 +287,21 @@ impl<T: Watched> Cache<T> {
         }
         // Collecting fills the nodes of the tree, which inserting leaves half empty.
         self.entries = new.into_iter().collect();
+        self.large_objects.retain(|key| self.entries.contains_key(key));
         self.floor = version.clone();
         self.tombstones.clear();
         changes
     }
 
     /// Builds the new entry for `item`.
-    fn next(&self, item: Item<T>) -> (NamespacedName, Cached<T>) {
+    fn next(&mut self, item: Item<T>) -> (NamespacedName, Cached<T>) {
         let Item { key, uid, version, written, object, mut stored } = item;
         let old = self.entries.get(&key);
+        let is_cached = old.is_some_and(|cached| cached.object.is_some());
+        let object = object.and_then(|object| {
+            self.large_objects.admit(&key, object.limited_size(), is_cached)?;
+            Ok(object)
+        });
         let object = match &self.retention {
             Some(retention) => object.map(|object| T::retained(object, retention)),
             None => object,

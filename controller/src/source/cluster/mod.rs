@@ -9,6 +9,7 @@ mod comparison;
 mod failure;
 mod kind_watch;
 mod kinds;
+mod large_objects;
 mod metrics;
 mod namespace_gate;
 mod parse;

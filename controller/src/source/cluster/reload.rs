@@ -1,4 +1,4 @@
-//! Reads single objects again, for a watch whose cache holds them without their data.
+//! Reads single objects again, for a watch whose cache had no room for them or their data.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,6 +20,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 pub(super) struct Reloader<T> {
     /// Drained into `queue`, which has each object once.
     requests: UnboundedReceiver<NamespacedName>,
+    pub(super) sender: UnboundedSender<NamespacedName>,
     queue: BTreeSet<NamespacedName>,
     last_namespace: String,
     in_flight: Option<(NamespacedName, InFlight<T>)>,
@@ -27,16 +28,20 @@ pub(super) struct Reloader<T> {
 }
 
 impl<T: Decode> Reloader<T> {
-    pub(super) fn new() -> (Reloader<T>, UnboundedSender<NamespacedName>) {
+    pub(super) fn new() -> Reloader<T> {
         let (sender, requests) = unbounded_channel();
-        let reloader = Reloader {
+        Reloader {
             requests,
+            sender,
             queue: BTreeSet::new(),
             last_namespace: String::new(),
             in_flight: None,
             not_before: Instant::now(),
-        };
-        (reloader, sender)
+        }
+    }
+
+    pub(super) fn request(&mut self, keys: Vec<NamespacedName>) {
+        self.queue.extend(keys);
     }
 
     /// Returns the current version of the next requested object that still exists. Cancel safe.
@@ -74,10 +79,7 @@ impl<T: Decode> Reloader<T> {
         }
         let next_namespace = NamespacedName::new(format!("{}\0", self.last_namespace), "");
         let Some(key) = self.queue.range(next_namespace..).next().or(self.queue.first()).cloned() else {
-            match self.requests.recv().await {
-                Some(key) => drop(self.queue.insert(key)),
-                None => std::future::pending().await,
-            }
+            self.queue.extend(self.requests.recv().await);
             return;
         };
         self.queue.remove(&key);

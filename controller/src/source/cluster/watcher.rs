@@ -30,7 +30,7 @@ pub(crate) struct Watcher<T: Decode> {
     started: Instant,
     request: Option<(RequestId, InFlight<T>)>,
     verification: Option<(RequestId, InFlight<T>)>,
-    reloader: Option<Reloader<T>>,
+    reloader: Reloader<T>,
     logged: Option<(State, Option<FailureKind>)>,
 }
 
@@ -47,17 +47,15 @@ impl<T: Decode> Watcher<T> {
             started,
             request: None,
             verification: None,
-            reloader: None,
+            reloader: Reloader::new(),
             logged: None,
         }
     }
 
     /// Passes all objects through `retention`. Returns where to send the names of those to read again.
     pub(super) fn retain_with(&mut self, retention: &Arc<Retention>) -> UnboundedSender<NamespacedName> {
-        let (reloader, requests) = Reloader::new();
-        self.reloader = Some(reloader);
         self.kind.cache.retention = Some(Arc::clone(retention));
-        requests
+        self.reloader.sender.clone()
     }
 
     pub(super) fn moment(&self) -> Moment {
@@ -78,17 +76,16 @@ impl<T: Decode> Watcher<T> {
             self.kind.wake_at().map(|ms| tokio::time::sleep_until((self.started + Duration::from_millis(ms)).into()));
         let [request, verification] = [&mut self.request, &mut self.verification]
             .map(|sent| OptionFuture::from(sent.as_mut().map(|(_, in_flight)| in_flight.next())));
-        let reloaded =
-            self.reloader.as_mut().map(|it| it.next(&self.connections, &self.scope, self.kind.api_version()));
+        self.reloader.request(self.kind.cache.large_objects.take_reloads());
+        let reloaded = self.reloader.next(&self.connections, &self.scope, self.kind.api_version());
         let (response, verifies) = tokio::select! {
-            Some(item) = OptionFuture::from(reloaded) => {
+            item = reloaded => {
                 self.kind.cache.reload(item);
                 return self.kind.flush();
             }
             Some(response) = request => (response, false),
             Some(response) = verification => (response, true),
             Some(()) = OptionFuture::from(timer) => return self.kind.tick(self.moment()),
-            else => std::future::pending().await,
         };
         match &response {
             Received::Failed(failure) if failure.class == FailureKind::TimedOut => self.connections.reconnect(),

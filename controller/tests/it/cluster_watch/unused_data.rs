@@ -1,8 +1,8 @@
-//! Tests that data which was dropped as unused is read again when an object refers to it.
+//! Tests that what the cache had no room for is read again when it is needed or fits.
 
 use serde_json::{Value, json};
 
-use super::fixture::{Controller, ingress, now, settings, shop};
+use super::fixture::{Controller, ingress, now, service, settings, shop};
 
 /// Returns a password file of 900 kB. A namespace has room for four that nothing uses.
 fn users(name: &str) -> Value {
@@ -34,4 +34,22 @@ async fn dropped_data_is_loaded_before_the_first_catch_up_and_on_a_later_referen
 
     controller.apply(protected("u4"));
     controller.until("the second Secret is loaded", async |controller| has_policy(controller, "u4")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_object_above_the_limit_is_loaded_once_another_is_deleted() {
+    let mut server = shop();
+    // Each takes a little less than 1 MiB as decoded.
+    let addresses = vec![""; 21_800];
+    for number in 0..33 {
+        let mut service = service(&format!("large{number:02}"));
+        service["spec"]["externalIPs"] = json!(addresses);
+        server.apply(now(), service).unwrap();
+    }
+    let controller = Controller::start(server, &settings()).await;
+    controller.caught_up().await;
+    let large = controller.objects().await.into_iter().filter(|name| name.contains("large"));
+    assert_eq!((large.count(), controller.has("Service/shop/large32").await), (32, false));
+    controller.remove("services", "large00");
+    controller.until_has("Service/shop/large32").await;
 }

@@ -16,6 +16,7 @@ mod service;
 mod settings_check;
 mod settings_reference;
 mod settings_schema;
+mod size;
 mod stand_in;
 mod validate;
 
@@ -62,6 +63,7 @@ pub use service::{
 };
 pub use settings_check::remove_bad_settings;
 pub use settings_reference::settings_markdown;
+pub(crate) use size::json_len;
 pub(crate) use stand_in::{QUARANTINED, WHOLE_SPEC};
 
 /// One object of the cluster.

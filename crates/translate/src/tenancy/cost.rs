@@ -2,10 +2,8 @@
 //!
 //! The constants follow the measurements in `docs/performance.md`.
 
-use std::io;
-
 use crate::cluster::ClusterState;
-use crate::objects::{DecodedRoutePolicy, GatewayObjectSpec, NamespacedName, Object, ObjectId};
+use crate::objects::{DecodedRoutePolicy, GatewayObjectSpec, NamespacedName, Object, ObjectId, json_len};
 
 /// An object with its status.
 pub(crate) const OBJECT: u64 = 2_560;
@@ -29,19 +27,7 @@ pub(crate) fn text(bytes: usize) -> u64 {
 
 /// Returns the cost of a value by its length as JSON.
 pub(crate) fn json(value: &impl serde::Serialize) -> u64 {
-    struct Length(usize);
-    impl io::Write for Length {
-        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            self.0 += bytes.len();
-            Ok(bytes.len())
-        }
-
-        fn flush(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-    }
-    let mut length = Length(0);
-    serde_json::to_writer(&mut length, value).map_or(0, |()| text(length.0))
+    text(json_len(value))
 }
 
 /// Returns the cost of a regex in a proxy, without compiling it. Counted repetitions and Unicode classes are large.

@@ -6,7 +6,7 @@ use config::{Body, Claims, Disabled, Envelope, FragmentBody, Match, PathMatch, R
 
 use super::matches::literal_prefix;
 use super::rule::Rules;
-use crate::objects::ObjectId;
+use crate::objects::{ObjectId, json_len};
 
 /// The limit for the text and the compiled regexes in all fragments of a route. It is below that of one resource.
 pub(super) const ROUTE_BYTES_MAX: usize = 6 << 20;
@@ -41,10 +41,6 @@ pub(super) fn extent(fragments: &[(&Rules, usize)]) -> Extent {
     } else {
         Extent::CommonPrefix
     }
-}
-
-fn json_len(value: &impl serde::Serialize) -> usize {
-    serde_json::to_vec(value).map_or(0, |bytes| bytes.len())
 }
 
 fn path_only(one: &Match) -> Match {
