@@ -64,11 +64,12 @@ pub use standalone::{
     FileCertificate, FileDns, FileForward, FileHost, FileListener, FilePath, FilePool, FileRoute, FileShare,
     StandaloneFile,
 };
+pub use syntax::automaton::{MatchBudget, OverBudget};
 pub use syntax::domain::{Domain, DomainError};
 pub use syntax::network::Network;
 pub use syntax::path::{
     PathError, UnmatchablePath, check_matchable, compared, decoded, matchable_prefix, normalize, without_controls,
 };
-pub use syntax::pattern::{Captures, LiteralPrefix, Pattern, Rest};
+pub use syntax::pattern::{Anchoring, Captures, LiteralPrefix, Pattern, PatternCompiler, Rest};
 pub use syntax::text;
 pub use validate::{CODE_INVALID, CODE_UNSUPPORTED, Loaded, State, load};

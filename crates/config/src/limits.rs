@@ -16,6 +16,10 @@ pub const LISTENERS_MAX: usize = 1_024;
 pub const ORIGINS_MAX: usize = 10_000;
 /// The maximum length of a path, pattern or value in a match.
 pub const MATCH_TEXT_BYTES_MAX: usize = 8 << 10;
+/// The maximum size of one compiled regex. See [`crate::Pattern::bytes`].
+pub const PATTERN_BYTES_MAX: usize = 1 << 20;
+/// The steps that all regex searches of one request may take. See [`crate::MatchBudget`].
+pub const MATCH_STEPS_MAX: usize = 1_500_000;
 /// The memory budget for all compiled regexes of one fragment.
 pub const FRAGMENT_PATTERN_BYTES_MAX: usize = 16 << 20;
 /// The maximum length of a method (RFC 9110 sets no limit).

@@ -57,7 +57,7 @@ fn measure(title: &str, count: usize, domain: impl Fn(usize) -> String, make: im
         let (name, path, headers) = (domain(n), format!("/svc-{n}/v1/x"), HeaderMap::new());
         let start = Instant::now();
         let table = next.find_host(ListenerName::tcp(443), &name).expect("the host");
-        let hit = table.route("GET", &path, &headers, None).expect("plain").expect("a route");
+        let hit = table.route("GET", &path, &headers, None, &Default::default()).expect("plain").expect("a route");
         found.push(start.elapsed());
         assert_eq!(*hit.fragment.payload(), n);
     }

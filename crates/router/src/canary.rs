@@ -1,6 +1,6 @@
 //! Selects the requests for a canary by header, cookie and weight.
 
-use config::{CanaryHeader, Pattern};
+use config::{CanaryHeader, OverBudget, Pattern};
 
 use crate::RequestInfo;
 
@@ -41,23 +41,27 @@ impl CanaryRule {
     }
 
     /// Evaluates the header, the cookie and the weight, in that order.
-    pub fn decide(&self, request: &RequestInfo<'_>) -> CanaryDecision {
+    ///
+    /// # Errors
+    /// Fails if the request's budget is spent.
+    pub fn decide(&self, request: &RequestInfo<'_>) -> Result<CanaryDecision, OverBudget> {
         let by_cookie = || always_or_never(request.cookies(self.rule.cookie.as_ref()?).next()?.as_bytes());
-        self.by_header(request).or_else(by_cookie).unwrap_or(match (self.rule.weight, self.rule.total) {
+        Ok(self.by_header(request)?.or_else(by_cookie).unwrap_or(match (self.rule.weight, self.rule.total) {
             (0, _) => CanaryDecision::Main,
             (weight, total) if weight >= total => CanaryDecision::Canary,
             (weight, total) => CanaryDecision::Weighted { weight, total },
-        })
+        }))
     }
 
-    fn by_header(&self, request: &RequestInfo<'_>) -> Option<CanaryDecision> {
-        let (name, wanted) = self.rule.header.as_ref()?;
-        let value = request.headers.get(name)?.as_bytes();
-        match wanted {
-            CanaryHeader::AlwaysOrNever => always_or_never(value),
-            CanaryHeader::Value(wanted) => (value == wanted.as_bytes()).then_some(CanaryDecision::Canary),
-            CanaryHeader::Pattern(_) => self.pattern.as_ref()?.is_match(value).then_some(CanaryDecision::Canary),
-        }
+    fn by_header(&self, request: &RequestInfo<'_>) -> Result<Option<CanaryDecision>, OverBudget> {
+        let Some((name, wanted)) = &self.rule.header else { return Ok(None) };
+        let Some(value) = request.headers.get(name).map(|value| value.as_bytes()) else { return Ok(None) };
+        let matches = match (wanted, &self.pattern) {
+            (_, Some(pattern)) => pattern.is_match(value, request.budget)?,
+            (CanaryHeader::Value(wanted), None) => value == wanted.as_bytes(),
+            (_, None) => return Ok(always_or_never(value)),
+        };
+        Ok(matches.then_some(CanaryDecision::Canary))
     }
 }
 

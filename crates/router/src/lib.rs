@@ -24,7 +24,7 @@ mod template;
 
 pub use authority::{AuthorityError, authority};
 pub use canary::{CanaryDecision, CanaryRule};
-pub use config::{Captures, PathError, normalize};
+pub use config::{Captures, MatchBudget, OverBudget, PathError, normalize};
 pub use forwarded::{Hop, TrustedProxies};
 pub use health_check::is_health_check;
 pub use networks::Networks;
@@ -32,7 +32,7 @@ pub use rewrite::upstream_target;
 pub use routing::access::{Access, AccessRules};
 pub use routing::ambiguity::{merged as merged_path, paths_to_authorize};
 pub use routing::fragment::{Fragment, Unbuilt};
-pub use routing::matched_host::{Ambiguous, MatchedHost};
+pub use routing::matched_host::{MatchError, MatchedHost};
 pub use routing::table::{Found, HostTable};
 pub use routing::{Change, Router};
 pub use rules::Rules;

@@ -45,7 +45,19 @@ mod tests {
 
     fn at<'a>(target: &'a str, headers: &'a http::HeaderMap) -> RequestInfo<'a> {
         let (client, host, authority, path) = ([10, 0, 0, 1].into(), "a.example", "A.example:8080", "/foo/bar");
-        RequestInfo { client, https: false, method: "GET", host, authority, target, path, headers, captures: None }
+        let budget = Box::leak(Box::default());
+        RequestInfo {
+            client,
+            https: false,
+            method: "GET",
+            host,
+            authority,
+            target,
+            path,
+            headers,
+            captures: None,
+            budget,
+        }
     }
 
     fn redirected(change: &Redirect, covered: usize) -> String {

@@ -2,12 +2,13 @@
 
 use std::borrow::Cow;
 
-use config::{Pattern, RuleCondition, RuleTest, TextMatch};
+use config::limits::POLICY_PATTERN_BYTES_MAX;
+use config::{Anchoring, MatchBudget, Pattern, PatternCompiler, RuleCondition, RuleTest, TextMatch};
 use http::HeaderName;
 use http::header::{COOKIE, HOST};
 
 use crate::routing::ambiguity::{is_plain, merged, paths_to_authorize};
-use crate::{Ambiguous, Networks, RequestInfo};
+use crate::{MatchError, Networks, RequestInfo};
 
 /// The compiled conditions of a list of [`config::Rule`]s.
 #[derive(Debug)]
@@ -41,7 +42,10 @@ impl Rules {
     /// # Errors
     /// Fails if a regex or a header name is invalid.
     pub fn new(rules: &[config::Rule]) -> Result<Rules, String> {
-        let compile = |rule: &config::Rule| rule.when.iter().map(Condition::new).collect::<Result<Box<[_]>, _>>();
+        let mut patterns = PatternCompiler::new(POLICY_PATTERN_BYTES_MAX);
+        let compile = |rule: &config::Rule| {
+            rule.when.iter().map(|condition| Condition::new(condition, &mut patterns)).collect::<Result<Box<[_]>, _>>()
+        };
         rules.iter().map(compile).collect::<Result<_, _>>().map(Rules)
     }
 
@@ -49,7 +53,15 @@ impl Rules {
     ///
     /// # Errors
     /// Fails if no rule matches, but a backend could interpret the path or method as one that a rule matches.
-    pub fn find(&self, info: &RequestInfo<'_>) -> Result<Option<usize>, Ambiguous> {
+    /// Also fails if the request's budget is spent.
+    pub fn find(&self, info: &RequestInfo<'_>) -> Result<Option<usize>, MatchError> {
+        let found = self.find_unchecked(info);
+        info.budget.check()?;
+        found
+    }
+
+    /// The result is meaningless if the budget is spent.
+    fn find_unchecked(&self, info: &RequestInfo<'_>) -> Result<Option<usize>, MatchError> {
         let merged = (!is_plain(info.path)).then(|| merged(info.path));
         let path = Path::new(merged.as_deref().unwrap_or(info.path));
         // The rules that fail only because of the path.
@@ -58,7 +70,7 @@ impl Rules {
             if !rule.iter().all(|condition| condition.holds_for_request(info)) {
                 continue;
             }
-            if path.satisfies(rule) {
+            if path.satisfies(rule, info.budget) {
                 return Ok(Some(index));
             }
             if merged.is_some() {
@@ -66,10 +78,10 @@ impl Rules {
             }
         }
         if !candidates.is_empty() {
-            for interpretation in paths_to_authorize(info.path).ok_or(Ambiguous)? {
+            for interpretation in paths_to_authorize(info.path).ok_or(MatchError::Ambiguous)? {
                 let path = Path::new(&interpretation);
-                if candidates.iter().any(|rule| path.satisfies(rule)) {
-                    return Err(Ambiguous);
+                if candidates.iter().any(|rule| path.satisfies(rule, info.budget)) {
+                    return Err(MatchError::Ambiguous);
                 }
             }
         }
@@ -78,7 +90,7 @@ impl Rules {
         if info.method.bytes().any(|byte| byte.is_ascii_lowercase())
             && self.0.iter().any(|rule| rule.iter().any(tests_method))
         {
-            return Err(Ambiguous);
+            return Err(MatchError::Ambiguous);
         }
         Ok(None)
     }
@@ -99,10 +111,10 @@ impl Path<'_> {
     }
 
     /// Returns whether all path conditions of a rule hold.
-    fn satisfies(&self, rule: &[Condition]) -> bool {
+    fn satisfies(&self, rule: &[Condition], budget: &MatchBudget) -> bool {
         let matches = |matcher: &Matcher| match (matcher, &self.decoded) {
-            (Matcher::Regex(_), Some(decoded)) => matcher.matches(decoded),
-            _ => matcher.matches(self.compared.as_bytes()),
+            (Matcher::Regex(_), Some(decoded)) => matcher.matches(decoded, budget),
+            _ => matcher.matches(self.compared.as_bytes(), budget),
         };
         rule.iter().all(|condition| match &condition.test {
             Test::Path(matchers) => matchers.iter().any(matches) != condition.not,
@@ -112,14 +124,16 @@ impl Path<'_> {
 }
 
 impl Condition {
-    fn new(RuleCondition { test, not }: &RuleCondition) -> Result<Condition, String> {
+    fn new(RuleCondition { test, not }: &RuleCondition, patterns: &mut PatternCompiler) -> Result<Condition, String> {
         let test = match test {
-            RuleTest::Path(values) => Test::Path(matchers(values, |path| config::compared(path).into_owned())?),
+            RuleTest::Path(values) => {
+                Test::Path(matchers(values, patterns, |path| config::compared(path).into_owned())?)
+            }
             RuleTest::Method(methods) => Test::Method(methods.as_slice().into()),
-            RuleTest::Host(values) => Test::Host(matchers(values, str::to_ascii_lowercase)?),
+            RuleTest::Host(values) => Test::Host(matchers(values, patterns, str::to_ascii_lowercase)?),
             RuleTest::Header(name, values) => {
                 let name = HeaderName::try_from(name).map_err(|_| format!("{name:?} is not a valid header name"))?;
-                Test::Header(name, matchers(values, str::to_owned)?)
+                Test::Header(name, matchers(values, patterns, str::to_owned)?)
             }
             RuleTest::Client(networks) => Test::Client(Networks::new(networks)),
         };
@@ -128,7 +142,8 @@ impl Condition {
 
     /// Evaluates the condition, unless it tests the path.
     fn holds_for_request(&self, info: &RequestInfo<'_>) -> bool {
-        let holds = |matchers: &[Matcher], text: &[u8]| matchers.iter().any(|one| one.matches(text)) != self.not;
+        let holds =
+            |matchers: &[Matcher], text: &[u8]| matchers.iter().any(|one| one.matches(text, info.budget)) != self.not;
         match &self.test {
             Test::Path(_) => true,
             Test::Method(methods) => methods.iter().any(|method| method == info.method) != self.not,
@@ -157,21 +172,25 @@ fn is_alias(one: &HeaderName, other: &HeaderName) -> bool {
 }
 
 /// Compiles values. `normalize` applies to those that are not regexes.
-fn matchers(values: &[TextMatch], normalize: fn(&str) -> String) -> Result<Box<[Matcher]>, String> {
+fn matchers(
+    values: &[TextMatch],
+    patterns: &mut PatternCompiler,
+    normalize: fn(&str) -> String,
+) -> Result<Box<[Matcher]>, String> {
     let compile = |value: &TextMatch| match value {
         TextMatch::Exact(text) => Ok(Matcher::Exact(normalize(text))),
         TextMatch::Prefix(text) => Ok(Matcher::Prefix(normalize(text))),
-        TextMatch::Regex(text) => Pattern::of_part(text).map(Matcher::Regex),
+        TextMatch::Regex(text) => patterns.compile(Anchoring::Anywhere, text).map(Matcher::Regex),
     };
     values.iter().map(compile).collect()
 }
 
 impl Matcher {
-    fn matches(&self, text: &[u8]) -> bool {
+    fn matches(&self, text: &[u8], budget: &MatchBudget) -> bool {
         match self {
             Matcher::Exact(exact) => text == exact.as_bytes(),
             Matcher::Prefix(prefix) => text.starts_with(prefix.as_bytes()),
-            Matcher::Regex(pattern) => pattern.is_match(text),
+            Matcher::Regex(pattern) => pattern.is_match(text, budget) == Ok(true),
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use config::{Captures, Piece, Template, UrlTemplate};
+use config::{Captures, MatchBudget, Piece, Template, UrlTemplate};
 use http::HeaderMap;
 use http::header::COOKIE;
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -36,6 +36,8 @@ pub struct RequestInfo<'a> {
     pub headers: &'a HeaderMap,
     /// The capture groups of the path regex.
     pub captures: Option<&'a Captures>,
+    /// What the request has left for matching regexes.
+    pub budget: &'a MatchBudget,
 }
 
 impl<'a> RequestInfo<'a> {
@@ -132,7 +134,8 @@ mod tests {
 
     fn url(origin: &str, pieces: &[Piece], target: &str) -> String {
         let path = target.split('?').next().unwrap();
-        let captures = config::Pattern::of_path("/(.*)").unwrap().captures(path);
+        let budget = &MatchBudget::default();
+        let captures = config::Pattern::of_path("/(.*)").unwrap().captures(path, budget).unwrap();
         let headers = HeaderMap::from_iter([(COOKIE, "xa=0; a=1&b/2".parse().unwrap())]);
         let (client, host, authority) = ([10, 0, 0, 1].into(), "a.test", "A.test:81");
         let request = RequestInfo {
@@ -145,6 +148,7 @@ mod tests {
             path,
             headers: &headers,
             captures: Some(&captures),
+            budget,
         };
         request.url(&UrlTemplate { origin: Template::text(origin), target: Template(pieces.to_vec()) })
     }

@@ -7,11 +7,11 @@ use arc_swap::ArcSwap;
 use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue, LOCATION};
 use http::request::Parts;
 use http::{Method, Response, StatusCode, Version};
-use router::redirect;
+use router::{MatchBudget, MatchError, redirect};
 use tokio::sync::watch;
 
 use crate::budget::{Budget, Charge, EVICTED};
-use crate::forward::{self, fixed_response, grpc, local_response};
+use crate::forward::{self, fixed_response, grpc, local_response, over_budget};
 use crate::peer::{OpenConnections, Peer};
 use crate::policy::{Admission, AdmissionRequest, Admitted, Denial, Reason};
 use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
@@ -79,6 +79,7 @@ struct Routed<'a> {
     /// The normalized path.
     path: String,
     client_auth: Option<Arc<ClientAuthResult>>,
+    budget: &'a MatchBudget,
 }
 
 impl Handler {
@@ -138,8 +139,9 @@ impl Handler {
             record.set_reason("the protocol of the port has changed");
             return finish(unrouted(record, StatusCode::MISDIRECTED_REQUEST, head.version));
         }
+        let budget = MatchBudget::default();
         if router::is_health_check(&authority.host, head.uri.path(), host.as_ref(), |host| {
-            is_gateway && has_route(host, head)
+            is_gateway && has_route(host, head, &budget)
         }) {
             record.skip_access_log();
             let status = if self.is_draining() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
@@ -161,7 +163,7 @@ impl Handler {
             let response = local_response(record, StatusCode::MISDIRECTED_REQUEST);
             return finish(with_connection_close(response, head.version));
         }
-        let routed = match find_route(host.as_ref(), sni_host.as_ref(), head, &mut record) {
+        let routed = match find_route(host.as_ref(), sni_host.as_ref(), head, &budget, &mut record) {
             Ok(routed) => routed,
             Err(status) => return finish(unrouted(record, status, head.version)),
         };
@@ -193,8 +195,9 @@ impl Handler {
     }
 }
 
-fn has_route(host: &MatchedHost<'_>, head: &Parts) -> bool {
-    matches!(host.route(head.method.as_str(), head.uri.path(), &head.headers, head.uri.query()), Ok(Some(_)))
+fn has_route(host: &MatchedHost<'_>, head: &Parts, budget: &MatchBudget) -> bool {
+    let found = host.route(head.method.as_str(), head.uri.path(), &head.headers, head.uri.query(), budget);
+    matches!(found, Ok(Some(_)) | Err(MatchError::OverBudget(_)))
 }
 
 /// Returns the request's route, or the error status.
@@ -202,14 +205,18 @@ fn find_route<'a>(
     host: Option<&'a MatchedHost<'a>>,
     sni_host: Option<&MatchedHost<'_>>,
     head: &Parts,
+    budget: &'a MatchBudget,
     record: &mut RequestRecord,
 ) -> Result<Routed<'a>, StatusCode> {
     let path = router::normalize(head.uri.path()).map_err(|error| ambiguous(record, &error))?.into_owned();
     let host = host.ok_or_else(|| reject(record, "no such host", StatusCode::NOT_FOUND))?;
     let client_auth = check_connection(host, sni_host, record)?;
     let found = host
-        .route_by_access(head.method.as_str(), &path, &head.headers, head.uri.query(), route::access)
-        .map_err(|error| ambiguous(record, &error))?
+        .route_by_access(head.method.as_str(), &path, &head.headers, head.uri.query(), budget, route::access)
+        .map_err(|error| match error {
+            MatchError::Ambiguous => ambiguous(record, &error),
+            MatchError::OverBudget(error) => over_budget(record, error),
+        })?
         .ok_or_else(|| reject(record, "no such route", StatusCode::NOT_FOUND))?;
     if record.telemetry().access_log.is_on() {
         record.fragment = Some(found.fragment.name().clone());
@@ -217,7 +224,7 @@ fn find_route<'a>(
     record.series = Some(Arc::clone(found.fragment.payload().series.local()));
     let route =
         route::of(&found).ok_or_else(|| reject(record, "the route is not live", StatusCode::SERVICE_UNAVAILABLE))?;
-    Ok(Routed { host, route, found, path, client_auth })
+    Ok(Routed { host, route, found, path, client_auth, budget })
 }
 
 /// Checks that this connection is allowed to use the routes of `host`, and returns its client certificate's result.
@@ -295,7 +302,7 @@ async fn admit(
     charge: &Charge,
 ) -> Result<(), EarlyResponse> {
     let Routed { route, found, path, .. } = routed;
-    let info = origin.request_info(head, path, found.captures.as_ref());
+    let info = origin.request_info(head, path, found.captures.as_ref(), routed.budget);
     admission.expand_response_headers(&info);
     // Redirect first, so that passwords are never requested in plaintext.
     if let Some(to) = route.to_https.filter(|_| !info.https) {
@@ -336,7 +343,7 @@ async fn run_action(
     let Exchange { mut record, head, body, charge } = exchange;
     admission.redact(&mut head.headers);
     let Routed { route, found, path, .. } = routed;
-    let info = origin.request_info(head, path, found.captures.as_ref());
+    let info = origin.request_info(head, path, found.captures.as_ref(), routed.budget);
     match &route.action {
         Action::Unavailable => {
             record.set_reason("a policy of the route is not live");
@@ -359,7 +366,9 @@ async fn run_action(
         Action::Forward(forward) => {
             let (covered, captures) = (found.covered, found.captures.as_ref());
             let series = &found.fragment.payload().series;
-            let context = forward::ForwardContext { forward, path, covered, captures, admission, series, charge };
+            let budget = routed.budget;
+            let context =
+                forward::ForwardContext { forward, path, covered, captures, budget, admission, series, charge };
             context.run(record, head, body, origin).await
         }
     }

@@ -52,7 +52,9 @@ pub(crate) fn run(data: &[u8]) {
     let lines: Vec<&str> = lines.take(16).collect();
     let Some((router, matches)) = router(&lines) else { return };
     let Some(table) = router.find_host(LISTENER, "shop.example.com") else { return };
-    let found = table.route_by_access("GET", &normal, &http::HeaderMap::new(), None, |_, _| Some(Access::default()));
+    let found = table.route_by_access("GET", &normal, &http::HeaderMap::new(), None, &Default::default(), |_, _| {
+        Some(Access::default())
+    });
     let Ok(Some(found)) = found else { return };
     assert!(normal.get(found.covered..).is_some(), "{} bytes of {normal} are covered", found.covered);
     if !found.built {

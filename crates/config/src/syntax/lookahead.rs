@@ -17,7 +17,13 @@ pub(super) struct Split {
     pub(super) excluded: Vec<String>,
 }
 
+/// Returns how often [`split`] parses `text` at most.
+pub(super) fn parses(text: &str) -> usize {
+    1 + text.matches("(?!").count().min(LOOKAHEADS_MAX)
+}
+
 /// Returns `None` if `text` is invalid, or has lookaround other than negative lookaheads after a literal prefix.
+#[expect(clippy::disallowed_methods, reason = "the caller has charged for the parses")]
 pub(super) fn split(text: &str, nesting_max: u32) -> Option<Split> {
     let (mut text, mut starts) = (text.to_owned(), Vec::new());
     // The parser rejects lookaround but reports its position. `(?:` has the same length, so positions stay valid.
@@ -69,7 +75,7 @@ fn scan_prefix(ast: &Ast, starts: &[usize], depth: usize, ends: &mut Vec<(usize,
 
 #[cfg(test)]
 mod tests {
-    use crate::Pattern;
+    use crate::{Anchoring, MatchBudget, Pattern, PatternCompiler};
 
     #[test]
     fn lookaheads_exclude_paths_and_keep_group_numbers() {
@@ -85,9 +91,10 @@ mod tests {
             (r"/[(?!]\(?!(.*)", "/!!x", 1, "x", "/x"),
         ] {
             let pattern = Pattern::of_path(text).unwrap_or_else(|why| panic!("{why}"));
-            assert!(pattern.is_match(matched.as_bytes()), "{text} misses {matched}");
-            assert_eq!(pattern.captures(matched).text(matched, group), captured, "{text}");
-            assert!(!pattern.is_match(missed.as_bytes()), "{text} matches {missed}");
+            let budget = MatchBudget::default();
+            assert!(pattern.is_match(matched.as_bytes(), &budget).unwrap(), "{text} misses {matched}");
+            assert_eq!(pattern.captures(matched, &budget).unwrap().text(matched, group), captured, "{text}");
+            assert!(!pattern.is_match(missed.as_bytes(), &budget).unwrap(), "{text} matches {missed}");
         }
     }
 
@@ -111,6 +118,8 @@ mod tests {
         ] {
             assert!(Pattern::of_path(text).is_err(), "{text}");
         }
-        assert!(Pattern::of_value("(?!a)").is_err() && Pattern::anywhere("(?!a)").is_err());
+        for anchoring in [Anchoring::Value, Anchoring::Anywhere] {
+            assert!(PatternCompiler::new(1 << 20).compile(anchoring, "(?!a)").is_err());
+        }
     }
 }

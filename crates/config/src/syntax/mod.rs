@@ -1,8 +1,10 @@
 //! Parses and validates individual values.
 
+pub(crate) mod automaton;
 pub(crate) mod domain;
 mod lookahead;
 pub(crate) mod network;
 pub(crate) mod path;
 pub(crate) mod pattern;
+mod regex_cost;
 pub mod text;

@@ -1,27 +1,55 @@
-//! Compiles size-limited, linear-time regular expressions for paths and values.
+//! Compiles every regex of a tenant or a fleet, and checks the cost of each stage before running it.
 
+use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::ops::Range;
+use std::sync::{Arc, Mutex, PoisonError};
 
-use regex_automata::meta::{Config, Regex};
-use regex_automata::util::captures::Captures as Slots;
-use regex_automata::{Anchored, Input};
-use regex_syntax::ParserBuilder;
-use regex_syntax::hir::{Hir, Look};
+use regex_automata::nfa::thompson::{Compiler, Config, WhichCaptures};
+use regex_syntax::ast::parse::ParserBuilder;
+use regex_syntax::hir::translate::TranslatorBuilder;
+use regex_syntax::hir::{Hir, HirKind, Look, Repetition};
 
+use super::automaton::{Automaton, MatchBudget, OverBudget};
 use super::lookahead::{self, Split};
-use crate::limits::MATCH_TEXT_BYTES_MAX;
+use super::regex_cost;
+use crate::limits::{MATCH_TEXT_BYTES_MAX, PATTERN_BYTES_MAX};
 
-/// The memory limit of one compiled regex.
-const PATTERN_BYTES_MAX: usize = 1 << 20;
 /// How deep groups may nest.
 const NESTING_MAX: u32 = 64;
 
-/// A compiled expression.
+/// A compiled regex.
+///
+/// It matches bytes, and its classes are ASCII-only unless it sets `(?u)`, as in nginx. `.` matches a newline, so that
+/// `%0A` cannot hide the rest of a decoded path.
 #[derive(Clone, Debug)]
 pub struct Pattern {
-    regex: Regex,
+    required: Arc<Automaton>,
     /// Matches what the negative lookaheads exclude.
-    excluded: Option<Regex>,
+    excluded: Option<Arc<Automaton>>,
+    bytes: usize,
+}
+
+/// Where a regex must match.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Anchoring {
+    /// At the start of a path. It has capture groups, and may have negative lookaheads after a literal prefix.
+    Path,
+    /// The whole value.
+    Value,
+    /// Any part of the text.
+    Anywhere,
+}
+
+/// Compiles the regexes of one object within a combined limit, in the unit of [`Pattern::bytes`].
+#[derive(Debug)]
+pub struct PatternCompiler {
+    limit: usize,
+    /// Includes the work for regexes that turned out to be invalid.
+    used: usize,
+    /// The value of `used` at which the current regex is too large.
+    pattern_limit: usize,
+    is_full: bool,
 }
 
 /// The capture groups of a path match. Group 0 is the whole match.
@@ -40,96 +68,153 @@ impl Captures {
     }
 }
 
-impl Pattern {
-    /// Compiles a path regex, anchored at the start. Negative lookaheads are supported after a literal prefix.
+impl PatternCompiler {
+    /// The error of the regex that exceeds the combined limit, and of all later ones.
+    pub const FULL: &str = "the regexes of the object exceed their combined size limit; simplify them, or split it";
+
+    /// Creates a compiler for regexes of `limit` bytes in total.
+    pub fn new(limit: usize) -> PatternCompiler {
+        PatternCompiler { limit, used: 0, pattern_limit: 0, is_full: false }
+    }
+
+    /// Returns the cost of all work so far, in bytes.
+    pub fn used(&self) -> usize {
+        self.used
+    }
+
+    /// Compiles a regex.
     ///
-    /// Classes are ASCII-only, like normalized paths: a Unicode `\w{3,40}` would take a megabyte. `.` matches a
-    /// newline, so that `%0A` cannot hide the rest of a decoded path.
-    pub fn of_path(text: &str) -> Result<Pattern, String> {
-        let build = |parts: &[String]| compile(text, parts, false, |hir| vec![Hir::look(Look::Start), hir]);
-        let may_look_ahead = text.len() <= MATCH_TEXT_BYTES_MAX && text.contains("(?!");
+    /// # Errors
+    /// Fails if the regex is invalid or too large, or with [`PatternCompiler::FULL`].
+    pub fn compile(&mut self, anchoring: Anchoring, text: &str) -> Result<Pattern, String> {
+        if text.len() > MATCH_TEXT_BYTES_MAX {
+            return Err(format!("the regex is longer than {MATCH_TEXT_BYTES_MAX} bytes"));
+        }
+        let before = self.used;
+        self.pattern_limit = before + PATTERN_BYTES_MAX;
+        let mut split = None;
+        if anchoring == Anchoring::Path && text.contains("(?!") {
+            self.charge(text, lookahead::parses(text) * text.len() * regex_cost::TEXT_BYTE)?;
+            split = lookahead::split(text, NESTING_MAX);
+        }
         // If the split fails, the parser reports why.
-        let Split { required, excluded } = may_look_ahead
-            .then(|| lookahead::split(text, NESTING_MAX))
-            .flatten()
-            .unwrap_or_else(|| Split { required: text.to_owned(), excluded: Vec::new() });
-        let regex = build(&[required])?;
-        Ok(Pattern { regex, excluded: (!excluded.is_empty()).then(|| build(&excluded)).transpose()? })
+        let Split { required, excluded } =
+            split.unwrap_or_else(|| Split { required: text.to_owned(), excluded: Vec::new() });
+        let groups = if anchoring == Anchoring::Path { WhichCaptures::All } else { WhichCaptures::None };
+        let required = self.build(text, &[required], anchoring, groups)?;
+        let excluded = (!excluded.is_empty()).then(|| self.build(text, &excluded, anchoring, WhichCaptures::None));
+        Ok(Pattern { required, excluded: excluded.transpose()?, bytes: self.used - before })
     }
 
-    /// Compiles a regex that must match a whole value. Classes are ASCII-only, as for paths.
-    pub fn of_value(text: &str) -> Result<Pattern, String> {
-        let regex = compile(text, &[text], false, |hir| vec![Hir::look(Look::Start), hir, Hir::look(Look::End)])?;
-        Ok(Pattern { regex, excluded: None })
+    /// Builds an automaton that matches if any of `parts` does. Errors name `text`, which the parts are derived from.
+    #[expect(clippy::disallowed_methods, reason = "this is where regexes are compiled")]
+    fn build(
+        &mut self,
+        text: &str,
+        parts: &[String],
+        anchoring: Anchoring,
+        groups: WhichCaptures,
+    ) -> Result<Arc<Automaton>, String> {
+        let invalid = |why: &dyn Display| format!("regex {text:?} does not parse: {why}");
+        let mut hirs = Vec::new();
+        for part in parts {
+            self.charge(text, regex_cost::AUTOMATON + part.len() * regex_cost::TEXT_BYTE)?;
+            let ast = ParserBuilder::new().nest_limit(NESTING_MAX).build().parse(part);
+            let ast = ast.map_err(|error| invalid(error.kind()))?;
+            self.charge(text, regex_cost::of_translation(&ast))?;
+            let mut translator = TranslatorBuilder::new().unicode(false).utf8(false).dot_matches_new_line(true).build();
+            let hir = translator.translate(part, &ast).map_err(|error| invalid(error.kind()))?;
+            // Anchors are added after parsing so that the pattern cannot escape them.
+            let hir = match anchoring {
+                Anchoring::Path => Hir::concat(vec![Hir::look(Look::Start), hir]),
+                Anchoring::Value => Hir::concat(vec![Hir::look(Look::Start), hir, Hir::look(Look::End)]),
+                Anchoring::Anywhere => without_optional_start(hir),
+            };
+            self.charge(text, regex_cost::of_nfa(&hir))?;
+            hirs.push(hir);
+        }
+        let nfa =
+            Compiler::new().configure(Config::new().utf8(false).which_captures(groups)).build_many_from_hir(&hirs);
+        let nfa = nfa.map_err(|error| invalid(&error))?;
+        self.charge(text, Automaton::table_bytes(&nfa))?;
+        Ok(Arc::new(Automaton::new(nfa)))
     }
 
-    /// Compiles an unanchored regex.
+    /// Admits the next stage of compiling `text`.
+    fn charge(&mut self, text: &str, cost: usize) -> Result<(), String> {
+        let used = self.used.saturating_add(cost);
+        if used > self.pattern_limit {
+            return Err(format!("regex {text:?} is too large to compile; use smaller counts and no Unicode classes"));
+        }
+        self.is_full |= used > self.limit;
+        if self.is_full {
+            return Err(PatternCompiler::FULL.to_owned());
+        }
+        self.used = used;
+        Ok(())
+    }
+}
+
+/// Removes a leading `.*` or the like, which cannot change whether an unanchored regex matches. In a list such as
+/// `.*bot|.*spider`, it would make the search try every entry at every position.
+fn without_optional_start(hir: Hir) -> Hir {
+    match hir.into_kind() {
+        HirKind::Empty | HirKind::Repetition(Repetition { min: 0, .. }) => Hir::empty(),
+        HirKind::Capture(group) => without_optional_start(*group.sub),
+        HirKind::Alternation(parts) => Hir::alternation(parts.into_iter().map(without_optional_start).collect()),
+        HirKind::Concat(parts) => {
+            let mut parts = parts.into_iter();
+            Hir::concat(parts.next().map(without_optional_start).into_iter().chain(parts).collect())
+        }
+        HirKind::Repetition(repetition) => Hir::repetition(repetition),
+        HirKind::Literal(literal) => Hir::literal(literal.0),
+        HirKind::Class(class) => Hir::class(class),
+        HirKind::Look(look) => Hir::look(look),
+    }
+}
+
+impl Pattern {
+    /// Compiles a single regex with [`Anchoring::Path`]. Several of one object need a [`PatternCompiler`].
+    pub fn of_path(text: &str) -> Result<Pattern, String> {
+        PatternCompiler::new(PATTERN_BYTES_MAX).compile(Anchoring::Path, text)
+    }
+
+    /// Compiles a single regex with [`Anchoring::Anywhere`].
+    ///
+    /// The regex of an annotation is copied to every host or path, so equal texts share one automaton.
     pub fn anywhere(text: &str) -> Result<Pattern, String> {
-        Ok(Pattern { regex: compile(text, &[text], true, |hir| vec![hir])?, excluded: None })
+        static COMPILED: Mutex<BTreeMap<String, Pattern>> = Mutex::new(BTreeMap::new());
+        let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(pattern) = compiled.get(text) {
+            return Ok(pattern.clone());
+        }
+        let pattern = PatternCompiler::new(PATTERN_BYTES_MAX).compile(Anchoring::Anywhere, text)?;
+        compiled.retain(|_, other| Arc::strong_count(&other.required) > 1);
+        compiled.insert(text.to_owned(), pattern.clone());
+        Ok(pattern)
     }
 
-    /// Compiles an unanchored regex for arbitrary bytes. Classes are ASCII-only, so `.` also matches invalid UTF-8.
-    pub fn of_part(text: &str) -> Result<Pattern, String> {
-        Ok(Pattern { regex: compile(text, &[text], false, |hir| vec![hir])?, excluded: None })
-    }
-
-    /// Returns the memory usage in bytes.
+    /// Returns an upper bound of the memory in bytes, which also counts the time to compile the regex. Searches add
+    /// nothing that outlives them.
     pub fn bytes(&self) -> usize {
-        self.regex.memory_usage() + self.excluded.as_ref().map_or(0, Regex::memory_usage)
+        self.bytes
     }
 
     /// Returns whether the regex matches `text`.
-    pub fn is_match(&self, text: &[u8]) -> bool {
-        self.regex.is_match(text) && !self.excludes(text)
+    pub fn is_match(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
+        Ok(self.required.search(text, &mut [], budget)? && !self.excludes(text, budget)?)
     }
 
     /// Returns whether a negative lookahead rules out `text`.
-    pub fn excludes(&self, text: &[u8]) -> bool {
-        self.excluded.as_ref().is_some_and(|excluded| excluded.is_match(text))
+    pub fn excludes(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
+        self.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search(text, &mut [], budget))
     }
 
     /// Returns the capture groups for a `path` that matches.
-    pub fn captures(&self, path: impl AsRef<[u8]>) -> Captures {
-        let mut slots: Slots = self.regex.create_captures();
-        self.regex.search_captures(&Input::new(&path).anchored(Anchored::Yes), &mut slots);
-        Captures(slots.iter().map(|span| span.map(|span| span.range())).collect())
-    }
-}
-
-/// Compiles a regex that matches if any of `parts` does. Errors name `text`, which the parts are derived from.
-fn compile(
-    text: &str,
-    parts: &[impl AsRef<str>],
-    unicode: bool,
-    anchor: impl Fn(Hir) -> Vec<Hir>,
-) -> Result<Regex, String> {
-    if text.len() > MATCH_TEXT_BYTES_MAX {
-        return Err(format!("the regex is longer than {MATCH_TEXT_BYTES_MAX} bytes"));
-    }
-    let mut parser = ParserBuilder::new();
-    parser.nest_limit(NESTING_MAX).unicode(unicode).utf8(unicode).dot_matches_new_line(!unicode);
-    let mut hirs = Vec::new();
-    for part in parts {
-        let hir = parser.build().parse(part.as_ref());
-        // Anchors are added after parsing so that the pattern cannot escape them.
-        hirs.push(Hir::concat(anchor(hir.map_err(|e| format!("regex {text:?} does not parse: {}", reason(&e)))?)));
-    }
-    let config = Config::new()
-        .utf8_empty(unicode)
-        .nfa_size_limit(Some(PATTERN_BYTES_MAX))
-        .onepass_size_limit(Some(PATTERN_BYTES_MAX / 4))
-        .hybrid_cache_capacity(PATTERN_BYTES_MAX / 4)
-        .dfa(false);
-    let regex = Regex::builder().configure(config).build_many_from_hir(&hirs);
-    regex.map_err(|_| format!("regex {text:?} is too large to compile"))
-}
-
-/// Returns the parser's error without its multi-line source excerpt.
-fn reason(error: &regex_syntax::Error) -> String {
-    match error {
-        regex_syntax::Error::Parse(e) => e.kind().to_string(),
-        regex_syntax::Error::Translate(e) => e.kind().to_string(),
-        _ => "unknown error".to_owned(),
+    pub fn captures(&self, path: impl AsRef<[u8]>, budget: &MatchBudget) -> Result<Captures, OverBudget> {
+        let mut slots = vec![None; self.required.slots()];
+        self.required.search(path.as_ref(), &mut slots, budget)?;
+        Ok(Captures(slots.chunks_exact(2).map(|ends| Some(ends[0]? as usize..ends[1]? as usize)).collect()))
     }
 }
 

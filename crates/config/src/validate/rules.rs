@@ -8,7 +8,7 @@ use crate::limits::{
     RULES_MAX,
 };
 use crate::text::{header_name, header_value, is_token};
-use crate::{Pattern, Rule, RuleTest, TextMatch};
+use crate::{Anchoring, PatternCompiler, Rule, RuleTest, TextMatch};
 
 /// Validates rules and returns the memory usage of their compiled regexes, in bytes.
 ///
@@ -16,18 +16,18 @@ use crate::{Pattern, Rule, RuleTest, TextMatch};
 /// The error names the rule and the field.
 pub fn check_rules(rules: &[Rule]) -> Result<usize, String> {
     at_most("rules", rules.len(), RULES_MAX)?;
-    let mut pattern_bytes = 0;
+    let mut patterns = PatternCompiler::new(POLICY_PATTERN_BYTES_MAX);
     for (i, rule) in rules.iter().enumerate() {
         at_most(&format!("rules[{i}].when"), rule.when.len(), RULE_CONDITIONS_MAX)?;
         for (j, condition) in rule.when.iter().enumerate() {
-            check_test(&condition.test, &mut pattern_bytes).map_err(|why| format!("rules[{i}].when[{j}]: {why}"))?;
+            check_test(&condition.test, &mut patterns).map_err(|why| format!("rules[{i}].when[{j}]: {why}"))?;
         }
         check_response(rule).map_err(|why| format!("rules[{i}].{why}"))?;
     }
-    Ok(pattern_bytes)
+    Ok(patterns.used())
 }
 
-fn check_test(test: &RuleTest, pattern_bytes: &mut usize) -> Checked {
+fn check_test(test: &RuleTest, patterns: &mut PatternCompiler) -> Checked {
     let has_values = |count: usize| must(count > 0, "at least one value is required");
     let values = match test {
         RuleTest::Client(networks) => return has_values(networks.len()),
@@ -48,10 +48,7 @@ fn check_test(test: &RuleTest, pattern_bytes: &mut usize) -> Checked {
             let is_unmatchable = matches!(test, RuleTest::Path(_)) && !text.starts_with('/');
             must(!is_unmatchable, &format!("the path {text:?} does not start with '/'"))
         }
-        TextMatch::Regex(text) => {
-            *pattern_bytes += Pattern::of_part(text)?.bytes();
-            at_most("memory of the policy's regexes in bytes", *pattern_bytes, POLICY_PATTERN_BYTES_MAX)
-        }
+        TextMatch::Regex(text) => patterns.compile(Anchoring::Anywhere, text).map(drop),
     })
 }
 

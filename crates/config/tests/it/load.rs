@@ -131,7 +131,7 @@ fn invalid_rules_tokens_and_response_headers_make_a_policy_not_live() {
         (rule(r#"{"path":[]}"#), "rules[0].when[0]: at least one value"),
         (rule(r#"{"path":[{"prefix":"admin"}]}"#), "does not start with '/'"),
         (rule(r#"{"host":[{"regex":"("}]}"#), "does not parse"),
-        (rule(&format!(r#"{{"host":[{large}]}}"#)), "memory of the policy's regexes"),
+        (rule(&format!(r#"{{"host":[{large}]}}"#)), "combined size limit"),
         (rule(r#"{"method":["GE T"]}"#), "not a method"),
         (r#""rules":[{"status":101}]"#.into(), "rules[0].status"),
         (r#""rules":[{"status":204,"body":"a"}]"#.into(), "rules[0].body"),

@@ -5,4 +5,5 @@ mod gateway_api;
 mod golden;
 mod load;
 mod names;
+mod regex;
 mod standalone;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use config::limits::FRAGMENT_PATTERN_BYTES_MAX;
 use config::{
-    Claims, Domain, FragmentName, HeaderMatch, ListenerName, LiteralPrefix, Match, Name, OrderParts, PathMatch,
-    Pattern, QueryMatch, Rest, ValueMatch, compared,
+    Anchoring, Claims, Domain, FragmentName, HeaderMatch, ListenerName, LiteralPrefix, Match, Name, OrderParts,
+    PathMatch, Pattern, PatternCompiler, QueryMatch, Rest, ValueMatch, compared,
 };
 use http::HeaderName;
 
@@ -65,6 +65,8 @@ pub(crate) struct Rule {
     /// The rule index in the order key's tie-breaker.
     number: u32,
     pub(crate) built: bool,
+    /// Whether a header or query condition is a regex.
+    pub(crate) has_regex_condition: bool,
 }
 
 /// The conditions of a match other than the path.
@@ -98,7 +100,7 @@ impl<F> Fragment<F> {
     ///
     /// `name` must be an encoded [`FragmentName`].
     pub fn new(name: impl Into<Name>, claims: Claims, payload: F) -> Fragment<F> {
-        let mut builder = Builder { budget: FRAGMENT_PATTERN_BYTES_MAX, unbuilt: Vec::new() };
+        let mut builder = Builder { patterns: PatternCompiler::new(FRAGMENT_PATTERN_BYTES_MAX), unbuilt: Vec::new() };
         let Claims { listeners, host, hostname, exclusive, matches } = claims;
         let (mut sources, mut ranks): (Vec<Source>, Vec<u32>) = (Vec::with_capacity(1), Vec::new());
         let mut rules = Vec::with_capacity(matches.len());
@@ -113,7 +115,9 @@ impl<F> Fragment<F> {
             }
             // Bounded far below 2^32 by the largest resource.
             let index = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-            rules.push(Rule { path, conditions, rank_end: index(ranks.len()), source: index(at), number, built });
+            let has_regex_condition = conditions.as_deref().is_some_and(Conditions::has_regex);
+            let rank_end = index(ranks.len());
+            rules.push(Rule { path, conditions, rank_end, source: index(at), number, built, has_regex_condition });
         }
         let extras = Extras { hostname, exclusive, unbuilt: builder.unbuilt.into() };
         Fragment {
@@ -195,7 +199,7 @@ impl<F> Fragment<F> {
 
 /// Compiles rules within a shared memory budget.
 struct Builder {
-    budget: usize,
+    patterns: PatternCompiler,
     unbuilt: Vec<Unbuilt>,
 }
 
@@ -220,7 +224,7 @@ impl Builder {
     fn expression(&mut self, claim: usize, text: &str) -> PathRule {
         let start = LiteralPrefix::of(text);
         if start.rest == Rest::Expression
-            && let Some(pattern) = self.pattern(claim, Pattern::of_path(text))
+            && let Some(pattern) = self.pattern(claim, Anchoring::Path, text)
         {
             return PathRule::Regex(Box::new((pattern, start)));
         }
@@ -244,26 +248,16 @@ impl Builder {
     fn value(&mut self, claim: usize, value: &ValueMatch) -> Option<ValueRule> {
         Some(match value {
             ValueMatch::Exact(text) => ValueRule::Exact(text.clone().into_bytes()),
-            ValueMatch::Regex(text) => ValueRule::Regex(self.pattern(claim, Pattern::of_value(text))?),
+            ValueMatch::Regex(text) => ValueRule::Regex(self.pattern(claim, Anchoring::Value, text)?),
             ValueMatch::Present => ValueRule::Present,
         })
     }
 
-    fn pattern(&mut self, claim: usize, built: Result<Pattern, String>) -> Option<Pattern> {
-        let pattern = match built {
-            Ok(pattern) => pattern,
+    fn pattern(&mut self, claim: usize, anchoring: Anchoring, text: &str) -> Option<Pattern> {
+        match self.patterns.compile(anchoring, text) {
+            Ok(pattern) => Some(pattern),
             Err(why) => {
                 self.record_error(claim, why);
-                return None;
-            }
-        };
-        match self.budget.checked_sub(pattern.bytes()) {
-            Some(rest) => {
-                self.budget = rest;
-                Some(pattern)
-            }
-            None => {
-                self.record_error(claim, "the object's regexes exceed their combined memory limit".to_owned());
                 None
             }
         }
@@ -281,8 +275,14 @@ impl Rule {
     pub(crate) fn matches_conditions(&self, request: &Request<'_>) -> bool {
         let Some(conditions) = &self.conditions else { return true };
         conditions.method.as_ref().is_none_or(|method| method == request.method)
-            && conditions.headers.iter().all(|(name, rule)| request.header(name).is_some_and(|value| rule.fits(&value)))
-            && conditions.query.iter().all(|(name, rule)| request.parameter(name).is_some_and(|value| rule.fits(value)))
+            && conditions
+                .headers
+                .iter()
+                .all(|(name, rule)| request.header(name).is_some_and(|value| rule.fits(&value, request)))
+            && conditions
+                .query
+                .iter()
+                .all(|(name, rule)| request.parameter(name).is_some_and(|value| rule.fits(value, request)))
     }
 
     /// Evaluates a regex path. Exact and prefix paths are looked up in the index instead.
@@ -290,7 +290,7 @@ impl Rule {
         request.encodings().any(|path| match &self.path {
             PathRule::Regex(expression) => {
                 let (pattern, start) = &**expression;
-                start.admits(path) && pattern.is_match(path)
+                start.admits(path) && request.is_match(pattern, path)
             }
             PathRule::Literal(literal) => literal.admits(path),
             PathRule::Exact(_) | PathRule::Prefix(_) => false,
@@ -303,11 +303,18 @@ impl Rule {
     }
 }
 
+impl Conditions {
+    fn has_regex(&self) -> bool {
+        let mut rules = self.headers.iter().map(|(_, rule)| rule).chain(self.query.iter().map(|(_, rule)| rule));
+        rules.any(|rule| matches!(rule, ValueRule::Regex(_)))
+    }
+}
+
 impl ValueRule {
-    fn fits(&self, value: &[u8]) -> bool {
+    fn fits(&self, value: &[u8], request: &Request<'_>) -> bool {
         match self {
             ValueRule::Exact(wanted) => wanted == value,
-            ValueRule::Regex(pattern) => pattern.is_match(value),
+            ValueRule::Regex(pattern) => request.is_match(pattern, value),
             ValueRule::Present => true,
         }
     }
@@ -320,10 +327,11 @@ mod tests {
     #[test]
     fn literal_regexes_use_no_memory_and_classes_use_little() {
         let cost = |text| {
-            let mut builder = Builder { budget: FRAGMENT_PATTERN_BYTES_MAX, unbuilt: Vec::new() };
+            let mut builder =
+                Builder { patterns: PatternCompiler::new(FRAGMENT_PATTERN_BYTES_MAX), unbuilt: Vec::new() };
             builder.expression(0, text);
             assert_eq!(builder.unbuilt, [], "{text}");
-            FRAGMENT_PATTERN_BYTES_MAX - builder.budget
+            builder.patterns.used()
         };
         assert_eq!([cost(r"(?i)/a\.b/%20"), cost("(?i)/a$")], [0, 0]);
         assert!((1..32 << 10).contains(&cost(r"(?i)/\w{3,40}")));

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use config::HostName;
+use config::{HostName, MatchBudget, OverBudget};
 use http::HeaderMap;
 
 use super::access::Access;
@@ -20,14 +20,19 @@ pub struct MatchedHost<'t, F, H> {
     pub(crate) hostnames: Vec<&'t HostnameTable<F>>,
 }
 
-/// The error for a path that a lenient backend could interpret as one that is protected differently. The request gets
-/// 400.
-///
-/// This concerns `%2F`, `%5C`, `//`, `;`, `%3B` and escaped control characters. Otherwise `/x%5Cadmin` could reach the
-/// handler for `/x/admin` under the policies of `/x`.
+/// Why a request cannot be matched safely. The request gets 400.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the path is ambiguous and could bypass the access control of a route")]
-pub struct Ambiguous;
+pub enum MatchError {
+    /// A lenient backend could interpret the path as one that is protected differently.
+    ///
+    /// This concerns `%2F`, `%5C`, `//`, `;`, `%3B` and escaped control characters. Otherwise `/x%5Cadmin` could reach
+    /// the handler for `/x/admin` under the policies of `/x`.
+    #[error("the path is ambiguous and could bypass the access control of a route")]
+    Ambiguous,
+    /// It is unknown whether a regex matches.
+    #[error(transparent)]
+    OverBudget(#[from] OverBudget),
+}
 
 /// A matching entry, and the number of indexes that were tried before its own.
 struct Candidate<'t, F> {
@@ -71,14 +76,16 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
     ///
     /// # Errors
     /// Fails if a backend could interpret the path as that of any other route, or as one that a lookahead excludes.
+    /// Also fails if `budget` is spent.
     pub fn route(
         &self,
         method: &str,
         path: &str,
         headers: &HeaderMap,
         query: Option<&str>,
-    ) -> Result<Option<Found<'t, F>>, Ambiguous> {
-        self.select(&Request::new(method, path, headers, query), |_, _| false)
+        budget: &MatchBudget,
+    ) -> Result<Option<Found<'t, F>>, MatchError> {
+        self.select(&Request::new(method, path, headers, query, budget), |_, _| false)
     }
 
     /// Like [`MatchedHost::route`], but serves an ambiguous path if doing so bypasses nothing.
@@ -88,17 +95,19 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
     ///
     /// # Errors
     /// Fails if a backend could interpret the path as one that a lookahead excludes, or as that of a route that belongs
-    /// to another namespace, serves no request, or has a check that the selected route lacks.
+    /// to another namespace, serves no request, or has a check that the selected route lacks. Also fails if `budget` is
+    /// spent.
     pub fn route_by_access(
         &self,
         method: &str,
         path: &str,
         headers: &HeaderMap,
         query: Option<&str>,
+        budget: &MatchBudget,
         access: impl Fn(&Fragment<F>, usize) -> Option<Access>,
-    ) -> Result<Option<Found<'t, F>>, Ambiguous> {
+    ) -> Result<Option<Found<'t, F>>, MatchError> {
         let access = |entry: &Entry<F>| access(&entry.fragment, entry.claim()).filter(|_| entry.rule().built);
-        self.select(&Request::new(method, path, headers, query), |selected, other| {
+        self.select(&Request::new(method, path, headers, query, budget), |selected, other| {
             ["", selected.namespace()].contains(&other.namespace())
                 && access(selected).is_none_or(|ours| access(other).is_some_and(|theirs| ours.includes(&theirs)))
         })
@@ -108,7 +117,9 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
     /// [`config::Match::stream`].
     pub fn stream(&self) -> Option<Found<'t, F>> {
         let headers = HeaderMap::new();
-        let request = Request::new("", "/", &headers, None);
+        // Streams have no regexes.
+        let budget = MatchBudget::default();
+        let request = Request::new("", "/", &headers, None, &budget);
         self.first(&request).map(|first| first.entry.found(&request, None))
     }
 
@@ -117,7 +128,18 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         &self,
         written: &Request<'_>,
         may_replace: impl Fn(&Entry<F>, &Entry<F>) -> bool,
-    ) -> Result<Option<Found<'t, F>>, Ambiguous> {
+    ) -> Result<Option<Found<'t, F>>, MatchError> {
+        let selected = self.select_unchecked(written, may_replace);
+        written.budget.check()?;
+        selected
+    }
+
+    /// The result is meaningless if the budget is spent.
+    fn select_unchecked(
+        &self,
+        written: &Request<'_>,
+        may_replace: impl Fn(&Entry<F>, &Entry<F>) -> bool,
+    ) -> Result<Option<Found<'t, F>>, MatchError> {
         let as_written = self.first(written);
         if ambiguity::is_plain(written.path()) {
             return Ok(as_written.map(|first| first.entry.found(written, None)));
@@ -132,10 +154,12 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
             (None, None) => return Ok(None),
         };
         let pattern = selected.entry.rule().pattern();
-        for interpretation in ambiguity::interpretations(written.path()).ok_or(Ambiguous)? {
+        for interpretation in ambiguity::interpretations(written.path()).ok_or(MatchError::Ambiguous)? {
             let request = written.with_path(&interpretation);
-            if pattern.is_some_and(|pattern| request.encodings().any(|path| pattern.excludes(path))) {
-                return Err(Ambiguous);
+            if pattern.is_some_and(|pattern| {
+                request.encodings().any(|path| pattern.excludes(path, written.budget) != Ok(false))
+            }) {
+                return Err(MatchError::Ambiguous);
             }
             let other = if interpretation == written.path() { as_written } else { self.first(&request) };
             let Some(other) = other else { continue };
@@ -147,7 +171,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
                 Ordering::Greater => pattern.is_some() || by_merged.is_some(),
             };
             if conflicts && !may_replace(selected.entry, other.entry) {
-                return Err(Ambiguous);
+                return Err(MatchError::Ambiguous);
             }
         }
         Ok(Some(selected.entry.found(written, by_merged)))

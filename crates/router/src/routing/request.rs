@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
+use config::{MatchBudget, Pattern};
 use http::header::COOKIE;
 use http::{HeaderMap, HeaderName};
 
@@ -19,12 +20,28 @@ pub(crate) struct Request<'r> {
     headers: &'r HeaderMap,
     query: Option<&'r str>,
     parameters: OnceCell<BTreeMap<Vec<u8>, Vec<u8>>>,
+    pub(crate) budget: &'r MatchBudget,
 }
 
 impl<'r> Request<'r> {
-    pub(crate) fn new(method: &'r str, path: &'r str, headers: &'r HeaderMap, query: Option<&'r str>) -> Request<'r> {
+    pub(crate) fn new(
+        method: &'r str,
+        path: &'r str,
+        headers: &'r HeaderMap,
+        query: Option<&'r str>,
+        budget: &'r MatchBudget,
+    ) -> Request<'r> {
         let compared = config::compared(path);
-        Request { method, path, compared, decoded: OnceCell::new(), headers, query, parameters: OnceCell::new() }
+        Request {
+            method,
+            path,
+            compared,
+            decoded: OnceCell::new(),
+            headers,
+            query,
+            parameters: OnceCell::new(),
+            budget,
+        }
     }
 
     /// Returns the same request with another interpretation of its path.
@@ -32,7 +49,12 @@ impl<'r> Request<'r> {
     where
         'r: 's,
     {
-        Request::new(self.method, interpretation, self.headers, self.query)
+        Request::new(self.method, interpretation, self.headers, self.query, self.budget)
+    }
+
+    /// Returns false once the budget is spent, so the budget must be checked before a route is used.
+    pub(crate) fn is_match(&self, pattern: &Pattern, text: &[u8]) -> bool {
+        pattern.is_match(text, self.budget) == Ok(true)
     }
 
     /// Returns the normalized path.

@@ -206,26 +206,43 @@ impl<F> Index<F> {
     }
 
     /// Returns the first matching entry among those that `is_eligible` accepts.
+    ///
+    /// Regexes run last and in key order, so a route can spend the budget only of requests that it could take.
     pub(crate) fn first(&self, request: &Request<'_>, is_eligible: impl Fn(&Entry<F>) -> bool) -> Option<&Entry<F>> {
         let matches = |entry: &Entry<F>| is_eligible(entry) && entry.rule().matches_conditions(request);
         let mut best: Option<&Entry<F>> = None;
+        let mut deferred = Vec::new();
         let mut hasher = Hasher::new();
         let path = &*request.compared;
         let bytes = path.as_bytes();
         for (at, byte) in bytes.iter().enumerate() {
             // Every `/` but the first ends an element, and with it a prefix.
             if *byte == b'/' && at > 0 {
-                best = first_of(self.prefix.get_hashed(hasher.hash(), &path[..at]), matches, best);
+                best = first_of(self.prefix.get_hashed(hasher.hash(), &path[..at]), matches, best, &mut deferred);
             }
             hasher.push(*byte);
             if at == 0 && bytes.len() > 1 {
-                best = first_of(self.prefix.get_hashed(hasher.hash(), &path[..1]), matches, best);
+                best = first_of(self.prefix.get_hashed(hasher.hash(), &path[..1]), matches, best, &mut deferred);
             }
         }
-        best = first_of(self.prefix.get_hashed(hasher.hash(), path), matches, best);
-        best = first_of(self.exact.get_hashed(hasher.hash(), path), matches, best);
-        let mut regexes = self.unindexed_before(best).iter();
-        regexes.find(|entry| entry.rule().matches_regex_path(request) && matches(entry)).or(best)
+        best = first_of(self.prefix.get_hashed(hasher.hash(), path), matches, best, &mut deferred);
+        best = first_of(self.exact.get_hashed(hasher.hash(), path), matches, best, &mut deferred);
+        let matches_regex =
+            |entry: &Entry<F>| is_eligible(entry) && entry.rule().matches_regex_path(request) && matches(entry);
+        let mut regexes = self.unindexed_before(best);
+        if !deferred.is_empty() {
+            deferred.retain(|entry| best.is_none_or(|best| entry.order(best).is_lt()));
+            deferred.sort_by(|one, other| one.order(other));
+            for entry in deferred {
+                let (earlier, later) = regexes.split_at(regexes.partition_point(|other| other.order(entry).is_lt()));
+                let found = earlier.iter().find(|other| matches_regex(other));
+                if found.is_some() || matches(entry) {
+                    return found.or(Some(entry));
+                }
+                regexes = later;
+            }
+        }
+        regexes.iter().find(|entry| matches_regex(entry)).or(best)
     }
 
     /// Returns the regex routes that precede `best`.
@@ -298,17 +315,19 @@ impl<'a> ListKey<'a> {
 }
 
 /// Returns the groups of the first form of the path that matches. They refer to the path of `written`, so a rewrite
-/// preserves its escapes.
+/// preserves its escapes. There are none once the budget is spent.
 fn captures(pattern: &Pattern, written: &Request<'_>, merged: Option<&Request<'_>>) -> Captures {
     let path = written.path();
     if ambiguity::is_plain(path) {
-        return pattern.captures(path);
+        return pattern.captures(path, written.budget).unwrap_or_default();
     }
     let merged = merged.into_iter().flat_map(Request::encodings).map(|form| (form, true));
     let mut forms = written.encodings().map(|form| (form, false)).chain(merged);
-    let Some((form, is_merged)) = forms.find(|(form, _)| pattern.is_match(form)) else { return Captures::default() };
+    let Some((form, is_merged)) = forms.find(|(form, _)| written.is_match(pattern, form)) else {
+        return Captures::default();
+    };
     let offsets = offsets(path, form, is_merged);
-    pattern.captures(form).map_offsets(|at| offsets[at])
+    pattern.captures(form, written.budget).unwrap_or_default().map_offsets(|at| offsets[at])
 }
 
 /// Returns where `prefix` ends in `path`. Counts segments, because the two may be encoded differently.
@@ -324,17 +343,21 @@ fn put<F>(map: &mut SharedMap<List<F>>, path: &Arc<str>, merge: impl FnOnce(Opti
     }
 }
 
-/// Returns the earlier of `best` and the first entry that `matches` accepts.
+/// Returns the earlier of `best` and the first entry that `matches` accepts. Entries with a regex condition are added
+/// to `deferred` instead.
 fn first_of<'t, F>(
     list: Option<&'t List<F>>,
     matches: impl Fn(&Entry<F>) -> bool,
     best: Option<&'t Entry<F>>,
+    deferred: &mut Vec<&'t Entry<F>>,
 ) -> Option<&'t Entry<F>> {
     for entry in list.into_iter().flat_map(List::iter) {
         if best.is_some_and(|best| best.order(entry) == Ordering::Less) {
             break;
         }
-        if matches(entry) {
+        if entry.rule().has_regex_condition {
+            deferred.push(entry);
+        } else if matches(entry) {
             return Some(entry);
         }
     }

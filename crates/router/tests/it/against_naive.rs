@@ -1,5 +1,7 @@
 //! Compares the router with a naive implementation that tries all matches in key order.
 
+#![expect(clippy::disallowed_types, reason = "the crate `regex` is the reference")]
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -92,7 +94,9 @@ fn indexed(router: &Router<u32, ()>, listener: ListenerName, request: &TestReque
     }
     let query: Vec<String> = request.query.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let table = router.find_host(listener, &request.name)?;
-    let found = table.route(request.method, &request.path, &headers, Some(&query.join("&"))).expect("no odd spelling");
+    let found = table
+        .route(request.method, &request.path, &headers, Some(&query.join("&")), &Default::default())
+        .expect("no odd spelling");
     found.map(|found| (FragmentName::from_name(found.fragment.name()).expect("a fragment's name"), found.claim))
 }
 
@@ -338,7 +342,8 @@ fn a_prefix_covers_its_normal_form_whatever_its_spelling() {
         ("//~me//b%2F", "//b%2F"),
         ("/a%20b%2F/u%40h/%40x", "/%40x"),
     ] {
-        let found = table.route_by_access("GET", path, &HeaderMap::new(), None, |_, _| Some(Access::default()));
+        let found = table
+            .route_by_access("GET", path, &HeaderMap::new(), None, &Default::default(), |_, _| Some(Access::default()));
         let found = found.expect("no access control").expect("a route");
         assert_eq!(&path[found.covered..], rest, "{path}");
     }
@@ -361,9 +366,10 @@ fn narrowed(
     Change::Fragment(Fragment::new(name, claims, namespace))
 }
 
-fn namespace_for(router: &Router<&'static str, ()>, path: &str) -> Result<Option<&'static str>, router::Ambiguous> {
+fn namespace_for(router: &Router<&'static str, ()>, path: &str) -> Result<Option<&'static str>, router::MatchError> {
     let host = router.find_host(ListenerName::tcp(80), "a.x.io").expect("the host");
-    let found = host.route_by_access("GET", path, &HeaderMap::new(), None, |_, _| Some(Access::default()))?;
+    let found = host
+        .route_by_access("GET", path, &HeaderMap::new(), None, &Default::default(), |_, _| Some(Access::default()))?;
     Ok(found.map(|found| *found.fragment.payload()))
 }
 
@@ -386,7 +392,7 @@ fn an_ambiguous_path_is_checked_against_every_hostname() {
     for (protected, open) in [(Some("a.x.io"), None), (Some("a.x.io"), Some("**.io")), (None, None)] {
         let router = Router::default()
             .update([narrowed("own", protected, false, "/a/admin"), narrowed("other", open, false, "/")]);
-        assert_eq!(namespace_for(&router, "/a%5Cadmin"), Err(router::Ambiguous), "{protected:?} {open:?}");
+        assert_eq!(namespace_for(&router, "/a%5Cadmin"), Err(router::MatchError::Ambiguous), "{protected:?} {open:?}");
         assert_eq!(namespace_for(&router, "/a%5Cb"), Ok(Some("other")));
     }
 }

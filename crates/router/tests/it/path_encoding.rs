@@ -188,7 +188,7 @@ fn guarded(guard: &str) -> Router<&'static str, ()> {
 /// Returns the name of the route for a normalized path. Only the route `guarded` has access control.
 fn route(router: &Router<&'static str, ()>, normal: &str) -> Option<&'static str> {
     let table = router.find_host(ListenerName::tcp(80), "a.io").expect("the catch-all");
-    let found = table.route_by_access("GET", normal, &HeaderMap::new(), None, |fragment, _| {
+    let found = table.route_by_access("GET", normal, &HeaderMap::new(), None, &Default::default(), |fragment, _| {
         Some(Access { tls_only: *fragment.payload() == "guarded", ..Access::default() })
     });
     Some(*found.ok()??.fragment.payload())
@@ -262,7 +262,7 @@ proptest! {
         let router = guarded(&guard);
         let table = router.find_host(ListenerName::tcp(80), "a.io").expect("the catch-all");
         let normal = normalize(&path).expect("nothing in it is refused");
-        let found = table.route("GET", &normal, &HeaderMap::new(), None).expect("not ambiguous").expect("a route");
+        let found = table.route("GET", &normal, &HeaderMap::new(), None, &Default::default()).expect("not ambiguous").expect("a route");
         prop_assert_eq!(*found.fragment.payload(), "guarded", "{} for {}", path, guard);
         prop_assert_eq!(found.covered, normal.len(), "all of {} is the prefix", normal);
     }

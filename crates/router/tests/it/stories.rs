@@ -129,7 +129,9 @@ fn route_request(router: &Router<&Route, ()>, request: &str, headers: &HeaderMap
     let (path, query) = rest.split_once('?').map_or((rest, None), |(path, query)| (path, Some(query)));
     let (Ok((name, _)), Ok(path)) = (authority(host), normalize(path)) else { return "400".to_owned() };
     let Some(table) = router.find_host(ListenerName::tcp(80), &name) else { return "404".to_owned() };
-    match table.route_by_access(method, &path, headers, query, |fragment, _| fragment.payload().access()) {
+    match table
+        .route_by_access(method, &path, headers, query, &Default::default(), |fragment, _| fragment.payload().access())
+    {
         Err(_) => "400".to_owned(),
         Ok(None) => "404".to_owned(),
         Ok(Some(found)) if !found.built => format!("{} unbuilt", found.fragment.payload().name),

@@ -137,15 +137,16 @@ impl<'a> Explainer<'a> {
         let Some(canary) = &action.options.canary else { return candidates };
         self.record(Stage::Canary, "rule", &self.canaries.clone(), rule(canary));
         let pool = self.pool(Stage::Canary, &canary.pool, &balancing(&canary.balancing));
+        let canary_share = match CanaryRule::new(&canary.rule).map(|rule| rule.decide(info)) {
+            Ok(Ok(CanaryDecision::Main)) => 0.0,
+            Ok(Ok(CanaryDecision::Canary)) => 1.0,
+            Ok(Ok(CanaryDecision::Weighted { weight, total })) => f64::from(weight) / f64::from(total),
+            Ok(Err(why)) => return Candidate::response(400, why.to_string()),
+            Err(why) => return Candidate::response(503, why),
+        };
         if pool.endpoints.is_empty() {
             return candidates;
         }
-        let canary_share = match CanaryRule::new(&canary.rule).map(|rule| rule.decide(info)) {
-            Ok(CanaryDecision::Main) => 0.0,
-            Ok(CanaryDecision::Canary) => 1.0,
-            Ok(CanaryDecision::Weighted { weight, total }) => f64::from(weight) / f64::from(total),
-            Err(why) => return Candidate::response(503, why),
-        };
         candidates.iter_mut().for_each(|candidate| candidate.share *= 1.0 - canary_share);
         candidates.push(Candidate { share: canary_share, pool: Ok(pool), changes: None });
         let in_session = [&action.options.balancing, &canary.balancing].into_iter().any(

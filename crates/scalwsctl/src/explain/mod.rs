@@ -16,7 +16,7 @@ use std::net::IpAddr;
 
 use config::{ACME_CHALLENGE_PATH, Action, ListenerBody, ListenerName, ObjectRef, RouteAction, Transport};
 use http::HeaderMap;
-use router::{Hop, RequestInfo, TrustedProxies, redirect};
+use router::{Hop, MatchBudget, MatchError, RequestInfo, TrustedProxies, redirect};
 
 pub use explanation::{Branch, Condition, Explanation, Need, Outcome, Stage, Step};
 pub use resources::Resources;
@@ -91,10 +91,11 @@ impl Explainer<'_> {
             return self.stream_route(table);
         }
         let written = target.split('?').next().unwrap_or_default();
+        let budget = &MatchBudget::default();
         if router::is_health_check(&host, written, table.as_ref(), |table| {
             let (_, host) = self.resources.get(config::Kind::Host, table.name().to_name());
             matches!(host, Ok(config::Body::Host(host)) if host.gateway_listener)
-                && matches!(self.find(table, written), Ok(Some(_)))
+                && matches!(self.find(table, written, budget), Ok(Some(_)) | Err(MatchError::OverBudget(_)))
         }) {
             self.conditions.clear();
             return Err(Outcome::response(200, "the proxy responds to health checks on unclaimed hosts"));
@@ -103,7 +104,7 @@ impl Explainer<'_> {
         let path = self.request.path().inspect_err(|_| self.conditions.clear())?;
         let table =
             table.ok_or_else(|| Outcome::response(404, format!("no object of this fleet has the host {host}")))?;
-        let (found, route) = self.route(&table, &host, &path)?;
+        let (found, route) = self.route(&table, &host, &path, budget)?;
         let (https, captures) = (client.https, found.captures.as_ref());
         let info = RequestInfo {
             client: client.address,
@@ -115,6 +116,7 @@ impl Explainer<'_> {
             path: &path,
             headers,
             captures,
+            budget,
         };
         self.admit(route, &info)?;
         let outcomes = match &route.action {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use config::{Body, ExternalAuth, Jwks, Jwt, Kind, Network, ObjectRef, PolicyBody, PolicyName, Satisfy};
-use router::{Networks, RequestInfo, Rules, cors};
+use router::{MatchError, Networks, RequestInfo, Rules, cors};
 
 use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
 use crate::output::count;
@@ -130,7 +130,8 @@ impl<'a> Explainer<'a> {
         let detail = match found {
             Ok(Some(index)) => format!("rules[{index}] matches"),
             Ok(None) => "no rule matches".to_owned(),
-            Err(_) => "a rule may match another interpretation of the path".to_owned(),
+            Err(MatchError::OverBudget(why)) => return Err(Outcome::response(400, why)),
+            Err(MatchError::Ambiguous) => "a rule may match another interpretation of the path".to_owned(),
         };
         self.record(Stage::Policy, "rules", origin, detail);
         let found =

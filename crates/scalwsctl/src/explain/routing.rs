@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use config::{
     Action, Body, Claims, Domain, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName, ValueMatch,
 };
-use router::{Access, AccessRules, Ambiguous, Change, Found, Fragment, MatchedHost, Router};
+use router::{Access, AccessRules, Change, Found, Fragment, MatchBudget, MatchError, MatchedHost, Router};
 use status::display_name;
 
 use super::{Explainer, Outcome, Stage, StepResult};
@@ -20,10 +20,11 @@ impl<'a> Explainer<'a> {
         table: &MatchedHost<'t, &'a Claims, ()>,
         name: &str,
         path: &str,
+        budget: &MatchBudget,
     ) -> StepResult<(Found<'t, &'a Claims>, &'a RouteAction)> {
         let host = table.name();
         let matches = self.matches(host, name);
-        let found = self.find(table, path).map_err(|why| Outcome::response(400, why))?;
+        let found = self.find(table, path, budget).map_err(|why| Outcome::response(400, why))?;
         let found = found.ok_or_else(|| Outcome::response(404, no_match_message(host, path, &matches)))?;
         let winner = found.fragment.payload().matches.get(found.claim);
         for (fragment, one) in matches {
@@ -60,10 +61,11 @@ impl<'a> Explainer<'a> {
         &self,
         table: &MatchedHost<'t, F, ()>,
         path: &str,
-    ) -> Result<Option<Found<'t, F>>, Ambiguous> {
+        budget: &MatchBudget,
+    ) -> Result<Option<Found<'t, F>>, MatchError> {
         let query = self.request.target.split_once('?').map(|(_, query)| query);
         let access = |fragment: &Fragment<F>, claim| self.access_of(fragment, claim);
-        table.route_by_access(&self.request.method, path, &self.request.headers, query, access)
+        table.route_by_access(&self.request.method, path, &self.request.headers, query, budget, access)
     }
 
     /// Returns what the route of a match requires of a request, or `None` if it serves none.
@@ -106,7 +108,7 @@ impl<'a> Explainer<'a> {
         let alone = Router::default().update([Change::Fragment(Fragment::new(fragment.id.name.clone(), claims, ()))]);
         alone
             .find_host(host.listener, host.domain.as_str())
-            .is_some_and(|table| matches!(self.find(&table, path), Ok(Some(_))))
+            .is_some_and(|table| matches!(self.find(&table, path, &MatchBudget::default()), Ok(Some(_))))
     }
 }
 

@@ -78,8 +78,12 @@ mod tests {
     fn a_long_list_is_joined_and_each_entry_keeps_its_own_flags() {
         let entries = (0..600).map(|n| format!("{}bot{n}x", ["~*", "~"][n % 2]));
         let joined = regexes(&Vec::from_iter(entries).join(",")).unwrap();
-        let patterns = Vec::from_iter(joined.iter().map(|regex| config::Pattern::of_part(regex).unwrap()));
-        let blocks = |agent: &str| patterns.iter().any(|pattern| pattern.is_match(agent.as_bytes()));
+        let patterns = Vec::from_iter(joined.iter().map(|regex| config::Pattern::anywhere(regex).unwrap()));
+        let blocks = |agent: &str| {
+            patterns
+                .iter()
+                .any(|pattern| pattern.is_match(agent.as_bytes(), &config::MatchBudget::default()) == Ok(true))
+        };
         assert_eq!(["BOT598X", "a bot599x", "BOT599X", "bot600x"].map(blocks), [true, true, false, false]);
         let mut settings = serde_json::json!({"blockedUserAgents": joined});
         assert_eq!(translate::objects::remove_bad_settings(&mut settings), []);

@@ -25,9 +25,10 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
     let began = thread_cpu();
     for (address, authority) in &arrivals {
         let origin = Origin::direct(Hop { address: *address, https: false, port }, authority, &options);
-        let info = origin.request_info(&head, head.uri.path(), None);
+        let budget = Default::default();
+        let info = origin.request_info(&head, head.uri.path(), None, &budget);
         let host = snapshot.router.find_host(ListenerName::tcp(port), info.host).unwrap();
-        let found = host.route(info.method, info.path, info.headers, head.uri.query()).unwrap().unwrap();
+        let found = host.route(info.method, info.path, info.headers, head.uri.query(), &budget).unwrap().unwrap();
         let mut admission = Admission::new(&scalwsd::snapshot::route::of(&found).unwrap().policies, info.headers);
         let admitted = admission
             .decide(

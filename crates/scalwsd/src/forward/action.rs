@@ -6,7 +6,7 @@ use config::{BODY_BYTES_DEFAULT, ForwardAction, ForwardOptions, PathRewrite, Rep
 use http::header::HOST;
 use http::uri::PathAndQuery;
 use http::{HeaderName, HeaderValue, Request, StatusCode};
-use router::RequestInfo;
+use router::{OverBudget, RequestInfo};
 
 use super::destination::{Balancer, Canary, Destination, Shares};
 use super::error_pages::ErrorPages;
@@ -203,13 +203,13 @@ impl Forward {
         self.shares.pool(share).map_err(|status| SendError::new(status, "the route to the service has no pool"))
     }
 
-    pub(super) async fn destination(&self, info: &RequestInfo<'_>) -> Destination<'_> {
+    pub(super) async fn destination(&self, info: &RequestInfo<'_>) -> Result<Destination<'_>, OverBudget> {
         let options = self.options();
         if let Some(canary) = &options.canary
-            && canary.matches(info, &options.balancer)
+            && canary.matches(info, &options.balancer)?
             && canary.pool.has_members().await
         {
-            return canary.balancer.select(&canary.pool, 0, info);
+            return Ok(canary.balancer.select(&canary.pool, 0, info));
         }
         let share = options.balancer.share_of_session(&self.shares, info).or_else(|| self.shares.pick());
         let pool = self.shares.pool(share);
@@ -217,12 +217,12 @@ impl Forward {
             pool.targets.resolved().await;
         }
         let empty = || pool.map_or_else(|own| own == StatusCode::SERVICE_UNAVAILABLE, |p| p.targets.load().is_empty());
-        match (options.error_pages.as_ref().and_then(|pages| pages.fallback_pool()), pool, share) {
+        Ok(match (options.error_pages.as_ref().and_then(|pages| pages.fallback_pool()), pool, share) {
             (Some(fallback), ..) if empty() => {
                 Destination { pool: Ok(fallback), is_fallback: true, ..Destination::at(pool) }
             }
             (_, Ok(pool), Some(index)) => Destination { share, ..options.balancer.select(pool, index, info) },
             _ => Destination::at(pool),
-        }
+        })
     }
 }

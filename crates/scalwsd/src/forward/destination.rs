@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicUsize;
 
 use config::{Balancing, PoolName, Share, Template};
 use http::StatusCode;
-use router::{CanaryDecision, CanaryRule, RequestInfo};
+use router::{CanaryDecision, CanaryRule, OverBudget, RequestInfo};
 
 use super::affinity::{Affinity, Session};
 use crate::protocol::final_status;
@@ -184,14 +184,14 @@ impl Canary {
         })
     }
 
-    pub(super) fn matches(&self, info: &RequestInfo<'_>, main: &Balancer) -> bool {
-        match self.rule.decide(info) {
+    pub(super) fn matches(&self, info: &RequestInfo<'_>, main: &Balancer) -> Result<bool, OverBudget> {
+        Ok(match self.rule.decide(info)? {
             _ if self.sticky && main.has_session(info) => false,
             _ if self.sticky && self.balancer.has_session(info) => true,
             CanaryDecision::Main => false,
             CanaryDecision::Canary => true,
             CanaryDecision::Weighted { weight, total } => rand::random_ratio(weight, total),
-        }
+        })
     }
 }
 

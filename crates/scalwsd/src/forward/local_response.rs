@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
+use router::OverBudget;
 
+use crate::policy::Denial;
 use crate::protocol::body::ResponseBody;
 use crate::telemetry::RequestRecord;
 
@@ -23,6 +25,14 @@ pub fn local_response(record: Box<RequestRecord>, status: StatusCode) -> Respons
     let mut response = fixed_response(record, status, text.into());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     response
+}
+
+/// Logs and counts a request whose budget for matching regexes is spent, and returns its status.
+pub fn over_budget(record: &mut RequestRecord, error: OverBudget) -> StatusCode {
+    let denial = Denial::from(error);
+    record.telemetry().metrics.count_denial(denial.reason);
+    record.set_reason(denial.why);
+    denial.status
 }
 
 /// Returns a response with this body and no headers, and finishes `record`.

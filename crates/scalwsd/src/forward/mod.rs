@@ -34,7 +34,7 @@ pub use action::Forward;
 use action::ShareChanges;
 use destination::Destination;
 pub(crate) use destination::Shares;
-pub use local_response::{fixed_response, local_response};
+pub use local_response::{fixed_response, local_response, over_budget};
 use response_rewrite::Replacements;
 use upgrade::UpgradeRequest;
 
@@ -49,6 +49,8 @@ pub struct ForwardContext<'a> {
     pub covered: usize,
     /// The capture groups of a regular expression match.
     pub captures: Option<&'a router::Captures>,
+    /// What the request has left for matching regexes.
+    pub budget: &'a router::MatchBudget,
     /// The result of the route's policies.
     pub admission: &'a Admission<'a>,
     /// The series of the route's fragment.
@@ -79,7 +81,13 @@ impl<'a> ForwardContext<'a> {
         let (mut body, progress) = RequestBody::new(body, self.forward.body_bytes);
         body.strip_trailers(self.admission.reserved());
         record.progress = progress;
-        let mut plan = self.plan(head, origin).await;
+        let mut plan = match self.plan(head, origin).await {
+            Ok(plan) => plan,
+            Err(error) => {
+                let status = over_budget(&mut record, error);
+                return local_response(record, status);
+            }
+        };
         if let Some(series) = plan.destination.service.and_then(|service| self.series.of_backend(service)) {
             record.series = Some(series.clone());
         }
@@ -121,15 +129,15 @@ impl<'a> ForwardContext<'a> {
         response
     }
 
-    async fn plan(&self, head: &Parts, origin: &Origin<'_>) -> Plan<'a> {
-        let info = origin.request_info(head, self.path, self.captures);
-        Plan {
+    async fn plan(&self, head: &Parts, origin: &Origin<'_>) -> Result<Plan<'a>, router::OverBudget> {
+        let info = origin.request_info(head, self.path, self.captures, self.budget);
+        Ok(Plan {
             deadline: self.forward.timeouts.deadline(),
-            destination: self.forward.destination(&info).await,
+            destination: self.forward.destination(&info).await?,
             upgrade: UpgradeRequest::parse(head),
             replacements: Replacements::of(self.forward.options(), &info),
             page: None,
-        }
+        })
     }
 
     /// Moves the client's head into the upstream request and schedules the mirror requests.
@@ -143,7 +151,7 @@ impl<'a> ForwardContext<'a> {
     ) -> Result<(), SendError> {
         let (forward, options) = (self.forward, self.forward.options());
         // Templates refer to the original request, so expand them before modifying it.
-        let info = origin.request_info(head, self.path, self.captures);
+        let info = origin.request_info(head, self.path, self.captures, self.budget);
         let share = forward.share_changes(plan.destination.share);
         let target = forward.target(share, &info, self.covered)?.or_else(|| head.uri.path_and_query().cloned());
         let host = forward.host(share, &info)?;

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, StatusCode};
+use router::OverBudget;
 
 /// The check that denied a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,11 +31,13 @@ pub enum Reason {
     Jwt,
     /// The keys for bearer tokens are unavailable.
     JwtError,
+    /// Matching regexes took too many steps.
+    RegexBudget,
 }
 
 impl Reason {
     /// The metric labels, in variant order.
-    pub const LABELS: [&str; 11] = [
+    pub const LABELS: [&str; 12] = [
         "tls_only",
         "address",
         "rate",
@@ -46,6 +49,7 @@ impl Reason {
         "rule",
         "jwt",
         "jwt_error",
+        "regex_budget",
     ];
 }
 
@@ -60,6 +64,12 @@ pub struct Denial {
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
     /// The response body from an authorization service or a rule.
     pub(crate) body: Option<Bytes>,
+}
+
+impl From<OverBudget> for Denial {
+    fn from(error: OverBudget) -> Denial {
+        Denial::new(Reason::RegexBudget, StatusCode::BAD_REQUEST, error.to_string())
+    }
 }
 
 impl Denial {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use config::UrlTemplate;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderValue, LOCATION};
-use router::RequestInfo;
+use router::{MatchError, RequestInfo};
 
 use super::{Denial, Reason};
 use crate::protocol::final_status;
@@ -48,10 +48,10 @@ impl Rules {
     /// Returns the response of the first rule that matches as an error.
     pub(super) fn check(&self, info: &RequestInfo<'_>) -> Result<(), Denial> {
         let bad_request = |why| Denial::new(Reason::Rule, StatusCode::BAD_REQUEST, why);
-        let found = self
-            .conditions
-            .find(info)
-            .map_err(|_| bad_request("the path or method is ambiguous and could bypass a rule"))?;
+        let found = self.conditions.find(info).map_err(|error| match error {
+            MatchError::Ambiguous => bad_request("the path or method is ambiguous and could bypass a rule"),
+            MatchError::OverBudget(error) => error.into(),
+        })?;
         let Some(response) = found.and_then(|index| self.responses.get(index)) else { return Ok(()) };
         let mut denial = Denial::new(Reason::Rule, response.status, response.why.clone());
         if let Some(url) = &response.location {

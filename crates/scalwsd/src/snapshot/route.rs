@@ -178,7 +178,9 @@ pub fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Res
 impl SubrequestRouter for MatchedHost<'_> {
     fn route_subrequest(&self, info: &RequestInfo<'_>, request: &mut Request<Bytes>) -> Result<&Pool, String> {
         // Header matches and canaries are ignored, so that a client cannot choose its authentication service.
-        let found = self.route(info.method, info.path, &HeaderMap::new(), info.query()).map_err(|e| e.to_string())?;
+        let found = self
+            .route(info.method, info.path, &HeaderMap::new(), info.query(), info.budget)
+            .map_err(|e| e.to_string())?;
         let found = found.ok_or("the host has no route to the service")?;
         let route = of(&found).ok_or("the route to the service is not live")?;
         if !route.policies.iter().all(|policy| policy.admits_subrequest(info)) {

@@ -117,7 +117,10 @@ impl Metrics {
         registry.register("requests", "Completed requests, by status class: `1xx` to `5xx`", requests.clone());
         let by_class = CLASSES.map(|code| requests.get_or_create_owned(&Class { code }));
         let denials = Family::<Denied, Counter>::default();
-        let help = format!("Requests denied by a policy, by reason: `{}`", Reason::LABELS.join("`, `"));
+        let help = format!(
+            "Requests denied by a policy or for the cost of their regexes, by reason: `{}`",
+            Reason::LABELS.join("`, `")
+        );
         registry.register("requests_denied", help, denials.clone());
         let by_reason = Reason::LABELS.map(|reason| denials.get_or_create_owned(&Denied { reason }));
         let reload_results = Family::<Result, Counter>::default();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use config::{ClientVerify, Pattern};
+use config::{ClientVerify, MatchBudget, Pattern};
 use http::{HeaderValue, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use rustls::client::danger::HandshakeSignatureValid;
@@ -114,7 +114,10 @@ impl ClientAuth {
         let checked = chain.first().map(verify);
         let headers = headers(chain.first(), checked);
         let verified = headers.subject.as_ref().filter(|_| checked == Some(Ok(())));
-        let fits = |wanted: &Pattern| verified.is_some_and(|subject| wanted.is_match(subject.as_bytes()));
+        // The result holds for a connection, so it has its own budget.
+        let fits = |wanted: &Pattern| {
+            verified.is_some_and(|subject| wanted.is_match(subject.as_bytes(), &MatchBudget::default()) == Ok(true))
+        };
         let reject = match (checked, self.config.verify) {
             (None, ClientVerify::Required) => Some((StatusCode::BAD_REQUEST, "no client certificate")),
             (Some(Err(why)), ClientVerify::Required | ClientVerify::Optional) => Some((StatusCode::BAD_REQUEST, why)),

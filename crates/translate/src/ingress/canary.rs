@@ -33,6 +33,8 @@ pub(crate) enum Decision {
     SameService,
     /// The main Ingress lacks access control that the canary has.
     Unprotected,
+    /// The header regexes of the canaries of the main Ingress exceed their combined limit.
+    TooLarge,
 }
 
 /// The decisions of one Ingress for one canary, by [`Candidate::at`] and served host name.

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use config::text::sanitize;
-use config::{Pattern, Rule, RuleCondition, RuleTest, TextMatch};
+use config::{MatchBudget, Pattern, Rule, RuleCondition, RuleTest, TextMatch};
 use serde_json::{Map, Value};
 
 use super::crd::settings_schema;
@@ -163,7 +163,8 @@ fn check_rules(value: &Value, schema: &Value) -> Result<(), String> {
         must(allowed.contains(value), || format!("must be one of {}", schema["enum"]))?;
     }
     if let (Some(pattern), Some(text)) = (schema["pattern"].as_str(), value.as_str()) {
-        must(Pattern::anywhere(pattern)?.is_match(text.as_bytes()), || format!("must match {pattern}"))?;
+        let matches = Pattern::anywhere(pattern)?.is_match(text.as_bytes(), &MatchBudget::default());
+        must(matches == Ok(true), || format!("must match {pattern}"))?;
     }
     for name in listed("required").filter_map(Value::as_str) {
         must(value.get(name).is_some(), || format!("must have a valid {name}"))?;

@@ -229,3 +229,20 @@ fn an_oversized_route_keeps_its_paths_but_neither_its_regexes_nor_its_body() {
     assert_eq!(route_fragments(64, &regexes(2)), (64, 0, false, prefix("/")));
     assert!(route_fragments(1, &regexes(64)).1 < 20, "compiling stops at the limit");
 }
+
+#[test]
+fn a_canary_is_declined_where_the_copies_of_its_regex_become_too_large() {
+    let hosts = numbered("h#.x.io", 1);
+    for (pattern, is_declined) in [("^beta-[0-9]+$", false), (".{9000}", true)] {
+        let annotations = json!({"canary": true, "canary-by-header": "x", "canary-by-header-pattern": pattern});
+        let canary = ingress("canary", &hosts, &numbered("/big/#", 2), &annotations).to_string().replace("s0", "s1");
+        let objects = [big(2, &aliases(20)), serde_json::from_str(&canary).unwrap()];
+        let mut engine = Engine::new(Settings::local(80, 443));
+        engine.apply(shared_hosts::start().into_iter().chain(objects.map(|one| Change::Put(object(one)))).collect());
+        let translation = engine.translation();
+        let draft = |name| translation.drafts.iter().find(|(object, _)| &*object.key().name == name).unwrap().1;
+        let findings = &draft("canary").findings;
+        assert_eq!(findings.iter().any(|one| one.message.contains("too large to copy")), is_declined, "{findings:?}");
+        assert_eq!(draft("big").served, Served::Full);
+    }
+}

@@ -198,3 +198,61 @@ impl Report {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use translate::{Change, ClusterState};
+
+    use super::*;
+    use crate::explain::{Outcome, Request, explain};
+
+    #[test]
+    fn a_request_over_the_matching_budget_is_explained_as_400() {
+        let costly = "/.*.{0,9000}[^a]";
+        let object = |version: &str, kind: &str, name: &str, annotations: Value, spec: Value| {
+            let metadata = json!({"namespace": "a", "name": name, "annotations": annotations});
+            json!({"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec})
+        };
+        let ingress = |name: &str, path: &str, annotations: Value| {
+            let backend = json!({"service": {"name": name, "port": {"number": 80}}});
+            let paths = json!([{"path": path, "pathType": "ImplementationSpecific", "backend": backend}]);
+            let spec = json!({"rules": [{"host": "a.test", "http": {"paths": paths}}]});
+            object("networking.k8s.io/v1", "Ingress", name, annotations, spec)
+        };
+        let rules = json!({"rules": [{"when": [{"path": {"regex": [costly]}}], "respond": {"status": 403}}]});
+        let canary = json!({
+            "nginx.ingress.kubernetes.io/canary": "true",
+            "nginx.ingress.kubernetes.io/canary-by-header": "x",
+            "nginx.ingress.kubernetes.io/canary-by-header-pattern": costly,
+        });
+        for objects in [
+            vec![ingress("main", costly, json!({"nginx.ingress.kubernetes.io/use-regex": "true"}))],
+            vec![ingress("main", "/", json!({})), ingress("canary", "/", canary)],
+            vec![
+                ingress("main", "/", json!({"scalws.io/policy": "p"})),
+                object("scalws.io/v1alpha1", "RoutePolicy", "p", json!({}), rules),
+            ],
+        ] {
+            let service = |name| object("v1", "Service", name, json!({}), json!({"ports": [{"port": 80}]}));
+            let mut state = ClusterState::new(Settings::local(80, 443));
+            for object in ["main", "canary"].map(service).iter().chain(&objects) {
+                state.apply(&Change::Put(Object::from_value(object.clone()).unwrap().into()));
+            }
+            let resources = Resources::of_fleet(translate::translate(&state).fleets.values().next().unwrap()).unwrap();
+            let target = format!("/{}", "a".repeat(6_000));
+            let request = Request {
+                peer: [203, 0, 113, 1].into(),
+                tls: false,
+                raw: None,
+                method: "GET".to_owned(),
+                authority: "a.test".to_owned(),
+                headers: http::HeaderMap::from_iter([("x".parse().unwrap(), target.parse().unwrap())]),
+                target,
+            };
+            let outcomes = explain(&resources, &request).outcomes;
+            let expected = Outcome::Response { status: 400, why: router::OverBudget.to_string() };
+            assert_eq!(Vec::from_iter(outcomes.iter().map(|one| &one.outcome)), [&expected], "{objects:?}");
+        }
+    }
+}

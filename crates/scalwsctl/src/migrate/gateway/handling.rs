@@ -133,7 +133,9 @@ impl Handler<'_> {
                 Access { to_https: route.to_https.is_some(), tls_only: route.tls_only, rules: rules.collect() };
             (!matches!(route.action, Action::Respond(_))).then_some(access)
         };
-        let found = table.route_by_access("GET", &path, headers, query, access).map_err(|_| Outcome::Status(400))?;
+        let budget = &router::MatchBudget::default();
+        let found =
+            table.route_by_access("GET", &path, headers, query, budget, access).map_err(|_| Outcome::Status(400))?;
         let found = found.ok_or(Outcome::NoRoute)?;
         self.handling.source = FragmentName::from_name(found.fragment.name()).ok().map(|name| name.source);
         let route = configuration.action(found.fragment.name(), found.claim).filter(|_| found.built);
@@ -147,6 +149,7 @@ impl Handler<'_> {
             path: &path,
             headers,
             captures: found.captures.as_ref(),
+            budget,
         };
         self.action(route.ok_or(Outcome::Status(503))?, &info, found.covered)
     }
@@ -208,7 +211,8 @@ impl Handler<'_> {
             }
         }
         if let Some(canary) = &options.canary {
-            let (weight, total) = match CanaryRule::new(&canary.rule).map_err(|_| Outcome::Status(503))?.decide(info) {
+            let rule = CanaryRule::new(&canary.rule).map_err(|_| Outcome::Status(503))?;
+            let (weight, total) = match rule.decide(info).map_err(|_| Outcome::Status(400))? {
                 CanaryDecision::Main => (0, 1),
                 CanaryDecision::Canary => (1, 1),
                 CanaryDecision::Weighted { weight, total } => (weight, total),

@@ -47,7 +47,8 @@ pub(super) fn condition(directive: &Directive, variables: &Variables, out: &mut 
         let value = value.ok_or_else(|| directive.unsupported("the variable is not set to a constant"))?;
         let holds = match comparison {
             Comparison::Exact(values) => values.iter().any(|one| one == value),
-            Comparison::Regex(regex) => Pattern::of_part(&regex).is_ok_and(|regex| regex.is_match(value.as_bytes())),
+            Comparison::Regex(regex) => Pattern::anywhere(&regex)
+                .is_ok_and(|regex| regex.is_match(value.as_bytes(), &config::MatchBudget::default()) == Ok(true)),
         };
         return Ok(Condition::Constant(holds != negated));
     }
@@ -63,7 +64,7 @@ pub(super) fn condition(directive: &Directive, variables: &Variables, out: &mut 
 pub(super) fn regex(directive: &Directive, text: &str, any_case: bool) -> Converted<String> {
     from_pcre(text)
         .map(|text| format!("{}{text}", if any_case { "(?i)" } else { "" }))
-        .filter(|regex| Pattern::of_part(regex).is_ok())
+        .filter(|regex| Pattern::anywhere(regex).is_ok())
         .ok_or_else(|| directive.unsupported("the regex is too large, or uses lookaround or other PCRE-only syntax"))
 }
 

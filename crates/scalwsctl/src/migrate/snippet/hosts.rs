@@ -44,8 +44,10 @@ impl Paths {
 
     /// Returns whether an Ingress serves `path` and everything below it.
     fn covers(&self, path: &str) -> bool {
-        let matches =
-            |regex: &String| config::Pattern::of_path(regex).is_ok_and(|regex| regex.is_match(path.as_bytes()));
+        let matches = |regex: &String| {
+            config::Pattern::of_path(regex)
+                .is_ok_and(|regex| regex.is_match(path.as_bytes(), &config::MatchBudget::default()) == Ok(true))
+        };
         self.has_default
             || self.prefixes.iter().any(|prefix| path.starts_with(prefix))
             || self.regexes.iter().filter(|regex| !regex.ends_with('$')).any(matches)
@@ -118,8 +120,12 @@ fn outranking(location: &Location, siblings: &[Location], paths: &Paths) -> Conv
     let exact: Vec<&String> = match location.modifier {
         Modifier::Exact => Vec::new(),
         Modifier::Regex => {
-            let regex = config::Pattern::of_part(&location.path).map_err(Unsupported)?;
-            paths.exact.iter().filter(|path| regex.is_match(path.as_bytes())).collect()
+            let regex = config::Pattern::anywhere(&location.path).map_err(Unsupported)?;
+            paths
+                .exact
+                .iter()
+                .filter(|path| regex.is_match(path.as_bytes(), &config::MatchBudget::default()) == Ok(true))
+                .collect()
         }
         _ => paths.exact.iter().filter(is_below).collect(),
     };

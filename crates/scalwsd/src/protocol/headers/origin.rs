@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use http::Version;
 use http::header::{HOST, HeaderMap, HeaderName, HeaderValue};
 use http::request::Parts;
-use router::{Captures, Hop, RequestInfo, TrustedProxies};
+use router::{Captures, Hop, MatchBudget, RequestInfo, TrustedProxies};
 
 use super::{
     Changes, X_FORWARDED_FOR, X_FORWARDED_HOST, X_FORWARDED_PORT, X_FORWARDED_PROTO, X_FORWARDED_SCHEME, X_REAL_IP,
@@ -110,6 +110,7 @@ impl<'a> Origin<'a> {
         head: &'f Parts,
         path: &'f str,
         captures: Option<&'f Captures>,
+        budget: &'f MatchBudget,
     ) -> RequestInfo<'f> {
         RequestInfo {
             client: self.client,
@@ -121,6 +122,7 @@ impl<'a> Origin<'a> {
             path,
             headers: &head.headers,
             captures,
+            budget,
         }
     }
 

@@ -1,12 +1,12 @@
 //! Tests the rules of a policy: their responses, their order, and attempts to evade them.
 
-use config::{Action, RouteAction};
+use config::{Action, Canary, CanaryHeader, CanaryRule, PathMatch, RouteAction};
 use http::Request;
 use serde_json::{Value, json};
 
 use super::{ALI, Guarded, guarded_route, lines};
 use crate::client::H2;
-use crate::fixture::{act, forward_to, policy, policy_name, pool_name};
+use crate::fixture::{act, forward_to, fragment_of, policy, policy_name, pool_name};
 
 fn deny(test: Value, not: bool) -> Value {
     json!({"when": [{"test": test, "not": not}], "status": 403})
@@ -126,4 +126,51 @@ async fn a_same_host_subrequest_uses_a_route_with_rules_unless_one_matches() {
         assert_eq!(guarded.fixture.commit([policy("sso", &body)]).await.not_live, []);
         assert_eq!(guarded.get(&[]).await.status, status, "{body}");
     }
+}
+
+#[tokio::test]
+async fn a_request_over_the_matching_budget_gets_400_wherever_the_regex_is() {
+    let mut guarded = Guarded::new().await;
+    let costly = "/.*.{0,9000}[^a]";
+    let long = format!("/{}", "a".repeat(6_000));
+    let (line, header) = (format!("GET {long}"), format!("X: {long}"));
+    let mut refused = 0;
+    let mut assert_refused = async |guarded: &Guarded| {
+        refused += 1;
+        assert_eq!(guarded.fetch(1, &line, &[&header]).await.status, 400, "case {refused}");
+        assert_eq!((guarded.denied("regex_budget"), guarded.backend.requests()), (refused, 0));
+    };
+    for test in [json!({"path": [{"regex": costly}]}), json!({"header": ["x", [{"regex": costly}]]})] {
+        for not in [false, true] {
+            guarded.set_policy(json!({"rules": [deny(test.clone(), not)]})).await;
+            assert_refused(&guarded).await;
+        }
+    }
+    guarded.set_policy(json!({})).await;
+
+    let header = Some(("x".into(), CanaryHeader::Pattern(costly.into())));
+    let rule = CanaryRule { ignore_affinity: false, header, cookie: None, weight: 0, total: 100 };
+    let mut forward = forward_to("app");
+    forward.options.canary = Some(Box::new(Canary { pool: pool_name("app"), balancing: Default::default(), rule }));
+    guarded.routes(vec![("/", act(Action::Forward(forward)))]).await;
+    assert_refused(&guarded).await;
+
+    let paths = [PathMatch::Regex(costly.to_owned()), PathMatch::Regex("/".to_owned())];
+    let routes = fragment_of(&[guarded.fixture.http], "a.example", &paths, vec![guarded_route(), guarded_route()]);
+    guarded.fixture.commit([routes]).await;
+    assert_refused(&guarded).await;
+    assert_eq!(guarded.get(&[]).await.status, 200);
+}
+
+#[tokio::test]
+async fn the_policies_of_a_route_share_one_matching_budget() {
+    let mut guarded = Guarded::new().await;
+    let body = json!({"rules": [deny(json!({"header": ["x", [{"regex": "a{100}b"}]]}), false)]});
+    guarded.set_policy(body.clone()).await;
+    let header = format!("X: {}", "a".repeat(9_000));
+    assert_eq!(guarded.get(&[&header]).await.status, 200);
+    guarded.fixture.commit([policy("outer", &body)]).await;
+    let policies = vec![policy_name("outer"), policy_name("p")];
+    guarded.routes(vec![("/", RouteAction { policies, ..guarded_route() })]).await;
+    assert_eq!(guarded.get(&[&header]).await.status, 400);
 }

@@ -4,10 +4,13 @@
 //! match would have taken, so that none of them reaches another rule.
 
 use config::limits::{CONDITIONS_MAX, MATCH_TEXT_BYTES_MAX, METHOD_BYTES_MAX};
-use config::{HeaderMatch, LiteralPrefix, Match, Method, OrderKey, PathMatch, Pattern, QueryMatch, ValueMatch, text};
+use config::{
+    Anchoring, HeaderMatch, LiteralPrefix, Match, Method, OrderKey, PathMatch, PatternCompiler, QueryMatch, ValueMatch,
+    text,
+};
 use gateway_types::{GrpcMatch, HttpMatch, MethodMatch};
 
-use super::spec::MatchSpec;
+use super::spec::{MatchSpec, RouteSpec};
 use crate::gateway::problem::Problem;
 use crate::model::shorten;
 
@@ -16,22 +19,51 @@ const PREFIX: u32 = 1;
 const REGEX: u32 = 2;
 const EXACT: u32 = 3;
 
-/// The memory for the compiled regexes of a route, which also bounds the time to compile them.
+/// The limit of the regexes of a route, which also bounds the time to compile them.
 const REGEX_BYTES_MAX: usize = 4 << 20;
-/// What a regex counts for if it fails to compile, possibly after reaching the size limit.
-const FAILED_REGEX_BYTES: usize = 256 << 10;
 
-/// Builds the claim of a match. `key` lacks the rank. A missing match stands for every request. `regex_bytes` is the
-/// running total of the route.
-pub(super) fn build(
+/// The claims of a route, which are the same for all of its parents.
+pub(super) struct RouteMatches {
+    /// For each rule, its claims and the first problem among them.
+    pub(super) rules: Vec<(Vec<Match>, Option<Problem>)>,
+    /// The size of the compiled regexes.
+    pub(super) regex_bytes: usize,
+}
+
+impl RouteMatches {
+    pub(super) fn of(route: RouteSpec<'_>) -> RouteMatches {
+        let metadata = &route.0.metadata;
+        let mut patterns = PatternCompiler::new(REGEX_BYTES_MAX);
+        let mut rules = Vec::new();
+        let mut number = 0;
+        for (index, spec) in route.rules().iter().enumerate() {
+            let mut matches = Vec::new();
+            let mut problem = None;
+            for at in 0..spec.matches.len().max(1) {
+                let tie = (metadata.namespace().to_owned(), metadata.name().to_owned(), count(number));
+                let key = OrderKey { rank: Vec::new(), created: metadata.creation_timestamp, tie };
+                let field = format!("spec.rules[{index}].matches[{at}]");
+                let (built, invalid) = build(spec.matches.get(at).copied(), &field, key, &mut patterns);
+                matches.push(built);
+                problem = problem.or(invalid);
+                number += 1;
+            }
+            rules.push((matches, problem));
+        }
+        RouteMatches { rules, regex_bytes: patterns.used() }
+    }
+}
+
+/// Builds the claim of a match. `key` lacks the rank. A missing match stands for every request.
+fn build(
     spec: Option<MatchSpec<'_>>,
     field: &str,
     key: OrderKey,
-    regex_bytes: &mut usize,
+    patterns: &mut PatternCompiler,
 ) -> (Match, Option<Problem>) {
     let all =
         Match { path: PathMatch::Prefix("/".to_owned()), method: None, headers: Vec::new(), query: Vec::new(), key };
-    let mut builder = Builder { field, built: all, problem: None, regex_bytes };
+    let mut builder = Builder { field, built: all, problem: None, patterns };
     builder.built.key.rank = match spec {
         None => Vec::new(),
         Some(MatchSpec::Http(spec)) => builder.http(spec),
@@ -44,7 +76,7 @@ struct Builder<'a> {
     field: &'a str,
     built: Match,
     problem: Option<Problem>,
-    regex_bytes: &'a mut usize,
+    patterns: &'a mut PatternCompiler,
 }
 
 fn count(length: usize) -> u32 {
@@ -54,16 +86,6 @@ fn count(length: usize) -> u32 {
 impl Builder<'_> {
     fn refuse(&mut self, part: &str, why: &str) {
         self.problem.get_or_insert_with(|| Problem::unsupported(format!("{}.{part}", self.field), why));
-    }
-
-    fn check_regex(&mut self, text: &str, compile: fn(&str) -> Result<Pattern, String>) -> Result<(), String> {
-        if *self.regex_bytes >= REGEX_BYTES_MAX {
-            return Err("the regular expressions of the route need too much memory; simplify them, or split the route"
-                .to_owned());
-        }
-        let pattern = compile(text);
-        *self.regex_bytes += pattern.as_ref().map_or(FAILED_REGEX_BYTES, Pattern::bytes);
-        pattern.map(drop)
     }
 
     fn http(&mut self, spec: &HttpMatch) -> Vec<u32> {
@@ -116,7 +138,7 @@ impl Builder<'_> {
             }
             ("Exact", Some(service), None) => self.built.path = PathMatch::Prefix(format!("/{service}")),
             ("Exact", None, Some(method)) => {
-                self.built.path = PathMatch::Regex(format!("/[^/]+/{}$", method.replace('.', "\\.")));
+                self.regex_path("method", &[], &format!("/[^/]+/{}", method.replace('.', "\\.")));
             }
             ("RegularExpression", ..) => {
                 // Anchors at the ends of a part would not match in the middle of the path.
@@ -163,8 +185,11 @@ impl Builder<'_> {
             true => format!("(?:{expression})$"),
             false => format!("{expression}$"),
         };
-        let checked =
-            parts.iter().copied().chain([&*whole]).try_for_each(|one| self.check_regex(one, Pattern::of_path));
+        let checked = parts
+            .iter()
+            .copied()
+            .chain([&*whole])
+            .try_for_each(|one| self.patterns.compile(Anchoring::Path, one).map(drop));
         self.built.path = match checked {
             Ok(()) => PathMatch::Regex(whole),
             Err(why) => {
@@ -223,7 +248,7 @@ impl Builder<'_> {
             }
             "Exact" => Ok(ValueMatch::Exact(spec.value.clone())),
             "RegularExpression" => {
-                self.check_regex(&spec.value, Pattern::of_value).map(|()| ValueMatch::Regex(spec.value.clone()))
+                self.patterns.compile(Anchoring::Value, &spec.value).map(|_| ValueMatch::Regex(spec.value.clone()))
             }
             other => Err(format!("the type {:?} is not Exact or RegularExpression", shorten(other))),
         }

@@ -8,6 +8,7 @@ use gateway_types::ParentReference;
 
 use super::backend::{Backends, ClientCertificate, Traffic};
 use super::fragment::{self, Content, Extent};
+use super::matches::RouteMatches;
 use super::policies::{Inherited, ListenerPolicies, PolicyContext, PolicyView};
 use super::rule::{self, Rules};
 use super::spec::RouteSpec;
@@ -75,6 +76,8 @@ struct Builder<'a> {
     spec: RouteSpec<'a>,
     policies: ListenerPolicies<'a>,
     variants: Vec<Variant<'a>>,
+    /// Built for the first variant, so that regexes are compiled once.
+    matches: Option<RouteMatches>,
     placements: BTreeMap<Slot<'a>, Placement>,
     findings: Vec<Finding>,
 }
@@ -87,6 +90,7 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<(RouteOutput
         spec,
         policies,
         variants: Vec::new(),
+        matches: None,
         placements: BTreeMap::new(),
         findings: Vec::new(),
     };
@@ -240,7 +244,10 @@ impl<'a> Builder<'a> {
             let context = PolicyContext { view, route: &self.route.id, fleet, inherited: key.3.as_deref() };
             let rules = match route.stream_rules() {
                 Some(specs) => stream::build(&mut backends, route, specs, traffic, context),
-                None => rule::build(&mut backends, self.spec, context),
+                None => {
+                    let matches = self.matches.get_or_insert_with(|| RouteMatches::of(self.spec));
+                    rule::build(&mut backends, self.spec, matches, context)
+                }
             };
             self.variants.push(Variant { key, rules, backends });
             self.variants.len() - 1

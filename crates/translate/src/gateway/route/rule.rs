@@ -2,14 +2,14 @@
 
 use config::limits::RETRIES_MAX;
 use config::{
-    Action, Affinity, Balancing, ForwardAction, ForwardOptions, Match, OrderKey, PathMatch, Redirect, Retry,
-    RouteAction, Share, ShareChanges, Timeouts, Transport,
+    Action, Affinity, Balancing, ForwardAction, ForwardOptions, Match, PathMatch, Redirect, Retry, RouteAction, Share,
+    ShareChanges, Timeouts, Transport,
 };
 use gateway_types::SessionPersistence;
 
 use super::backend::{Backends, Traffic};
 use super::filters::{self, Filters, Scope};
-use super::matches;
+use super::matches::RouteMatches;
 use super::policies::{BoundPolicy, PolicyContext};
 use super::spec::{RouteSpec, RuleSpec};
 use crate::gateway::fleet::GatewayFleet;
@@ -36,29 +36,21 @@ pub(super) struct Rules {
     pub(super) dropped: Vec<Problem>,
 }
 
-pub(super) fn build(backends: &mut Backends<'_>, route: RouteSpec<'_>, context: PolicyContext<'_>) -> Rules {
-    let mut rules = Rules::default();
-    let metadata = &route.0.metadata;
+pub(super) fn build(
+    backends: &mut Backends<'_>,
+    route: RouteSpec<'_>,
+    matches: &RouteMatches,
+    context: PolicyContext<'_>,
+) -> Rules {
+    let mut rules = Rules { regex_bytes: matches.regex_bytes, ..Rules::default() };
     // gRPC clients see 503 as UNAVAILABLE, which the API requires (`GRPCRouteRule.backendRefs`).
     let failure = if route.is_grpc() { 503 } else { 500 };
-    for (index, spec) in route.rules().iter().enumerate() {
+    for (index, (spec, (own, invalid))) in route.rules().iter().zip(&matches.rules).enumerate() {
         let field = format!("spec.rules[{index}]");
         let unknown = route.0.unknown_outside("spec.rules").or(route.0.unknown_in(&field));
-        let mut problem = unknown.map(Problem::unknown_field);
+        let problem = unknown.map(Problem::unknown_field).or_else(|| invalid.clone());
         let first = rules.matches.len();
-        for at in 0..spec.matches.len().max(1) {
-            let number = u32::try_from(rules.matches.len()).unwrap_or(u32::MAX);
-            let tie = (metadata.namespace().to_owned(), metadata.name().to_owned(), number);
-            let key = OrderKey { rank: Vec::new(), created: metadata.creation_timestamp, tie };
-            let (built, invalid) = matches::build(
-                spec.matches.get(at).copied(),
-                &format!("{field}.matches[{at}]"),
-                key,
-                &mut rules.regex_bytes,
-            );
-            rules.matches.push(built);
-            problem = problem.or(invalid);
-        }
+        rules.matches.extend_from_slice(own);
         let mut builder =
             Builder { backends, route, index, field: &field, failure, shared: SharedResources::default() };
         // An invalid rule is built too, so that its references are reported.

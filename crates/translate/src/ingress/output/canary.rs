@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use config::{Balancing, Canary, FragmentName, Kind, ResourceId, Template};
+use config::{Anchoring, Balancing, Canary, CanaryHeader, FragmentName, Kind, ResourceId, Template};
 
 use super::Builder;
 use super::host::ServedHost;
@@ -14,6 +14,9 @@ use crate::ingress::path_claims::PathKind;
 use crate::model::{Finding, reasons, shorten};
 use crate::objects::NamespacedName;
 use crate::references::backend::Target;
+
+/// The limit of the canaries' regexes in one main Ingress. Each path has a copy, on its host and on every alias.
+pub(super) const PATTERN_BYTES_MAX: usize = 6 << 20;
 
 impl Builder<'_> {
     /// Decides on every candidate for a route whose backend is `main` and whose upstream Host is `host`.
@@ -32,6 +35,8 @@ impl Builder<'_> {
                 Decision::SameService
             } else if let Some((first, _)) = accepted {
                 Decision::Conflict(first.clone())
+            } else if !self.admit_regex(candidate) {
+                Decision::TooLarge
             } else {
                 let (_, canary) = accepted.insert((&candidate.canary.key, self.take(candidate, route, host)?));
                 self.canaries.insert(object_ref(&candidate.canary.key));
@@ -47,6 +52,13 @@ impl Builder<'_> {
             self.decisions.or_default(candidate.canary.key.clone()).insert((candidate.at, site.name.clone()), decision);
         }
         accepted.map(|(_, canary)| Box::new(canary))
+    }
+
+    fn admit_regex(&mut self, candidate: &Candidate) -> bool {
+        match candidate.canary.annotations.routing.canary.as_ref().and_then(|rule| rule.header.as_ref()) {
+            Some((_, CanaryHeader::Pattern(text))) => self.canary_patterns.compile(Anchoring::Anywhere, text).is_ok(),
+            _ => true,
+        }
     }
 
     fn take(&mut self, candidate: &Candidate, route: &Route, host: Option<&Template>) -> Option<Canary> {
@@ -79,6 +91,12 @@ impl Builder<'_> {
                     }
                     Decision::SameService => self
                         .unused(field, &format!("Ingress {main} has the same Service and port; use another backend")),
+                    Decision::TooLarge => self.unused(
+                        field,
+                        &format!(
+                            "canary-by-header-pattern is too large to copy to all paths of Ingress {main}; shorten it"
+                        ),
+                    ),
                     Decision::Unprotected => drop(unprotected.insert((field, main))),
                 }
             }

@@ -77,6 +77,7 @@ pub(crate) fn output(view: &dyn OutputView, key: &NamespacedName) -> Option<(Out
         decisions: SmallMap::default(),
         budget: action::Budget::default(),
         canaries: BTreeSet::new(),
+        canary_patterns: config::PatternCompiler::new(canary::PATTERN_BYTES_MAX),
         partial: false,
         blocked: false,
         serves: false,
@@ -122,6 +123,7 @@ struct Builder<'a> {
     budget: action::Budget,
     /// The canaries accepted into the current fragment, for its origin.
     canaries: BTreeSet<ObjectRef>,
+    canary_patterns: config::PatternCompiler,
     partial: bool,
     /// Whether the TLS mode of a host, or the main Ingress of a canary, blocks this Ingress.
     blocked: bool,

@@ -2,17 +2,15 @@
 
 pub(crate) mod pcre;
 
-use config::limits::{FRAGMENT_PATTERN_BYTES_MAX, MATCH_TEXT_BYTES_MAX};
-use config::{LiteralPrefix, Pattern, Rest};
+use config::limits::MATCH_TEXT_BYTES_MAX;
+use config::{Anchoring, LiteralPrefix, PatternCompiler, Rest};
 
 /// The maximum length of a literal prefix. Truncating it only widens the claim.
 const PREFIX_BYTES_MAX: usize = 256;
 
-/// The cost charged for an invalid expression, which may take as long to reject as the largest takes to compile.
-const FAILURE_BYTES: usize = 1 << 20;
-
-/// The error of every expression after those that use up the memory limit.
-const OVER_LIMIT: &str = "the regexes of the Ingress exceed their combined memory limit";
+/// The limit of all expressions of an Ingress. It is above what the size limit of an Ingress allows, so valid
+/// expressions are reported as too large, not as invalid.
+const INGRESS_PATTERN_BYTES_MAX: usize = 6 << 20;
 
 /// A path that is a regular expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +28,7 @@ pub(crate) struct Expression {
 impl Expression {
     /// Returns whether the expression is rejected only because of the others.
     pub(crate) fn is_over_limit(&self) -> bool {
-        self.text.as_ref().is_err_and(|why| why == OVER_LIMIT)
+        self.text.as_ref().is_err_and(|why| why == PatternCompiler::FULL)
     }
 
     /// Replaces a compiled expression with its literal prefix, which costs a proxy nothing.
@@ -39,10 +37,13 @@ impl Expression {
     }
 }
 
-/// Compiles the expressions of one Ingress within the proxy's memory limit.
-#[derive(Default)]
-pub(crate) struct Expressions {
-    bytes: usize,
+/// Compiles the expressions of one Ingress within their combined limit.
+pub(crate) struct Expressions(PatternCompiler);
+
+impl Default for Expressions {
+    fn default() -> Expressions {
+        Expressions(PatternCompiler::new(INGRESS_PATTERN_BYTES_MAX))
+    }
 }
 
 impl Expressions {
@@ -51,24 +52,17 @@ impl Expressions {
         let text = format!("(?i){}", if too_long { written.to_owned() } else { pcre::convert(written) });
         let literal_prefix = literal_prefix(&text);
         let is_plain = literal_prefix.len() < PREFIX_BYTES_MAX && LiteralPrefix::of(&text).rest == Rest::Anything;
-        let before = self.bytes;
-        let text = if is_plain { Ok(text) } else { self.check(text) };
-        // The conversion does not understand all unsupported syntax, such as a parenthesis in a comment.
-        let literal_prefix = if text.is_ok() { literal_prefix } else { self::literal_prefix(written) };
-        Expression { bytes: if text.is_ok() { self.bytes - before } else { 0 }, text, literal_prefix, is_plain }
-    }
-
-    fn check(&mut self, text: String) -> Result<String, String> {
-        if self.bytes <= FRAGMENT_PATTERN_BYTES_MAX {
-            let built = Pattern::of_path(&text);
-            self.bytes += built.as_ref().map_or(FAILURE_BYTES, Pattern::bytes);
-            // Users would not recognize the converted expression.
-            built.map_err(|why| why.replace(&format!(" {text:?}"), ""))?;
+        match if is_plain { Ok(0) } else { self.0.compile(Anchoring::Path, &text).map(|pattern| pattern.bytes()) } {
+            Ok(bytes) => Expression { text: Ok(text), literal_prefix, is_plain, bytes },
+            Err(why) => Expression {
+                // Users would not recognize the converted expression.
+                text: Err(if why.contains('"') { why.replace(&format!(" {text:?}"), "") } else { why }),
+                // The conversion does not understand all unsupported syntax, such as a parenthesis in a comment.
+                literal_prefix: self::literal_prefix(written),
+                is_plain,
+                bytes: 0,
+            },
         }
-        if self.bytes > FRAGMENT_PATTERN_BYTES_MAX {
-            return Err(OVER_LIMIT.to_owned());
-        }
-        Ok(text)
     }
 }
 

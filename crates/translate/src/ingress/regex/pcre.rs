@@ -3,6 +3,9 @@
 /// What `\s` matches in a normalized path.
 const WHITESPACE: &str = "%20|%0[9A-D]";
 
+/// How far to look for the end of a name or count. Without a limit, unclosed ones would take quadratic time.
+const NAME_BYTES_MAX: usize = 130;
+
 /// Converts an expression. Unsupported syntax, such as lookbehind, is left for the router's parser to reject.
 pub(super) fn convert(written: &str) -> String {
     let mut converter = Converter { rest: written, out: String::new(), groups: 0 };
@@ -24,6 +27,9 @@ pub(crate) fn quote(text: &str) -> String {
 
 /// Returns the percent-encoding of a character that is always encoded in a normalized path.
 fn escapes(c: char) -> Option<String> {
+    if c.is_ascii_alphanumeric() {
+        return None;
+    }
     Some(config::compared(c.encode_utf8(&mut [0; 4])).into_owned()).filter(|text| c != '%' && text.len() > 1)
 }
 
@@ -46,9 +52,14 @@ impl Converter<'_> {
         self.rest.strip_prefix(text).map(|rest| self.rest = rest).is_some()
     }
 
+    /// Returns the part of the input in which a name must end.
+    fn nearby(&self) -> &str {
+        &self.rest[..self.rest.floor_char_boundary(NAME_BYTES_MAX)]
+    }
+
     /// Copies the input up to and including the first of `ends`, if there is one.
     fn copy_through(&mut self, ends: &[char]) {
-        let (part, rest) = self.rest.split_at(self.rest.find(ends).map_or(0, |at| at + 1));
+        let (part, rest) = self.rest.split_at(self.nearby().find(ends).map_or(0, |at| at + 1));
         self.out.push_str(part);
         self.rest = rest;
     }
@@ -147,7 +158,7 @@ impl Converter<'_> {
     fn member(&mut self, c: char, escaped: &mut Vec<String>) -> bool {
         let quoted = if c == '\\' { self.next() } else { None };
         match quoted.unwrap_or(c) {
-            '[' if quoted.is_none() && self.rest.starts_with(':') && self.rest.contains(":]") => {
+            '[' if quoted.is_none() && self.rest.starts_with(':') && self.nearby().contains(":]") => {
                 self.out.push('[');
                 self.copy_through(&[']']);
                 false
@@ -168,7 +179,7 @@ impl Converter<'_> {
 
 #[cfg(test)]
 mod tests {
-    use config::Pattern;
+    use config::{MatchBudget, Pattern};
 
     use super::*;
 
@@ -192,8 +203,9 @@ mod tests {
             (r"/a\-b/(?![\w-]+\.map|x y)", "/a-b/x", "/a-b/x%20y"),
         ] {
             let pattern = Pattern::of_path(&convert(written)).unwrap_or_else(|why| panic!("{written}: {why}"));
-            assert!(pattern.is_match(matched.as_bytes()), "{written} misses {matched}");
-            assert!(!pattern.is_match(missed.as_bytes()), "{written} matches {missed}");
+            let budget = MatchBudget::default();
+            assert!(pattern.is_match(matched.as_bytes(), &budget).unwrap(), "{written} misses {matched}");
+            assert!(!pattern.is_match(missed.as_bytes(), &budget).unwrap(), "{written} matches {missed}");
         }
     }
 

@@ -171,7 +171,7 @@ impl Proxy {
 type Found<'t> = ((ObjectRef, bool), Option<&'t RouteAction>);
 
 fn find<'t>(table: &MatchedHost<'t, Routes, HostBody>, path: &str) -> Option<Found<'t>> {
-    let found = table.route("GET", path, &http::HeaderMap::new(), None).unwrap()?;
+    let found = table.route("GET", path, &http::HeaderMap::new(), None, &Default::default()).unwrap()?;
     let routes = found.fragment.payload();
     let action = routes.actions.as_ref().filter(|_| found.built).map(|actions| &actions[found.claim]);
     Some(((routes.source.clone(), routes.is_default[found.claim]), action))
