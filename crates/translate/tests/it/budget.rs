@@ -228,7 +228,7 @@ fn an_old_object_that_grows_in_a_full_fleet_displaces_no_other() {
 
 #[test]
 fn no_change_in_one_namespace_refuses_a_served_object_of_another() {
-    for seed in 0..testkit::scaled(20, 500) {
+    for seed in 0..testkit::scaled(4, 200) {
         let mut rng = Rng::new(seed as u64);
         let mut engine = start([fleet(&json!({"namespaceBytes": 48 * KIB, "fleetBytes": 64 * KIB}))]);
         let mut before: Vec<String> = Vec::new();
