@@ -297,7 +297,8 @@ async fn a_flood_of_control_frames_closes_its_connection() {
         let head = frame(HEADERS, END_STREAM | END_HEADERS, 2 * number + 1, &field_block("unknown", "/", 0));
         [head, frame(3, 0, 2 * number + 1, &8_u32.to_be_bytes())].concat()
     };
-    let floods: [(&str, &dyn Fn(u32) -> Vec<u8>); 6] = [
+    type Flood<'a> = &'a dyn Fn(u32) -> Vec<u8>;
+    let floods: [(&str, Flood<'_>); 6] = [
         ("PING", &|_| frame(PING, 0, 0, &[0; 8])),
         ("SETTINGS", &|_| frame(SETTINGS, 0, 0, &[])),
         ("PRIORITY", &|_| frame(2, 0, 1, &[0; 5])),
