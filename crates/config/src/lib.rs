@@ -41,7 +41,7 @@ pub use body::listener::{
 pub use body::policy::{
     AuthMethod, BasicAuth, Cors, ExtAuthz, ExternalAuth, Jwks, Jwt, Limits, PolicyBody, Rate, ResponseHeader, Satisfy,
 };
-pub use body::pool::{BackendTls, MemberSource, PoolBody, SubjectAltName, UpstreamProtocol};
+pub use body::pool::{BackendTls, MemberSource, PoolBody, Restriction, SubjectAltName, UpstreamProtocol};
 pub use body::route::{
     Action, ForwardAction, FragmentBody, Recording, Redirect, RedirectPath, RouteAction, Share, Span, Timeouts, ToHttps,
 };
@@ -64,6 +64,7 @@ pub use standalone::{
     FileCertificate, FileDns, FileForward, FileHost, FileListener, FilePath, FilePool, FileRoute, FileShare,
     StandaloneFile,
 };
+pub use syntax::address;
 pub use syntax::automaton::{MatchBudget, OverBudget};
 pub use syntax::domain::{Domain, DomainError};
 pub use syntax::network::Network;

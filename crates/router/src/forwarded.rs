@@ -36,6 +36,11 @@ impl TrustedProxies {
         })
     }
 
+    /// Returns the header that lists client addresses, if any peer is trusted.
+    pub fn header(&self) -> Option<&HeaderName> {
+        self.header.as_ref()
+    }
+
     /// Returns the header that lists client addresses, if `peer` is trusted.
     pub fn address_header(&self, peer: IpAddr) -> Option<&HeaderName> {
         self.header.as_ref().filter(|_| self.proxies.contains(peer))

@@ -16,6 +16,7 @@ use crate::peer::{OpenConnections, Peer};
 use crate::policy::{Admission, AdmissionRequest, Admitted, Denial, Reason};
 use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
 use crate::protocol::compression;
+use crate::protocol::headers::subrequest::{self, Subrequest};
 use crate::protocol::headers::{Origin, excess_memory};
 use crate::protocol::validate::{self, Rejection};
 use crate::snapshot::route::{self, Action, Route, Routes};
@@ -168,7 +169,13 @@ impl Handler {
             Err(status) => return finish(unrouted(record, status, head.version)),
         };
         let certificate = routed.client_auth.as_ref().map(|result| &result.headers);
-        let origin = peer.origin(client, &authority, &options.forwarding, head.version, certificate);
+        let subrequests = Subrequest::chain(&head.headers);
+        if subrequests.len() > subrequest::DEPTH_MAX {
+            record.set_reason("a loop of subrequests; check the authentication and mirror URLs");
+            return finish(local_response(record, StatusCode::LOOP_DETECTED));
+        }
+        let mut origin = peer.origin(client, &authority, &options.forwarding, head.version, certificate);
+        origin.subrequests = &subrequests;
         if let Some(recording) = &routed.route.recording {
             record.configure(recording, routed.found.fragment.name(), &mut head.headers);
         }

@@ -162,7 +162,7 @@ fn admit_all(cluster: &ClusterState, stages: &mut Stages) {
 fn resolve_ingresses(cluster: &ClusterState, stages: &mut Stages) {
     let reads = stages.ours().flat_map(|(_, parsed)| {
         let direct = parsed.services().map(Key::Backend).chain(parsed.secrets().map(Key::Certificate));
-        direct.chain(annotation_reads(&parsed.annotations))
+        direct.chain(annotation_reads(parsed))
     });
     let reads: BTreeSet<_> = reads.collect();
     read_references(cluster, stages, reads);

@@ -63,4 +63,5 @@ pub use objects::{DecodeError, NamespacedName, Object, ObjectId, SecretBytes};
 pub use references::certificate::leaf_of;
 pub use references::pool::set_name;
 pub use references::route_policy::route_policy_resources;
+pub use references::subrequest::ServiceHost;
 pub use waiting_objects::WaitingObjects;

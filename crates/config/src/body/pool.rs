@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
-use crate::{CertificateName, MemberSetName, SecretDigest, TlsVersions};
+use crate::{CertificateName, MemberSetName, Network, SecretDigest, TlsVersions};
 
 /// The protocol used with the members of a pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -85,4 +85,19 @@ pub struct PoolBody {
     /// The upstream TLS settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<BackendTls>,
+    /// Limits the members that get requests, for a server that a tenant names in a URL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restriction: Option<Restriction>,
+}
+
+/// Requests fail unless the member's address is in `allow`, or only in member sets of `namespace`, or public and in no
+/// member set.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Restriction {
+    /// The namespace whose endpoints are allowed.
+    pub namespace: String,
+    /// The networks that are always allowed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allow: Vec<Network>,
 }

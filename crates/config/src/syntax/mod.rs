@@ -1,5 +1,6 @@
 //! Parses and validates individual values.
 
+pub mod address;
 pub(crate) mod automaton;
 pub(crate) mod domain;
 mod lookahead;

@@ -414,7 +414,12 @@ fn body() -> impl Strategy<Value = Body> {
     });
     let pool = (text(), any::<u16>(), prop::option::of(text())).prop_map(|(host, port, server_name)| {
         let tls = server_name.map(|server_name| BackendTls { server_name, ..BackendTls::default() });
-        Body::Pool(PoolBody { members: MemberSource::Dns { host, port }, protocol: UpstreamProtocol::H2, tls })
+        Body::Pool(PoolBody {
+            members: MemberSource::Dns { host, port },
+            protocol: UpstreamProtocol::H2,
+            tls,
+            restriction: None,
+        })
     });
     prop_oneof![4 => fragment, 2 => host, 1 => certificate, 1 => policy, 1 => pool]
 }

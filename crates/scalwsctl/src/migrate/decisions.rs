@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use translate::{NamespacedName, ObjectId};
+use translate::{NamespacedName, ObjectId, ServiceHost, is_private_name};
 
 use super::backend_tls::BACKEND_TLS;
+use super::ingress::NginxIngress;
 use super::inventory::Inventory;
 use super::nginx::Nginx;
 use super::plan::Plan;
@@ -96,6 +97,47 @@ pub(super) fn allow_external_names(inventory: &Inventory, nginx: &Nginx, plan: &
     ];
     let affects = ingresses.iter().map(|ingress| reference(ingress.key())).collect();
     plan.decisions.push(decision("external-names", question, affects, &options));
+}
+
+/// Allows the authentication services that are neither public nor in the namespace of their Ingress.
+pub(super) fn allow_login_services(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan) {
+    let ingresses = nginx.ingresses(inventory).selected;
+    let own_hosts: BTreeSet<&str> = ingresses.iter().flat_map(NginxIngress::hosts).collect();
+    let mut targets = BTreeSet::new();
+    let mut affects = Vec::new();
+    for ingress in &ingresses {
+        if let Some(target) = login_service(inventory, &own_hosts, ingress) {
+            targets.insert(target);
+            affects.push(reference(ingress.key()));
+        }
+    }
+    let added = allow(plan, "subrequestTargets", targets);
+    if added.is_empty() {
+        return;
+    }
+    let question = "Ingresses name a server in auth-url that is outside their namespace and may have a private address. \
+                    The values let every namespace send any request to it. Are all of these shared login services?";
+    let options = [
+        ("Yes: values.yaml already has this", setting("tenancy.subrequestTargets", &json!(added).to_string())),
+        ("No: remove the server from this list; the Ingresses that use it fail, unless it is public", String::new()),
+    ];
+    plan.decisions.push(decision("login-services", question, affects, &options));
+}
+
+/// Returns the entry in `subrequestTargets` that the `auth-url` of an Ingress needs. A host of an Ingress is among
+/// them, because the load balancer may be private.
+fn login_service(inventory: &Inventory, own_hosts: &BTreeSet<&str>, ingress: &NginxIngress) -> Option<String> {
+    let host = translate::annotations::url_host(ingress.value("auth-url"))?;
+    if let Some(ServiceHost { service, is_cluster_name }) = ServiceHost::parse(&host)
+        && (is_cluster_name || inventory.get(&ObjectId::new("Service", service.clone())).is_some())
+    {
+        return (service.namespace != ingress.key().namespace).then(|| service.to_string());
+    }
+    let is_private = match host.parse() {
+        Ok(address) => !config::address::is_public(address),
+        Err(_) => is_private_name(&host) || own_hosts.contains(&*host),
+    };
+    is_private.then_some(host)
 }
 
 /// Asks about the ReferenceGrants that tenants' `auth-tls-secret` annotations have caused.

@@ -153,6 +153,25 @@ fn an_https_backend_that_would_return_502_fails_the_command_and_names_the_fix() 
 }
 
 #[test]
+fn a_login_service_outside_the_namespace_is_allowed_in_the_values() {
+    for (host, entries) in [
+        ("login.sso.svc.cluster.local:4180", json!(["sso/login"])),
+        ("10.0.0.1", json!(["10.0.0.1"])),
+        ("login.corp.internal", json!(["login.corp.internal"])),
+        ("login.a.svc", json!(null)),
+        ("login.example.com", json!(null)),
+        ("$host", json!(null)),
+    ] {
+        let manifest = ingress(&format!("auth-url: 'http://{host}/auth'"), "");
+        let report = assess(&manifest, None);
+        assert_eq!(report.values["fleet"]["ingress"]["tenancy"]["subrequestTargets"], entries, "{host}");
+        assert_eq!(report.exit_code(false), 0, "{host}");
+    }
+    let manifest = ingress("auth-url: 'http://login.sso.svc/'", "");
+    assert_eq!(assess(&manifest, Some(json!({}))).exit_code(false), 1);
+}
+
+#[test]
 fn verification_is_off_only_where_the_fleet_allows_it() {
     for off in ["off", "false"] {
         let manifest = ingress(&format!("backend-protocol: HTTPS, proxy-ssl-verify: '{off}'"), "");

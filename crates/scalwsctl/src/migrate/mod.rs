@@ -93,6 +93,7 @@ fn convert(inventory: &Inventory, nginx: &Nginx, arguments: &MigrateArguments, o
     }
     decisions::allow_response_headers(&mut plan);
     decisions::allow_external_names(inventory, nginx, &mut plan);
+    decisions::allow_login_services(inventory, nginx, &mut plan);
     if let Some(overrides) = overrides {
         plan.decisions.clear();
         dry_run::override_settings(&mut plan, overrides);

@@ -1,28 +1,24 @@
 //! Mirrors requests in the background, dropping copies when too many are in flight.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::HOST;
 use http::uri::PathAndQuery;
-use http::{HeaderMap, HeaderName, Request};
+use http::{HeaderMap, Request};
 use router::RequestInfo;
 use tokio::sync::Semaphore;
 
 use crate::budget::Cost;
 use crate::protocol::body::RequestBody;
-use crate::protocol::headers::{as_host, excess_memory, has_token};
+use crate::protocol::headers::subrequest::Subrequest;
+use crate::protocol::headers::{Origin, as_host, excess_memory};
 use crate::upstream::Pool;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum mirror requests in flight per route.
 const MAX_PER_ROUTE: usize = 128;
-
-/// Lists the proxies that have copied a request (RFC 8586 section 2).
-const CDN_LOOP: HeaderName = HeaderName::from_static("cdn-loop");
-/// This process's `CDN-Loop` entry. A fixed name would let any client disable mirroring.
-static PSEUDONYM: LazyLock<String> = LazyLock::new(|| format!("scalws-{:016x}", rand::random::<u64>()));
 
 /// The runtime form of [`config::Mirror`].
 #[derive(Debug)]
@@ -46,13 +42,12 @@ impl Mirror {
     }
 
     /// Returns `None` if the request is not sampled or is a looped copy, or if the mirror request would be invalid.
-    pub(super) fn prepare(&self, info: &RequestInfo<'_>) -> Option<MirrorRequest<'_>> {
+    pub(super) fn prepare(&self, info: &RequestInfo<'_>, origin: &Origin<'_>) -> Option<MirrorRequest<'_>> {
         let is_sampled = self.config.fraction.is_none_or(|(part, whole)| rand::random_range(0..whole.max(1)) < part);
-        if !is_sampled || has_token(info.headers, &CDN_LOOP, &PSEUDONYM) {
+        if !is_sampled || origin.subrequests.iter().any(Subrequest::is_from_this_process) {
             return None;
         }
-        let mut headers: HeaderMap = info.headers.get_all(CDN_LOOP).iter().map(|by| (CDN_LOOP, by.clone())).collect();
-        headers.append(CDN_LOOP, PSEUDONYM.as_str().try_into().ok()?);
+        let mut headers = origin.client_headers(info.headers);
         if let Some(host) = &self.config.host {
             headers.insert(HOST, as_host(info.text(host))?);
         }
@@ -63,12 +58,13 @@ impl Mirror {
 
 impl MirrorRequest<'_> {
     /// Sends the copy once the original body has been read.
-    pub(super) fn send_after(self, original: &mut Request<RequestBody>) {
+    pub(super) fn send_after(self, original: &mut Request<RequestBody>, origin: &Origin<'_>) {
         let mut copy = Request::new(());
         *copy.method_mut() = original.method().clone();
         *copy.uri_mut() = self.target.map_or_else(|| original.uri().clone(), Into::into);
         *copy.headers_mut() = original.headers().clone();
         copy.headers_mut().extend(self.headers);
+        origin.mark_subrequest(copy.headers_mut());
         let (pool, slots) = (Arc::clone(&self.mirror.pool), Arc::clone(&self.mirror.slots));
         let start = move |body| drop(tokio::spawn(send(pool, slots, copy.map(|()| body))));
         if self.mirror.config.without_body {

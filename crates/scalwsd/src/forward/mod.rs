@@ -158,7 +158,7 @@ impl<'a> ForwardContext<'a> {
         let mut expander = Expander::new(&info);
         let computed = options.computed_headers.iter().map(|(name, value)| (name, expander.value(value))).collect();
         let of_policies = self.admission.request_headers(&info);
-        let copies: Vec<_> = options.mirrors.iter().filter_map(|mirror| mirror.prepare(&info)).collect();
+        let copies: Vec<_> = options.mirrors.iter().filter_map(|mirror| mirror.prepare(&info, origin)).collect();
         *request.method_mut() = head.method.clone();
         *request.uri_mut() = Uri::from(target.ok_or_else(SendError::invalid_request)?);
         *request.headers_mut() = std::mem::take(&mut head.headers);
@@ -183,7 +183,7 @@ impl<'a> ForwardContext<'a> {
             return Err(BodyError::TooLarge.into());
         }
         for copy in copies {
-            copy.send_after(request);
+            copy.send_after(request, origin);
         }
         if plan.upgrade.take_if(|_| http2).is_some_and(|upgrade| upgrade.is_websocket()) {
             return Err(SendError::new(

@@ -81,7 +81,8 @@ impl<'a> Admission<'a> {
         slots: &mut Vec<Slot>,
     ) -> Result<Admitted, Denial> {
         let RequestInfo { client, method, headers, .. } = incoming.info;
-        if self.policies.iter().any(|policy| policy.deny.contains(client)) {
+        let clients = || incoming.origin.clients();
+        if self.policies.iter().any(|policy| clients().any(|client| policy.deny.contains(client))) {
             return Err(forbidden("the address is on the deny list"));
         }
         for limits in self.policies.iter().filter_map(|policy| policy.limits.as_ref()) {
@@ -92,7 +93,7 @@ impl<'a> Admission<'a> {
             self.cors.as_ref().filter(|(cors, _)| router::cors::is_preflight(&cors.config, method, headers))
         {
             let mut earlier = self.policies.iter().take_while(|policy| policy.cors.is_none());
-            if cors.config.gateway_api && earlier.any(|policy| policy.excludes_address(client)) {
+            if cors.config.gateway_api && earlier.any(|policy| clients().any(|it| policy.excludes_address(it))) {
                 return Err(forbidden("the address is not on the allow list"));
             }
             return Ok(Admitted::Preflight);
@@ -103,7 +104,7 @@ impl<'a> Admission<'a> {
             let hidden = without_password(&policies[..at], Some(&policy.namespace), headers).map(Box::new);
             let info = RequestInfo { headers: hidden.as_deref().unwrap_or(headers), ..incoming.info };
             if let Some(rules) = &policy.rules {
-                rules.check(&info)?;
+                clients().try_for_each(|client| rules.check(&RequestInfo { client, ..info }))?;
             }
             self.satisfy(policy, incoming, info.headers, body).await?;
         }
@@ -129,7 +130,7 @@ impl<'a> Admission<'a> {
             (_, outcome) => Some(outcome),
         };
         if let Some(allow) = &policy.allow {
-            let listed = allow.contains(incoming.info.client).then_some(());
+            let listed = incoming.origin.clients().all(|client| allow.contains(client)).then_some(());
             if let Some(outcome) = conclude(listed.ok_or_else(|| forbidden("the address is not on the allow list"))) {
                 return outcome;
             }

@@ -159,5 +159,10 @@ pub trait SubrequestRouter: Sync {
     ///
     /// # Errors
     /// Fails unless a live route forwards the subrequest without requiring credentials.
-    fn route_subrequest(&self, info: &RequestInfo<'_>, request: &mut Request<Bytes>) -> Result<&Pool, String>;
+    fn route_subrequest(
+        &self,
+        info: &RequestInfo<'_>,
+        origin: &Origin<'_>,
+        request: &mut Request<Bytes>,
+    ) -> Result<&Pool, String>;
 }

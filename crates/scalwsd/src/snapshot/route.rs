@@ -11,7 +11,7 @@ use super::MatchedHost;
 use crate::forward::{Forward, Shares};
 use crate::policy::{Policies, Policy, SubrequestRouter};
 use crate::protocol::final_status;
-use crate::protocol::headers::Changes;
+use crate::protocol::headers::{Changes, Origin};
 use crate::telemetry::route_metrics::FragmentSeries;
 use crate::upstream::{Pool, Pools};
 
@@ -176,14 +176,20 @@ pub fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Res
 }
 
 impl SubrequestRouter for MatchedHost<'_> {
-    fn route_subrequest(&self, info: &RequestInfo<'_>, request: &mut Request<Bytes>) -> Result<&Pool, String> {
+    fn route_subrequest(
+        &self,
+        info: &RequestInfo<'_>,
+        origin: &Origin<'_>,
+        request: &mut Request<Bytes>,
+    ) -> Result<&Pool, String> {
         // Header matches and canaries are ignored, so that a client cannot choose its authentication service.
         let found = self
             .route(info.method, info.path, &HeaderMap::new(), info.query(), info.budget)
             .map_err(|e| e.to_string())?;
         let found = found.ok_or("the host has no route to the service")?;
         let route = of(&found).ok_or("the route to the service is not live")?;
-        if !route.policies.iter().all(|policy| policy.admits_subrequest(info)) {
+        let admits = |client| route.policies.iter().all(|it| it.admits_subrequest(&RequestInfo { client, ..*info }));
+        if !origin.clients().all(admits) {
             return Err(
                 "the route to the service requires credentials, denies the client address or has a rule that matches"
                     .into(),

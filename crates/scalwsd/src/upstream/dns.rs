@@ -1,12 +1,18 @@
-//! Resolves ExternalName hosts in the background and filters out local and cloud metadata addresses.
+//! Resolves the DNS names of pools in the background and filters out local and cloud metadata addresses.
+//!
+//! The system resolver blocks a thread and cannot be cancelled, so each namespace has a small share of the threads.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::io;
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use config::address;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, oneshot};
 
 use super::member_sets::Targets;
 
@@ -17,12 +23,30 @@ const RETRY: Duration = Duration::from_secs(2);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum addresses used per name.
 const ADDRESSES_MAX: usize = 64;
+/// The maximum concurrent lookups of one namespace. Its other names wait.
+const LOOKUPS_PER_NAMESPACE: usize = 2;
+/// Limits the concurrent lookups of all namespaces.
+static THREADS: Semaphore = Semaphore::const_new(256);
 
 /// Keeps DNS names resolved while a pool uses them.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Resolver {
     rules: AddressRules,
-    names: Mutex<BTreeMap<(String, String, u16), Weak<Targets>>>,
+    namespaces: Mutex<BTreeMap<String, Namespace>>,
+    /// Blocks until it has the addresses of a host and port.
+    lookup: fn(&str, u16) -> io::Result<Vec<SocketAddr>>,
+}
+
+#[derive(Debug)]
+struct Namespace {
+    names: BTreeMap<(String, u16), Weak<Targets>>,
+    lookups: Arc<Semaphore>,
+}
+
+impl Default for Resolver {
+    fn default() -> Resolver {
+        Resolver::new(AddressRules::default())
+    }
 }
 
 /// Restricts the addresses that a name may resolve to, to prevent server-side request forgery.
@@ -42,29 +66,10 @@ impl AddressRules {
 
     /// Returns whether `address` may be used as an upstream.
     pub fn allow(&self, address: IpAddr) -> bool {
-        let address = address.to_canonical();
-        if address.is_loopback() {
-            return self.allow_loopback;
-        }
-        if address.is_unspecified() || address.is_multicast() || METADATA.contains(&address.to_string().as_str()) {
-            return false;
-        }
-        let special = match address {
-            // 0.0.0.0/8 is "this network" (RFC 6890).
-            IpAddr::V4(v4) => v4.is_link_local() || v4.is_broadcast() || v4.octets()[0] == 0,
-            // ::/96 (IPv4-compatible, RFC 4291) and 64:ff9b::/96 (NAT64, RFC 6052) embed IPv4 addresses.
-            IpAddr::V6(v6) => {
-                v6.is_unicast_link_local()
-                    || v6.segments().starts_with(&[0; 6])
-                    || v6.segments().starts_with(&[0x64, 0xff9b])
-            }
-        };
-        !special && (self.allow_loopback || !self.own.contains(&address))
+        let is_own = self.own.contains(&address::canonical(address));
+        address::forbidden(address, self.allow_loopback).is_none() && (self.allow_loopback || !is_own)
     }
 }
-
-/// Metadata services that are not link-local: AWS on IPv6, Alibaba Cloud, Oracle Cloud (old), Azure's host.
-const METADATA: [&str; 4] = ["fd00:ec2::254", "100.100.100.200", "192.0.0.192", "168.63.129.16"];
 
 /// Returns the local interface addresses listed in `/proc`.
 fn own_addresses() -> Vec<IpAddr> {
@@ -95,7 +100,8 @@ fn own_addresses() -> Vec<IpAddr> {
 impl Resolver {
     /// Creates a resolver.
     pub fn new(rules: AddressRules) -> Resolver {
-        Resolver { rules, names: Mutex::default() }
+        let lookup = |host: &str, port| Ok((host, port).to_socket_addrs()?.take(ADDRESSES_MAX).collect());
+        Resolver { rules, namespaces: Mutex::default(), lookup }
     }
 
     /// Returns the addresses of `host`, refreshed while they are referenced. They are empty until the first lookup
@@ -103,50 +109,104 @@ impl Resolver {
     ///
     /// Namespaces share no members, so the timeouts and requests of one cannot eject those of another.
     pub fn targets(self: &Arc<Self>, namespace: &str, host: &str, port: u16) -> Arc<Targets> {
-        let mut names = self.names.lock();
-        names.retain(|_, targets| targets.strong_count() > 0);
-        let key = (namespace.to_owned(), host.to_owned(), port);
+        let mut namespaces = self.namespaces.lock();
+        let Namespace { names, lookups } = namespaces.entry(namespace.to_owned()).or_insert_with(|| Namespace {
+            names: BTreeMap::new(),
+            lookups: Arc::new(Semaphore::new(LOOKUPS_PER_NAMESPACE)),
+        });
+        let key = (host.to_owned(), port);
         if let Some(known) = names.get(&key).and_then(Weak::upgrade) {
             return known;
         }
         let targets = Targets::for_dns_name(format!("{host}:{port}"));
-        names.insert(key, Arc::downgrade(&targets));
+        names.insert(key.clone(), Arc::downgrade(&targets));
         if let Ok(runtime) = Handle::try_current() {
-            runtime.spawn(refresh_loop(self.rules.clone(), host.to_owned(), port, Arc::downgrade(&targets)));
+            let resolver = Arc::clone(self);
+            let namespace = namespace.to_owned();
+            let lookups = Arc::clone(lookups);
+            let targets = Arc::downgrade(&targets);
+            runtime.spawn(async move {
+                resolver.refresh_loop(&key.0, port, &lookups, &targets).await;
+                resolver.forget(&namespace, &key, &targets);
+            });
         }
         targets
     }
-}
 
-async fn refresh_loop(rules: AddressRules, host: String, port: u16, targets: Weak<Targets>) {
-    while targets.strong_count() > 0 {
-        let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((host.as_str(), port))).await;
-        let pause = match found {
-            Ok(Ok(found)) => {
-                let Some(targets) = targets.upgrade() else { return };
-                let (allowed, refused): (Vec<SocketAddr>, Vec<SocketAddr>) =
-                    found.take(ADDRESSES_MAX).partition(|address| rules.allow(address.ip()));
-                if !refused.is_empty() {
-                    tracing::warn!(name = ?host, ?refused, repeats = true, "ignoring disallowed addresses in a DNS response");
+    /// Removes a name that no pool uses any more, unless it has been added again.
+    fn forget(&self, namespace: &str, key: &(String, u16), targets: &Weak<Targets>) {
+        let mut namespaces = self.namespaces.lock();
+        let Some(Namespace { names, lookups }) = namespaces.get_mut(namespace) else { return };
+        if names.get(key).is_some_and(|known| known.ptr_eq(targets)) {
+            names.remove(key);
+        }
+        // The caller has the second reference. A running lookup has another, and must keep counting.
+        if names.is_empty() && Arc::strong_count(lookups) <= 2 {
+            namespaces.remove(namespace);
+        }
+    }
+
+    async fn refresh_loop(&self, host: &str, port: u16, lookups: &Arc<Semaphore>, targets: &Weak<Targets>) {
+        while targets.strong_count() > 0 {
+            let mut lookup = pin!(self.look_up(host, port, lookups, targets));
+            let found = match tokio::time::timeout(LOOKUP_TIMEOUT, &mut lookup).await {
+                Ok(found) => found,
+                Err(_) => {
+                    tracing::warn!(name = ?host, repeats = true, "DNS lookup timed out");
+                    // Requests stop waiting, but the lookup keeps its place in the queue.
+                    targets.upgrade().inspect(|targets| targets.mark_resolved());
+                    lookup.await
                 }
-                targets.set(allowed);
-                REFRESH
-            }
-            // Keep the previous addresses during a DNS outage.
-            Ok(Err(error)) => {
-                tracing::warn!(name = ?host, %error, repeats = true, "DNS lookup failed");
-                RETRY
-            }
-            Err(_) => {
-                tracing::warn!(name = ?host, repeats = true, "DNS lookup timed out");
-                RETRY
-            }
-        };
-        if let Some(targets) = targets.upgrade() {
+            };
+            let Some(targets) = targets.upgrade() else { return };
+            let pause = match found {
+                Ok(found) => {
+                    let (allowed, refused): (Vec<SocketAddr>, Vec<SocketAddr>) =
+                        found.into_iter().partition(|address| self.rules.allow(address.ip()));
+                    if !refused.is_empty() {
+                        tracing::warn!(name = ?host, ?refused, repeats = true, "ignoring disallowed addresses in a DNS response");
+                    }
+                    targets.set(allowed);
+                    REFRESH
+                }
+                // Keep the previous addresses during a DNS outage.
+                Err(error) => {
+                    tracing::warn!(name = ?host, %error, repeats = true, "DNS lookup failed");
+                    RETRY
+                }
+            };
             targets.mark_resolved();
             targets.load().iter().for_each(|member| member.sweep());
+            drop(targets);
+            tokio::time::sleep(pause).await;
         }
-        tokio::time::sleep(pause).await;
+    }
+
+    /// Resolves a name on its own thread, so that it cannot delay the work in Tokio's blocking pool.
+    async fn look_up(
+        &self,
+        host: &str,
+        port: u16,
+        lookups: &Arc<Semaphore>,
+        targets: &Weak<Targets>,
+    ) -> io::Result<Vec<SocketAddr>> {
+        if let Ok(address) = host.parse() {
+            return Ok(vec![SocketAddr::new(address, port)]);
+        }
+        let of_namespace = Arc::clone(lookups).acquire_owned().await.map_err(io::Error::other)?;
+        let of_process = THREADS.acquire().await.map_err(io::Error::other)?;
+        if targets.strong_count() == 0 {
+            return Ok(Vec::new());
+        }
+        let (sender, receiver) = oneshot::channel();
+        let host = host.to_owned();
+        let lookup = self.lookup;
+        std::thread::Builder::new().name("dns".to_owned()).spawn(move || {
+            let found = lookup(&host, port);
+            drop((of_namespace, of_process));
+            let _no_longer_awaited = sender.send(found);
+        })?;
+        receiver.await.map_err(io::Error::other)?
     }
 }
 
@@ -157,29 +217,9 @@ mod tests {
     #[test]
     fn local_and_metadata_addresses_are_denied() {
         let rules = AddressRules { allow_loopback: false, own: vec!["192.0.2.1".parse().unwrap()] };
-        for denied in [
-            "127.0.0.1",
-            "127.8.8.8",
-            "::1",
-            "::ffff:127.0.0.1",
-            "0.0.0.0",
-            "0.1.2.3",
-            "::",
-            "169.254.169.254",
-            "::ffff:169.254.169.254",
-            "169.254.1.1",
-            "fe80::1",
-            "224.0.0.1",
-            "ff02::1",
-            "255.255.255.255",
-            "192.0.2.1",
-            "::ffff:192.0.2.1",
-            "fd00:ec2::254",
-            "100.100.100.200",
-            "168.63.129.16",
-            "::127.0.0.1",
-            "64:ff9b::7f00:1",
-        ] {
+        for denied in
+            ["127.0.0.1", "fd00:ec2::23", "fd20:ce::254", "192.0.2.1", "::ffff:192.0.2.1", "64:ff9b::192.0.2.1"]
+        {
             assert!(!rules.allow(denied.parse().unwrap()), "{denied}");
         }
         for allowed in ["10.0.0.1", "192.0.2.2", "8.8.8.8", "2001:db8::1", "fd00::1", "100.64.0.1"] {
@@ -197,6 +237,31 @@ mod tests {
     #[test]
     fn interface_addresses_are_detected() {
         assert!(own_addresses().contains(&"127.0.0.1".parse().unwrap()));
+    }
+
+    #[tokio::test]
+    async fn slow_names_use_few_threads_and_delay_no_other_namespace() {
+        static STARTED: Semaphore = Semaphore::const_new(0);
+        static RELEASED: std::sync::OnceLock<()> = std::sync::OnceLock::new();
+        let lookup = |host: &str, port| {
+            if host.starts_with("slow") {
+                STARTED.add_permits(1);
+                RELEASED.wait();
+            }
+            Ok(vec![SocketAddr::from(([192, 0, 2, 1], port))])
+        };
+        let resolver = Arc::new(Resolver { lookup, ..Resolver::default() });
+        let slow: Vec<_> = (0..1000).map(|number| resolver.targets("a", &format!("slow{number}.test"), 80)).collect();
+        STARTED.acquire_many(2).await.unwrap().forget();
+        for (namespace, host) in [("b", "fast.test"), ("a", "192.0.2.2")] {
+            let targets = resolver.targets(namespace, host, 80);
+            targets.resolved().await;
+            assert_eq!(targets.load().len(), 1, "{host}");
+        }
+        assert_eq!(STARTED.available_permits(), 0);
+        RELEASED.set(()).unwrap();
+        slow[2].resolved().await;
+        assert_eq!(slow[2].load().len(), 1);
     }
 
     #[tokio::test]

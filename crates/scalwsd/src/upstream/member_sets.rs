@@ -15,6 +15,7 @@ use tokio::sync::SetOnce;
 use super::freshness::Freshness;
 use super::locality::Locality;
 use super::member::Member;
+use super::restriction::KnownAddresses;
 use super::retry_budget::RetryBudget;
 use super::ring::Ring;
 
@@ -164,6 +165,7 @@ impl Targets {
 pub struct Members {
     /// Whether the sets are current.
     pub freshness: Arc<Freshness>,
+    pub(crate) known: Arc<KnownAddresses>,
     inner: Mutex<Inner>,
 }
 
@@ -244,7 +246,7 @@ impl Members {
     /// # Errors
     /// Fails if an address is invalid.
     pub fn insert(&self, name: Arc<str>, set: MemberSet) -> Result<Digest, MembersError> {
-        self.lock().store(name, &set)
+        self.lock().store(name, &set, &self.known)
     }
 
     /// Replaces sets in order and returns their digests.
@@ -273,7 +275,7 @@ impl Members {
             Some(stored) => return Err(MembersError::Base(stored.digest)),
             None => return Err(MembersError::Base(proxy_api::digest::members(name, []))),
         };
-        inner.store(name.into(), &changed)
+        inner.store(name.into(), &changed, &self.known)
     }
 
     /// Removes a set, emptying its loaded pools. Returns whether it existed.
@@ -282,6 +284,7 @@ impl Members {
     pub fn remove(&self, name: &str) -> bool {
         let mut inner = self.lock();
         let Some(set) = inner.sets.get_mut(name) else { return false };
+        self.known.replace(&name.into(), &set.targets.addresses(), &[]);
         let there = set.stored.take().is_some();
         if set.targets.pools.load(Ordering::Relaxed) == 0 {
             inner.sets.remove(name);
@@ -354,12 +357,13 @@ impl Inner {
         }
     }
 
-    fn store(&mut self, name: Arc<str>, stored: &MemberSet) -> Result<Digest, MembersError> {
+    fn store(&mut self, name: Arc<str>, stored: &MemberSet, known: &KnownAddresses) -> Result<Digest, MembersError> {
         let addresses = parse_addresses(&name, &stored.members)?;
         // Share the allocation of the name.
-        let name = self.sets.get_key_value(&name).map_or(name, |(known, _)| Arc::clone(known));
+        let name = self.sets.get_key_value(&name).map_or(name, |(shared, _)| Arc::clone(shared));
         let set = self.sets.entry(Arc::clone(&name)).or_insert_with(|| Set { stored: None, targets: Targets::empty() });
         set.stored = Some(stored.members.join(" ").into());
+        known.replace(&name, &set.targets.addresses(), &addresses);
         self.publish(&name, addresses);
         self.tree.insert(name, stored.digest);
         Ok(stored.digest)

@@ -12,6 +12,7 @@ pub mod member;
 pub mod member_sets;
 mod member_stream;
 mod outliers;
+mod restriction;
 mod retry;
 mod retry_budget;
 pub(crate) mod ring;
@@ -41,6 +42,7 @@ pub use lease::Lease;
 pub use locality::Locality;
 use member_sets::Targets;
 pub use outliers::OutlierMetrics;
+pub use restriction::Restriction;
 use retry::DEFAULT_RETRIES;
 pub use retry::{AttemptObserver, Attempts, UpstreamResponse};
 pub use sharing::{Client, PinnedConnection};
@@ -64,6 +66,8 @@ pub struct Pool {
     pub targets: Arc<Targets>,
     /// `None` for a DNS pool, or if the fallback is disabled.
     pub fallback: Option<Fallback>,
+    /// Limits the members that get requests.
+    pub restriction: Option<Box<Restriction>>,
     /// The upstream TLS settings.
     pub tls: Option<Box<MemberTls>>,
     /// Charged for the buffered bodies of requests to this pool.

@@ -155,6 +155,9 @@ impl Attempts<'_> {
         loop {
             let (load, connection) = self.select(&tried, fresh).ok_or_else(SendError::no_member)?;
             let address = load.member().address;
+            if let Some(restriction) = &self.pool.restriction {
+                restriction.check(address.ip()).map_err(|why| SendError::new(StatusCode::BAD_GATEWAY, why))?;
+            }
             observer.on_attempt(address);
             let (result, decision) = self.attempt(request, load, connection, observer).await;
             if decision == Decision::Stop || self.is_timed_out(until_ms) {

@@ -56,7 +56,7 @@ async fn mirror_loops_are_detected_and_cannot_be_spoofed() {
     let mut client = connect(fixture.http).await;
     send(&mut client, "GET / HTTP/1.1\r\nHost: a.example\r\nCDN-Loop: scalws-0\r\n\r\n").await;
     let (head, _open) = next_copy(&mirror).await;
-    assert!(head.contains("cdn-loop: scalws-0\r\n"), "two proxies would copy to each other for ever: {head}");
+    assert!(head.contains("cdn-loop: scalws-0, scalws-"), "two proxies would copy to each other for ever: {head}");
     assert_eq!(send(&mut client, &head.replace("m.example", "a.example")).await.status, 200);
     get(fixture.http, "a.example", "/last").await;
     assert_eq!(next_copy(&mirror).await.0.lines().next(), Some("GET /copy/last HTTP/1.1"));

@@ -98,7 +98,12 @@ async fn serve(fixture: &mut Fixture, domain: &str, body: PoolBody) {
 }
 
 fn over(tls: BackendTls) -> PoolBody {
-    PoolBody { members: MemberSource::Set(set_name("web")), protocol: UpstreamProtocol::Http1, tls: Some(tls) }
+    PoolBody {
+        members: MemberSource::Set(set_name("web")),
+        protocol: UpstreamProtocol::Http1,
+        tls: Some(tls),
+        restriction: None,
+    }
 }
 
 fn trusting(fixture: &Fixture, pem: &str) -> BackendTls {
@@ -226,7 +231,12 @@ fn the_first_request_waits_for_the_lookup_and_an_address_needs_none() {
         tokio::task::spawn_blocking(move || held.recv());
         for (domain, host) in [("name", "localhost"), ("address", "127.0.0.1")] {
             let members = MemberSource::Dns { host: host.into(), port };
-            serve(&mut fixture, domain, PoolBody { members, protocol: UpstreamProtocol::Http1, tls: None }).await;
+            serve(
+                &mut fixture,
+                domain,
+                PoolBody { members, protocol: UpstreamProtocol::Http1, tls: None, restriction: None },
+            )
+            .await;
         }
         let early = tokio::spawn(get(fixture.http, "name", "/"));
         assert_eq!(get(fixture.http, "address", "/").await.status, 200);

@@ -46,7 +46,10 @@ impl FleetPolicies {
             make(variant, PolicyBody { deny, allow, ..PolicyBody::default() }, SharedResources::default())
         };
         let mut shared = SharedResources::default();
-        let external = auth.map(|auth| external(&mut shared, &origin.namespace, auth, false));
+        let external = auth.map(|External { server, auth, .. }| {
+            let pool = server.as_ref().map(|server| pool::of_fleet_server(&mut shared, &origin.namespace, server));
+            ExternalAuth { pool, ..auth.clone() }
+        });
         let auth = make("fleet-auth", PolicyBody { external, ..PolicyBody::default() }, shared);
         let rules = Vec::from_iter(deny_user_agents(&settings.blocked_user_agents));
         FleetPolicies {
@@ -63,17 +66,6 @@ fn deny_user_agents(regexes: &[String]) -> Option<Rule> {
     let test = RuleTest::Header("user-agent".to_owned(), regexes.iter().cloned().map(TextMatch::Regex).collect());
     let when = vec![RuleCondition { test, not: false }];
     (!regexes.is_empty()).then_some(Rule { when, status: 403, location: None, body: None, content_type: None })
-}
-
-/// Completes external authentication with its pool.
-pub(crate) fn external(
-    shared: &mut SharedResources,
-    namespace: &str,
-    external: &External,
-    unverified: bool,
-) -> ExternalAuth {
-    let pool = external.server.as_ref().map(|server| pool::of_server(shared, namespace, server, unverified));
-    ExternalAuth { pool, ..external.auth.clone() }
 }
 
 /// Returns whether an allowed address replaces credentials. The fleet's allow list then moves into the Ingress's

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use config::{BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, Leaf, PolicyBody, Template};
+use config::{BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, Leaf, PolicyBody, PoolName, Template};
 
 use super::annotations::{Annotations, Basic, ClientCertificates, External, POLICY, Rejection, header_template};
 use super::parse::Parsed;
@@ -19,6 +19,7 @@ use crate::references::grant::Referrer;
 use crate::references::policy::Policy;
 use crate::references::pool::Server;
 use crate::references::route_policy::Compiled;
+use crate::references::subrequest::SubrequestTarget;
 
 /// The end of the rejection for a missing Secret, ConfigMap or RoutePolicy.
 pub(crate) const MISSING: &str = "does not exist; create it";
@@ -38,6 +39,8 @@ pub(crate) struct ResolvedAnnotations {
     /// See [`Files::pinned`].
     pub(crate) backend_pinned: Option<Arc<[Leaf]>>,
     pub(crate) backend_certificate: Option<CertificateName>,
+    /// The pool of `mirror-target`, if that is allowed.
+    pub(crate) mirror: Option<(PoolName, SharedResources)>,
     /// All routes use one policy, so that they share its rate limits.
     pub(crate) policy: Option<Policy>,
     /// The policy of routes below `noAuthPaths`.
@@ -56,6 +59,7 @@ pub(crate) static NONE: ResolvedAnnotations = ResolvedAnnotations {
     backend_ca_bundle: None,
     backend_pinned: None,
     backend_certificate: None,
+    mirror: None,
     policy: None,
     policy_without_auth: None,
     route_policies: Vec::new(),
@@ -85,7 +89,7 @@ impl<'a> Resolver<'a> {
         self.found.client_auth = self.of("auth-tls-secret", &access.client_certificates, Self::client_auth);
         self.of("custom-headers", &routing.custom_headers, Self::response_headers);
         self.of("proxy-ssl-secret", upstream.tls.as_ref().and_then(|tls| tls.secret.as_ref()), Self::backend_tls);
-        self.of("mirror-target", &upstream.mirror, |_, mirror| reachable(&mirror.server));
+        self.of("mirror-target", &upstream.mirror, |resolver, mirror| resolver.mirror(&mirror.server));
         for key in &access.policies {
             match self.route_policy(key) {
                 Ok(policy) => self.found.route_policies.push(policy),
@@ -164,7 +168,7 @@ impl<'a> Resolver<'a> {
     fn route_policy(&mut self, key: &NamespacedName) -> Result<Arc<Compiled>, String> {
         let view = self.view;
         let policy = view.route_policy(key).ok_or_else(|| format!("RoutePolicy {key} {MISSING}"))?;
-        let policy = policy.bind(&key.namespace)?;
+        let policy = policy.bind(&key.namespace, &self.settings.tenancy)?;
         policy
             .response_header_names
             .iter()
@@ -179,7 +183,7 @@ impl<'a> Resolver<'a> {
             let field = format!("metadata.annotations[{POLICY}]");
             self.found.findings.push(Finding::note(reasons::PASSTHROUGH, field, message));
         }
-        Ok(Arc::clone(policy))
+        Ok(policy)
     }
 
     fn backend_tls(&mut self, secret: &NamespacedName) -> Result<(), String> {
@@ -260,10 +264,30 @@ impl<'a> Resolver<'a> {
         Ok(BasicAuth { realm: realm.clone(), users: users.file.digest.clone() })
     }
 
+    fn subrequest_pool(&self, server: &Server, shared: &mut SharedResources) -> Result<PoolName, String> {
+        let target = SubrequestTarget::new(self.view, Referrer::ingress(&self.parsed.key.namespace), server);
+        target.pool(shared, &self.settings.tenancy, self.parsed.annotations.upstream.unverified)
+    }
+
+    /// A mirror without permission is left out, because the Ingress is safe to serve without it.
+    fn mirror(&mut self, server: &Server) -> Result<(), String> {
+        reachable(server)?;
+        let mut shared = SharedResources::default();
+        match self.subrequest_pool(server, &mut shared) {
+            Ok(pool) => self.found.mirror = Some((pool, shared)),
+            Err(why) => {
+                let field = format!("metadata.annotations[{}/mirror-target]", self.settings.annotations_prefix);
+                let message = format!("requests are not mirrored: {why}");
+                self.found.findings.push(Finding::warning(reasons::ANNOTATION_IGNORED, field, message));
+            }
+        }
+        Ok(())
+    }
+
     fn external(&mut self, external: &External, shared: &mut SharedResources) -> Result<ExternalAuth, String> {
         external.server.iter().try_for_each(reachable)?;
-        let unverified = self.parsed.annotations.upstream.unverified;
-        let mut auth = policies::external(shared, &self.parsed.key.namespace, external, unverified);
+        let pool = external.server.as_ref().map(|server| self.subrequest_pool(server, shared)).transpose()?;
+        let mut auth = ExternalAuth { pool, ..external.auth.clone() };
         let mut headers = self.of("auth-proxy-set-headers", &external.headers, Self::auth_headers).unwrap_or_default();
         // The first policy takes precedence, as it does for the headers of the backend request.
         for (name, value) in self.found.route_policies.iter().rev().flat_map(|policy| &policy.auth_request_headers) {

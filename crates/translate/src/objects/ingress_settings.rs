@@ -13,7 +13,7 @@ use super::listener_settings::{
     PublicPorts, TlsSettings,
 };
 use super::settings_schema::{
-    HEADER, SUBDOMAIN, URL, header_names, namespaces, networks, paths, regexes, retry_conditions,
+    HEADER, SUBDOMAIN, URL, header_names, namespaces, networks, paths, regexes, retry_conditions, subrequest_targets,
 };
 
 /// Settings for all Ingresses of the fleet.
@@ -213,6 +213,9 @@ pub struct Tenancy {
     /// Namespaces whose Ingresses may use ExternalName Services. One can point at another namespace's Service and so bypass its access control.
     #[schemars(schema_with = "namespaces")]
     pub external_names: Namespaces,
+    /// What every namespace may name in the URL of a mirror, authentication service or key set, in addition to its own Services and public addresses: a Service as `NAMESPACE/NAME` or `NAMESPACE/*`, a host name, an address or a CIDR. Tenants can send any request to these.
+    #[schemars(schema_with = "subrequest_targets")]
+    pub subrequest_targets: Vec<String>,
     /// Namespaces that may set `proxy-ssl-verify: "off"`.
     #[schemars(schema_with = "namespaces")]
     pub unverified_backends: Namespaces,

@@ -96,6 +96,10 @@ pub(super) fn namespaces(_: &mut SchemaGenerator) -> Schema {
     list(4096, json!({ "type": "string", "maxLength": 63, "pattern": "^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$" }))
 }
 
+pub(super) fn subrequest_targets(_: &mut SchemaGenerator) -> Schema {
+    list(256, json!({ "type": "string", "maxLength": 253, "pattern": "^[-_.:a-z0-9]+(/([*]|[-a-z0-9]+))?$" }))
+}
+
 pub(super) fn retry_conditions(_: &mut SchemaGenerator) -> Schema {
     let words = "error timeout invalid_header non_idempotent off http_403 http_404 http_429 http_500 http_502 http_503 http_504";
     let words: Vec<&str> = words.split(' ').collect();

@@ -38,6 +38,7 @@ pub(crate) struct ServiceInfo {
     pub(crate) external: Option<String>,
     /// `None` if the Service is headless or its address is forbidden.
     pub(crate) cluster_ip: Option<IpAddr>,
+    pub(crate) has_selector: bool,
     pub(crate) ports: Arc<[ServicePort]>,
     /// The forbidden endpoints of each port, with the reason.
     pub(crate) excluded: BTreeMap<PortKey, BTreeMap<String, &'static str>>,
@@ -152,13 +153,14 @@ pub(crate) fn read<'a>(
         name: service.metadata.key.clone(),
         external: (spec.kind == "ExternalName").then(|| spec.external_name.trim_end_matches('.').to_ascii_lowercase()),
         cluster_ip: None,
+        has_selector: spec.has_selector,
         ports: Arc::clone(&spec.ports),
         excluded: BTreeMap::new(),
         mismatched: BTreeSet::new(),
     };
     let (mut members, mut derived) = (SmallMap::default(), SmallMap::default());
     if info.external.is_none() {
-        let allowed = |ip: &IpAddr| address::refused(*ip, allow_loopback).is_none();
+        let allowed = |ip: &IpAddr| config::address::forbidden(*ip, allow_loopback).is_none();
         info.cluster_ip = spec.cluster_ip.parse().ok().filter(allowed);
         let slices: Vec<&EndpointSlice> = slices.filter(|slice| slice.address_type != AddressType::FQDN).collect();
         for port in spec.ports.iter() {
@@ -225,7 +227,7 @@ fn gather(slices: &[&EndpointSlice], port: &ServicePort, ports: usize, allow_loo
             };
             for number in &numbers {
                 let socket = SocketAddr::new(address, *number);
-                match address::refused(address, allow_loopback) {
+                match config::address::forbidden(address, allow_loopback) {
                     Some(why) => drop(excluded.insert(socket.to_string(), why)),
                     None => {
                         // Comparing the hints too makes the result independent of the order of the slices.

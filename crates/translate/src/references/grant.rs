@@ -27,6 +27,10 @@ impl<'a> Referrer<'a> {
         Referrer { group: "networking.k8s.io", kind: "Ingress", namespace }
     }
 
+    pub(crate) fn route_policy(namespace: &'a str) -> Referrer<'a> {
+        Referrer { group: "scalws.io", kind: "RoutePolicy", namespace }
+    }
+
     pub(crate) fn fleet(namespace: &'a str) -> Referrer<'a> {
         Referrer { group: "scalws.io", kind: "ProxyFleet", namespace }
     }

@@ -11,6 +11,7 @@ mod pem;
 pub(crate) mod policy;
 pub(crate) mod pool;
 pub(crate) mod route_policy;
+pub(crate) mod subrequest;
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use config::{
     BackendTls, Body, Envelope, Kind, MemberSetName, MemberSource, ObjectRef, PoolBody, PoolName, Resource, ResourceId,
-    Transport, UpstreamProtocol,
+    Restriction, Transport, UpstreamProtocol,
 };
 
 use super::backend::ServiceInfo;
@@ -114,22 +114,30 @@ fn service_pool(name: &PoolName, info: &ServiceInfo, options: PoolOptions<'_>) -
     };
     let origin =
         ObjectRef { kind: "Service".to_owned(), namespace: name.namespace.clone(), name: name.service.clone() };
-    resource(name, vec![origin], PoolBody { members, protocol: options.protocol, tls: options.tls })
+    resource(name, vec![origin], PoolBody { members, protocol: options.protocol, tls: options.tls, restriction: None })
 }
 
-/// Adds the pool for a server to `shared`. Pools are per namespace, so that tenants share no connections.
-pub(crate) fn of_server(shared: &mut SharedResources, namespace: &str, server: &Server, unverified: bool) -> PoolName {
-    let Server { https, host, port } = server.clone();
-    let variant = match (https, unverified) {
-        (false, _) => "dns",
-        (true, false) => "dns-tls",
-        (true, true) => "dns-tls-unverified",
-    };
-    let name = PoolName { namespace: namespace.to_owned(), service: host.clone(), port, variant: variant.to_owned() };
-    let tls = BackendTls { server_name: host.clone(), insecure_skip_verify: unverified, ..BackendTls::default() };
-    let members = MemberSource::Dns { host, port };
-    let body = PoolBody { members, protocol: UpstreamProtocol::Http1, tls: https.then_some(tls) };
-    shared.resource(resource(&name, Vec::new(), body));
+/// Builds the pool for the server of a URL.
+pub(crate) fn of_server(
+    name: &PoolName,
+    server: &Server,
+    members: MemberSource,
+    restriction: Option<Restriction>,
+    unverified: bool,
+) -> Resource {
+    let tls =
+        BackendTls { server_name: server.host.clone(), insecure_skip_verify: unverified, ..BackendTls::default() };
+    let tls = server.https.then_some(tls);
+    resource(name, Vec::new(), PoolBody { members, protocol: UpstreamProtocol::Http1, tls, restriction })
+}
+
+/// Adds the pool for a URL in the settings of a fleet to `shared`. Such a URL is trusted.
+pub(crate) fn of_fleet_server(shared: &mut SharedResources, namespace: &str, server: &Server) -> PoolName {
+    let mut name = server.pool_name(namespace, false);
+    // An Ingress in the fleet's namespace may have the same URL, with a restricted pool.
+    name.variant.push_str("-fleet");
+    let members = MemberSource::Dns { host: server.host.clone(), port: server.port };
+    shared.resource(of_server(&name, server, members, None, false));
     name
 }
 
@@ -147,6 +155,16 @@ pub(crate) struct Server {
 }
 
 impl Server {
+    /// Returns the name of its pool. Pools are per namespace, because permissions are.
+    pub(crate) fn pool_name(&self, namespace: &str, unverified: bool) -> PoolName {
+        let variant = match (self.https, unverified) {
+            (false, _) => "dns",
+            (true, false) => "dns-tls",
+            (true, true) => "dns-tls-unverified",
+        };
+        PoolName { namespace: namespace.into(), service: self.host.clone(), port: self.port, variant: variant.into() }
+    }
+
     /// Returns the value of the Host header.
     pub(crate) fn authority(&self) -> String {
         if self.port == usual_port(self.https) { self.host.clone() } else { format!("{}:{}", self.host, self.port) }

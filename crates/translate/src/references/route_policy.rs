@@ -8,7 +8,8 @@ use config::{Kind, PolicyName, ResourceId, Template};
 
 use super::policy::Policy;
 use super::pool::Server;
-use crate::objects::NamespacedName;
+use super::subrequest::{SETTING, SubrequestTarget};
+use crate::objects::{NamespacedName, Tenancy};
 
 /// The variants of the resources of a policy: the whole policy, and the one without authentication.
 pub(crate) const VARIANTS: [&str; 2] = [PolicyName::ROUTE_POLICY, "RoutePolicy:no-auth"];
@@ -28,6 +29,8 @@ pub(crate) struct RoutePolicy {
     pub(crate) key: NamespacedName,
     /// The error has the field and the problem.
     pub(crate) compiled: Result<Arc<Compiled>, String>,
+    /// The servers of its URLs. Their pools depend on the fleet, so [`RoutePolicy::bind`] adds them.
+    pub(crate) targets: Vec<SubrequestTarget>,
 }
 
 /// The policies whose `targetRefs` name one object, by `sectionName`, oldest first. Includes invalid policies.
@@ -63,14 +66,30 @@ impl fmt::Debug for Compiled {
 
 impl RoutePolicy {
     /// Returns the policy for a route in `namespace`.
-    pub(crate) fn bind(&self, namespace: &str) -> Result<&Arc<Compiled>, String> {
+    pub(crate) fn bind(&self, namespace: &str, tenancy: &Tenancy) -> Result<Arc<Compiled>, String> {
         let key = &self.key;
         match &self.compiled {
             // The reason may name the Secrets and servers of another namespace.
             Err(_) if *key.namespace != *namespace => Err(format!("RoutePolicy {key} is invalid; contact its owner")),
             Err(why) => Err(format!("RoutePolicy {key}: {why}")),
-            Ok(compiled) => Ok(compiled),
+            Ok(compiled) if self.targets.is_empty() => Ok(Arc::clone(compiled)),
+            Ok(compiled) => match self.with_pools(compiled, tenancy) {
+                Err(_) if *key.namespace != *namespace => {
+                    Err(format!("a URL of RoutePolicy {key} needs a ReferenceGrant or {SETTING}; contact its owner"))
+                }
+                bound => bound.map_err(|why| format!("RoutePolicy {key}: {why}")),
+            },
         }
+    }
+
+    fn with_pools(&self, compiled: &Compiled, tenancy: &Tenancy) -> Result<Arc<Compiled>, String> {
+        let mut bound = compiled.clone();
+        if let Some(whole) = &mut bound.whole {
+            for target in &self.targets {
+                target.pool(&mut whole.shared, tenancy, false)?;
+            }
+        }
+        Ok(Arc::new(bound))
     }
 }
 

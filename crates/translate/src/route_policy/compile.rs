@@ -15,7 +15,7 @@ use crate::objects::{
     PolicyResponseHeaders, PolicySatisfy, PolicyTarget, RoutePolicySpec,
 };
 use crate::references::policy::Policy;
-use crate::references::pool::{self, Server};
+use crate::references::pool::Server;
 use crate::references::route_policy::{Compiled, VARIANTS};
 
 /// The maximum length of each list of headers. These limits are also in the CRD schema.
@@ -159,7 +159,7 @@ impl Compiler<'_> {
         let (server, target) = field(at, values::server_url(url))?;
         field(at, reachable(&server))?;
         self.servers.push((server.clone(), target.clone()));
-        Ok((pool::of_server(&mut self.shared, self.namespace, &server, false), server, target))
+        Ok((server.pool_name(self.namespace, false), server, target))
     }
 
     fn external(&mut self, spec: &PolicyExternalAuth, headers: &[(String, Template)]) -> Parsed<ExternalAuth> {

@@ -20,8 +20,9 @@ use crate::gateway::problem::{DraftParts, Problem, condition};
 use crate::ingress::annotations::{AuthPath, AuthService};
 use crate::model::{Claimant, Draft, Finding, GatewayStatus, Served, reasons, shorten};
 use crate::objects::{DecodedRoutePolicy, GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectId};
-use crate::references::ReferenceView;
+use crate::references::grant::{GrantView, Referrer};
 use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
+use crate::references::subrequest::SubrequestTarget;
 
 /// The limit for the specs of all policies in a namespace, as compact JSON.
 const NAMESPACE_BYTES_MAX: usize = 1 << 20;
@@ -29,7 +30,7 @@ const NAMESPACE_BYTES_MAX: usize = 1 << 20;
 const NAMESPACE_REGEX_BYTES_MAX: usize = 16 << 20;
 
 /// Read access to what policies refer to.
-pub(crate) trait TargetView: ReferenceView {
+pub(crate) trait TargetView: GrantView {
     fn target(&self, id: &ObjectId) -> Option<&GatewayObject>;
 }
 
@@ -130,7 +131,10 @@ pub(crate) fn build(
             (Ok(compiled), None) => Ok(Arc::clone(compiled)),
             (_, problem) => Err(problem.iter().map(|it| format!("{}: {}", it.field, it.message)).collect()),
         };
-        let result = Arc::new(RoutePolicy { key: key.clone(), compiled });
+        let servers = compiled.iter().flat_map(|compiled| &compiled.servers);
+        let targets =
+            servers.map(|(to, _)| SubrequestTarget::new(view, Referrer::route_policy(namespace), to)).collect();
+        let result = Arc::new(RoutePolicy { key: key.clone(), compiled, targets });
         // An invalid policy keeps its targets, so that they fail closed.
         let targets = spec.target_refs.iter();
         let targets = targets.filter_map(|to| Some((references::target_id(namespace, to)?, to.section_name.clone())));

@@ -1,14 +1,16 @@
-//! A RoutePolicy refers to Secrets, ConfigMaps and targets, all in its own namespace.
+//! A RoutePolicy refers to Secrets, ConfigMaps and targets in its own namespace, and to the servers of its URLs.
 
 use std::collections::BTreeMap;
 
 use super::compile::ReferencedFiles;
 use crate::gateway::problem::Problem;
+use crate::ingress::annotations::policy_values;
 use crate::ingress::resolve::MISSING;
 use crate::model::{Finding, SecretFile, reasons};
 use crate::objects::{
     GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId, PolicyTarget, PolicyUsersFormat, RoutePolicySpec,
 };
+use crate::references::pool::Server;
 use crate::references::{ReferenceView, files};
 
 /// Returns the Secrets that a policy in `namespace` refers to.
@@ -22,6 +24,12 @@ pub(crate) fn secrets(namespace: &str, spec: &RoutePolicySpec) -> impl Iterator<
 pub(crate) fn config_map(namespace: &str, spec: &RoutePolicySpec) -> Option<NamespacedName> {
     let name = spec.jwt.as_ref().map(|jwt| &jwt.jwks.config_map_name).filter(|name| !name.is_empty())?;
     Some(NamespacedName::new(namespace, name))
+}
+
+/// Returns the servers in the valid URLs of a policy.
+pub(crate) fn servers(spec: &RoutePolicySpec) -> impl Iterator<Item = Server> {
+    let urls = spec.external_auth.iter().map(|auth| &auth.url).chain(spec.jwt.iter().map(|jwt| &jwt.jwks.url));
+    urls.filter_map(|url| Some(policy_values::server_url(url).ok()?.0))
 }
 
 /// Returns the object that a target names. The group is ignored, so that a wrong one closes the target.

@@ -117,6 +117,7 @@ pub(super) fn route_policies(cluster: &ClusterState, namespace: &str) -> Vec<Key
         keys.extend(targets.map(Key::Object));
         keys.extend(references::secrets(namespace, &policy.spec).map(Key::Files));
         keys.extend(references::config_map(namespace, &policy.spec).map(Key::ConfigMap));
+        keys.extend(references::servers(&policy.spec).flat_map(|server| Key::of_server(namespace, &server)));
     }
     keys
 }

@@ -7,6 +7,8 @@ use crate::cluster::FleetName;
 use crate::ingress::path_claims::PathSlot;
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, ObjectId};
+use crate::references::pool::Server;
+use crate::references::subrequest::ServiceHost;
 
 /// An object or an earlier result. Observing that it is absent counts as a read.
 ///
@@ -83,6 +85,13 @@ pub(crate) enum Key {
 }
 
 impl Key {
+    /// Returns the keys of the Service that a URL in namespace `from` may name, and of the grants for it.
+    pub(crate) fn of_server(from: &str, server: &Server) -> Vec<Key> {
+        let Some(ServiceHost { service, .. }) = ServiceHost::parse(&server.host) else { return Vec::new() };
+        let grants = (*from != *service.namespace).then(|| Key::grants(from, &service.namespace));
+        grants.into_iter().chain([Key::Backend(service)]).collect()
+    }
+
     pub(crate) fn grants(from: &str, to: &str) -> Key {
         Key::Grants(NamespacedName::new(from, to))
     }

@@ -9,6 +9,7 @@ use crate::fleet::{self, FleetState};
 use crate::ingress::annotations::Annotations;
 use crate::ingress::class::{self, ClassChoice};
 use crate::ingress::hosts::{AliasClaim, Mode};
+use crate::ingress::parse::Parsed;
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, Object, ObjectId};
 use crate::references::{acme, certificate};
@@ -197,7 +198,7 @@ impl Unit {
                     keys.extend(parsed.secrets().map(Key::Certificate));
                     keys.extend(parsed.grantable_secrets().filter_map(|(from, secret)| grant_read(from, secret)));
                     keys.extend(parsed.fleet.clone().map(Key::Fleet));
-                    keys.extend(annotation_reads(&parsed.annotations));
+                    keys.extend(annotation_reads(parsed));
                     if !parsed.canary_routes.is_empty() || parsed.annotations.routing.passthrough {
                         keys.extend(parsed.services().map(Key::Backend));
                     }
@@ -251,9 +252,11 @@ impl Unit {
 }
 
 /// Returns the keys of the objects that annotations refer to.
-pub(crate) fn annotation_reads(
-    Annotations { access, routing, upstream, .. }: &Annotations,
-) -> impl Iterator<Item = Key> {
+pub(crate) fn annotation_reads(parsed: &Parsed) -> impl Iterator<Item = Key> {
+    let Annotations { access, routing, upstream, .. } = &*parsed.annotations;
+    let auth_server = access.external.iter().flat_map(|external| &external.server);
+    let servers = auth_server.chain(upstream.mirror.iter().map(|mirror| &mirror.server));
+    let servers = servers.flat_map(|server| Key::of_server(&parsed.key.namespace, server));
     let backend = upstream.tls.as_ref().and_then(|tls| tls.secret.clone());
     let keys = [
         access.basic.as_ref().map(|basic| Key::Files(basic.secret.clone())),
@@ -263,7 +266,7 @@ pub(crate) fn annotation_reads(
         access.external.as_ref().and_then(|external| external.headers.clone()).map(Key::ConfigMap),
         routing.custom_headers.clone().map(Key::ConfigMap),
     ];
-    keys.into_iter().flatten().chain(access.policies.iter().cloned().map(Key::RoutePolicy))
+    keys.into_iter().flatten().chain(access.policies.iter().cloned().map(Key::RoutePolicy)).chain(servers)
 }
 
 /// Returns the keys of a fleet's default backend and default certificate.

@@ -49,7 +49,7 @@ pub struct Lookup {
     fleet: (FleetName, FleetState),
     services: Vec<Arc<Object>>,
     missing: BTreeSet<ObjectId>,
-    /// The ReferenceGrants that may allow the client CA.
+    /// The ReferenceGrants that may allow the client CA and the Services in URLs.
     grants: Vec<GatewayObject>,
     lost_hosts: Vec<(HostKey, Field)>,
 }
@@ -58,7 +58,7 @@ impl References {
     pub(super) fn new(ingress: Ingress, parsed: Parsed) -> References {
         let services = parsed.routes().filter_map(|route| Some(Key::Backend(route.service.as_ref()?.0.clone())));
         let direct = services.chain(parsed.secrets().map(Key::Certificate));
-        let objects = direct.chain(annotation_reads(&parsed.annotations)).filter_map(|key| match key {
+        let objects = direct.chain(annotation_reads(&parsed)).filter_map(|key| match key {
             Key::Backend(name) => Some(ObjectId::new("Service", name)),
             Key::Certificate(name) | Key::Files(name) => Some(ObjectId::new("Secret", name)),
             Key::ConfigMap(name) => Some(ObjectId::new("ConfigMap", name)),
@@ -93,8 +93,11 @@ impl References {
                 is_lost.then_some((key, claim.field))
             });
         let (lost_hosts, settings) = (lost_hosts.collect(), cluster.settings().clone());
-        let client_ca = self.parsed.annotations.access.client_certificates.iter();
-        let grants = client_ca.flat_map(|wanted| cluster.grants(&self.parsed.key.namespace, &wanted.secret.namespace));
+        let namespaces = annotation_reads(&self.parsed).filter_map(|key| match key {
+            Key::Files(name) | Key::Backend(name) => Some(name.namespace.clone()),
+            _ => None,
+        });
+        let grants = namespaces.flat_map(|to| cluster.grants(&self.parsed.key.namespace, &to));
         let grants = grants.take(LOOKUPS_MAX).cloned().collect();
         Some(Lookup { references: self, settings, fleet: (name, state.clone()), services, missing, grants, lost_hosts })
     }
@@ -176,7 +179,7 @@ impl<'a> View<'a> {
             certificate: CertificateState::Invalid(String::new()),
             files: Files::read(&Secret::default()),
             config_map: ConfigMap { metadata, data: BTreeMap::new(), headers, bytes: 0, dropped_bytes: None },
-            policy: RoutePolicy { key: NamespacedName::default(), compiled: Err(String::new()) },
+            policy: RoutePolicy { key: NamespacedName::default(), compiled: Err(String::new()), targets: Vec::new() },
         }
     }
 

@@ -131,6 +131,10 @@ fn closure(cluster: &ClusterState, whole: &Translation, fleet: &FleetName) -> Cl
             let (_, kind) = kinds.into_iter().find(|(ending, _)| name.ends_with(ending))?;
             Some((kind, value.rsplit('/').next()?.to_owned()))
         });
+        let hosts = ingress.metadata.annotations.iter().filter_map(|(_, url)| translate::annotations::url_host(url));
+        for translate::ServiceHost { service, .. } in hosts.filter_map(|host| translate::ServiceHost::parse(&host)) {
+            named.insert(("Service", service.namespace.to_string(), service.name.to_string()));
+        }
         named.extend(
             services
                 .chain(secrets)

@@ -36,8 +36,8 @@ stories:
       actions: {h.x.io prefix /a: {policies: [demo/a/access, scalws/default/fleet-auth]}}
       resources:
         policy/demo/a/access: {satisfy: any, allow: [10.0.0.0/8], external: {pool: null}}
-        policy/scalws/default/fleet-auth: {external: {pool: scalws/sso.x.io/443/dns-tls}}
-        pool/scalws/sso.x.io/443/dns-tls: {tls: {serverName: sso.x.io, insecureSkipVerify: null}}
+        policy/scalws/default/fleet-auth: {external: {pool: scalws/sso.x.io/443/dns-tls-fleet}}
+        pool/scalws/sso.x.io/443/dns-tls-fleet: {tls: {serverName: sso.x.io, insecureSkipVerify: null}}
   a permitted namespace opts out:
     fleet: {globalAuth: {url: "http://sso.x.io/"}, tenancy: {globalAuthOptOut: [demo]}}
     ingresses: [{name: demo/a, annotations: {enable-global-auth: false}, rules: [h.x.io /a Prefix web:80]}]

@@ -19,7 +19,7 @@ const ANNOTATIONS: [(&str, &str); 20] = [
     ("allowlist-source-range", "10.0.0.0/8, 192.0.2.0/24, 2001:db8::/32"),
     ("auth-type", "basic"),
     ("auth-secret", "users"),
-    ("auth-url", "http://sso.auth.svc.cluster.local/check"),
+    ("auth-url", "https://sso.example.com/check"),
     ("auth-signin", "https://sso.example.com/start"),
     ("auth-response-headers", "X-User, X-Email"),
     ("satisfy", "any"),

@@ -154,6 +154,8 @@ fn manifests() -> String {
         apiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\naddressType: IPv4\n\
         metadata: {name: sso, namespace: shop, labels: {kubernetes.io/service-name: sso}}\n\
         ports: [{name: http, port: 4180}]\nendpoints: [{addresses: [192.0.2.2]}]\n";
+    let fleet = "apiVersion: scalws.io/v1alpha1\nkind: ProxyFleet\nmetadata: {name: default, namespace: scalws}\n\
+        spec: {workload: {kind: Deployment, name: proxies}, ingress: {tenancy: {subrequestTargets: [192.0.2.0/24]}}}\n";
     let protected = |name: &str, spec: Value| {
         let annotated = format!("metadata: {{annotations: {{scalws.io/policy: {name}}}, ");
         let ingress = ingress("shop", name, &format!("{name}.test"), "web", 80).replacen("metadata: {", &annotated, 1);
@@ -173,6 +175,7 @@ fn manifests() -> String {
     });
     [
         service.to_owned(),
+        fleet.to_owned(),
         ingress("shop", "sso", "office.test", "sso", 80).replace("path: /\n", "path: /oauth2\n"),
         protected("office", json!({"externalAuth": external_auth})),
         protected("orders", json!({"jwt": jwt})),

@@ -13,7 +13,7 @@ use super::envoy::{self, CheckRequest, CheckResponse, Header, HeaderAction};
 use super::{AuthOutput, External, Service, TIMEOUT, failed, sanitized_headers};
 use crate::policy::{AdmissionRequest, Denial, Reason};
 use crate::protocol::body::UnreadBody;
-use crate::protocol::headers::for_client;
+use crate::protocol::headers::{Origin, for_client};
 use crate::upstream::{Pool, SendError};
 
 /// The size limit for the body of a denial and for a gRPC response.
@@ -68,9 +68,9 @@ impl External {
             let changes = if settings.grpc {
                 let id = auth_output.id.as_ref().map_or(&[][..], HeaderValue::as_bytes);
                 let request = CheckRequest { info: &info, origin: incoming.origin, host: &host, id, body: &body, size };
-                evaluate(call(pool, request.encode()).await?, &sanitized)?
+                evaluate(call(pool, request.encode(), incoming.origin).await?, &sanitized)?
             } else {
-                self.over_http(pool, &info, &host, body.clone()).await?
+                self.over_http(pool, &info, incoming.origin, &host, body.clone()).await?
             };
             first.get_or_insert(changes);
         }
@@ -81,7 +81,14 @@ impl External {
         Ok(())
     }
 
-    async fn over_http(&self, pool: &Pool, info: &RequestInfo<'_>, host: &str, body: Bytes) -> Result<Allowed, Denial> {
+    async fn over_http(
+        &self,
+        pool: &Pool,
+        info: &RequestInfo<'_>,
+        origin: &Origin<'_>,
+        host: &str,
+        body: Bytes,
+    ) -> Result<Allowed, Denial> {
         let target = info.target(&self.target);
         let path = router::normalize(target.split('?').next().unwrap_or_default()).map_err(failed)?;
         if router::upstream_target(None, None, &RequestInfo { target: &target, path: &path, ..*info }, 0) != Ok(None) {
@@ -90,6 +97,7 @@ impl External {
         let request = Request::builder().method(info.method).uri(&target).header(HOST, host);
         let mut request = request.header(CONTENT_LENGTH, body.len()).body(body).map_err(failed)?;
         request.headers_mut().extend(info.headers.clone());
+        origin.mark_subrequest(request.headers_mut());
         let (response, body) = for_client(pool.send(request, TIMEOUT).await.map_err(failed)?).into_parts();
         if response.status == StatusCode::OK {
             body.discard();
@@ -144,11 +152,12 @@ fn denial(status: StatusCode, headers: &HeaderMap, body: Bytes) -> Denial {
 }
 
 /// Makes the unary gRPC call.
-async fn call(pool: &Pool, message: Vec<u8>) -> Result<CheckResponse, Denial> {
+async fn call(pool: &Pool, message: Vec<u8>, origin: &Origin<'_>) -> Result<CheckResponse, Denial> {
     let length = u32::try_from(message.len()).map_err(failed)?.to_be_bytes();
     let request = Request::post(envoy::CHECK_PATH).header(CONTENT_TYPE, "application/grpc").header(TE, "trailers");
     // The first byte says that the message is not compressed.
-    let request = request.body([&[0][..], &length, &message].concat().into()).map_err(failed)?;
+    let mut request = request.body([&[0][..], &length, &message].concat().into()).map_err(failed)?;
+    origin.mark_subrequest(request.headers_mut());
     let (response, body) = pool.send(request, TIMEOUT).await.map_err(failed)?.into_parts();
     let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(failed)?;
     let code = body.trailers().unwrap_or(&response.headers).get("grpc-status");

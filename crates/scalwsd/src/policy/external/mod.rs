@@ -224,9 +224,13 @@ impl External {
         }
         let mut request = Request::builder().method(&self.method).uri(&target).body(Bytes::new()).map_err(failed)?;
         *request.headers_mut() = self.headers(&info)?;
+        request.headers_mut().extend(incoming.origin.client_headers(incoming.info.headers));
+        incoming.origin.mark_subrequest(request.headers_mut());
         let pool = match &self.service {
             Service::Pool(pool) => pool.as_deref().ok_or_else(|| failed("the service's pool is not live"))?,
-            Service::OwnHost => incoming.host.route_subrequest(&subrequest, &mut request).map_err(failed)?,
+            Service::OwnHost => {
+                incoming.host.route_subrequest(&subrequest, incoming.origin, &mut request).map_err(failed)?
+            }
         };
         Ok((pool, request))
     }

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use super::key_set::KeySet;
 use crate::clock;
+use crate::protocol::headers::subrequest::{self, Subrequest};
 use crate::upstream::{Pool, Pools};
 
 /// Includes the response body. It is shorter than [`FETCH_INTERVAL_MS`], so fetches do not overlap.
@@ -145,7 +146,8 @@ impl RemoteKeys {
         let pool = self.pool.as_ref().ok_or("the server's pool is not live")?;
         let request = Request::get(&self.target).header(HOST, &self.host).header(USER_AGENT, "scalws");
         let request = request.header(ACCEPT, "application/jwk-set+json, application/json");
-        let request = request.body(Bytes::new()).map_err(|error| error.to_string())?;
+        let mut request = request.body(Bytes::new()).map_err(|error| error.to_string())?;
+        subrequest::mark(request.headers_mut(), &[], Subrequest::NO_CLIENT);
         let response = pool.send(request, TIMEOUT).await.map_err(|error| error.to_string())?;
         if response.status() != StatusCode::OK {
             return Err(format!("the server returned {}", response.status()));

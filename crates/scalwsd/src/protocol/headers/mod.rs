@@ -1,6 +1,7 @@
 //! Removes hop-by-hop and spoofed headers, and applies configured header changes.
 
 mod origin;
+pub mod subrequest;
 
 use bytes::Bytes;
 use http::header::{
@@ -149,7 +150,7 @@ pub fn clean_trailers(trailers: &mut HeaderMap) {
 /// and `-` are dropped, because many applications treat those characters as `-`.
 pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bool) -> HeaderValue {
     let options = origin.options;
-    let (forwarded, trusted) = (origin.forwarded(headers), options.trust.trusts_all_headers(origin.peer));
+    let (forwarded, trusted) = (origin.forwarded(headers), origin.trusts_all_headers());
     // Remove hop-by-hop headers first, so that `Connection` cannot remove the headers set below.
     let trailers = keep_te && has_token(headers, &TE, "trailers");
     remove_hop_by_hop_and(headers, |name| match name {

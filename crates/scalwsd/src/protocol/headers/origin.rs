@@ -7,6 +7,7 @@ use http::header::{HOST, HeaderMap, HeaderName, HeaderValue};
 use http::request::Parts;
 use router::{Captures, Hop, MatchBudget, RequestInfo, TrustedProxies};
 
+use super::subrequest::{self, Subrequest};
 use super::{
     Changes, X_FORWARDED_FOR, X_FORWARDED_HOST, X_FORWARDED_PORT, X_FORWARDED_PROTO, X_FORWARDED_SCHEME, X_REAL_IP,
     X_SCHEME, text,
@@ -60,6 +61,8 @@ pub struct Origin<'a> {
     pub options: &'a ForwardingOptions,
     /// The client certificate headers, if the host requests a certificate.
     pub certificate: Option<&'a CertificateHeaders>,
+    /// The subrequests that led to this request. Empty if it comes from a client.
+    pub subrequests: &'a [Subrequest],
 }
 
 /// The values of the nginx-compatible `ssl-client-*` headers.
@@ -101,6 +104,7 @@ impl<'a> Origin<'a> {
             authority,
             options,
             certificate: None,
+            subrequests: &[],
         }
     }
 
@@ -131,22 +135,50 @@ impl<'a> Origin<'a> {
         set(headers, SSL_CLIENT_CERT, self.certificate.and_then(|certificate| certificate.pem.clone()));
     }
 
+    /// Returns the client, and the clients of the subrequests that led to this request. Each must pass address checks.
+    pub fn clients(&self) -> impl Iterator<Item = IpAddr> + use<'a> {
+        std::iter::once(self.client).chain(self.subrequests.iter().map(|subrequest| subrequest.client))
+    }
+
+    /// Returns the headers from which a proxy that trusts this one takes the client of a subrequest. `original` has the
+    /// headers of this request.
+    pub fn client_headers(&self, original: &HeaderMap) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        headers.extend(self.options.trust.header().map(|name| (name.clone(), address(self.client))));
+        headers.insert(X_FORWARDED_FOR, self.forwarded_for(&self.forwarded(original), &address(self.client)));
+        headers
+    }
+
+    /// Marks a subrequest of this request. Call it after all other header changes.
+    pub fn mark_subrequest(&self, headers: &mut HeaderMap) {
+        subrequest::mark(headers, self.subrequests, self.client);
+    }
+
+    /// A subrequest has the headers that a tenant chose, even if it arrives from a trusted address.
+    pub(super) fn trusts_all_headers(&self) -> bool {
+        self.subrequests.is_empty() && self.options.trust.trusts_all_headers(self.peer)
+    }
+
     pub(super) fn forwarded(&self, headers: &HeaderMap) -> Forwarded {
         let trust = &self.options.trust;
         let Some(header) = trust.address_header(self.peer) else { return Forwarded::default() };
-        Forwarded {
-            addresses: joined(headers.get_all(header)),
-            hosts: joined(headers.get_all(X_FORWARDED_HOST)).filter(|_| trust.trusts_all_headers(self.peer)),
-            authority: trust.authority(self.peer, headers).map(str::to_owned),
+        let mut forwarded = Forwarded { addresses: joined(headers.get_all(header)), ..Forwarded::default() };
+        if self.trusts_all_headers() {
+            forwarded.hosts = joined(headers.get_all(X_FORWARDED_HOST));
+            forwarded.authority = trust.authority(self.peer, headers).map(str::to_owned);
         }
+        forwarded
+    }
+
+    fn forwarded_for(&self, forwarded: &Forwarded, client: &HeaderValue) -> HeaderValue {
+        let list = forwarded.addresses.as_ref().filter(|_| self.options.append_forwarded);
+        list.and_then(|list| joined([list, &address(self.peer)])).unwrap_or_else(|| client.clone())
     }
 
     pub(super) fn set_headers(&self, headers: &mut HeaderMap, forwarded: Forwarded) {
         let client = address(self.client);
-        let list = forwarded.addresses.as_ref().filter(|_| self.options.append_forwarded);
-        let list = list.and_then(|list| joined([list, &address(self.peer)]));
         let scheme = HeaderValue::from_static(if self.https { "https" } else { "http" });
-        headers.insert(X_FORWARDED_FOR, list.unwrap_or_else(|| client.clone()));
+        headers.insert(X_FORWARDED_FOR, self.forwarded_for(&forwarded, &client));
         headers.insert(X_REAL_IP, client);
         let host = forwarded.authority.as_ref().unwrap_or(&self.authority.written);
         // Sharing the bytes of `Host` saves an allocation.

@@ -21,7 +21,7 @@ use crate::tls::certificate::{self, Candidates};
 use crate::tls::client_auth::ClientAuth;
 use crate::upstream::dns::Resolver;
 use crate::upstream::member_sets::Members;
-use crate::upstream::{Fallback, MemberTls, OutlierMetrics, Pool};
+use crate::upstream::{Fallback, MemberTls, OutlierMetrics, Pool, Restriction};
 
 /// The dependencies needed to build resources.
 #[derive(Debug)]
@@ -204,6 +204,8 @@ impl Builder {
             }),
             _ => None,
         };
+        let restriction = body.restriction.as_ref();
+        let restriction = restriction.map(|config| Box::new(Restriction::new(config, Arc::clone(&self.members.known))));
         let account = Account { buffers: Arc::clone(&self.buffers), namespace: namespace.into() };
         let service: Arc<str> = name.as_str().split('/').take(2).collect::<Vec<_>>().join("/").into();
         Ok(Pool {
@@ -212,6 +214,7 @@ impl Builder {
             protocol: body.protocol,
             targets,
             fallback,
+            restriction,
             tls,
             account,
             tcp_timeout: self.members.tcp_timeout(),

@@ -35,6 +35,7 @@ async fn the_service_gets_the_routed_path_and_only_the_allowed_headers() {
         let mut sent: Vec<_> = head.trim_end().lines().collect();
         assert_eq!(sent.remove(0), format!("{expected} HTTP/1.1"));
         sent.sort_unstable();
+        assert!(sent.remove(1).starts_with("cdn-loop: scalws-"), "{head}");
         assert_eq!(
             sent,
             ["authorization: a", "content-length: 0", "host: a.example", "x-allowed: 1", "x-real-ip: 127.0.0.1"]

@@ -9,6 +9,7 @@ mod headers;
 mod jwt;
 mod limits;
 mod rules;
+mod subrequests;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -45,7 +45,12 @@ async fn add_tls_pool(fixture: &mut Fixture, server_name: &str) -> Vec<u8> {
     fixture.members("secure", &[&address]);
     let ca_bundle = Some(fixture.write_key(&made.cert.pem()));
     let tls = Some(BackendTls { server_name: server_name.to_owned(), ca_bundle, ..BackendTls::default() });
-    let body = PoolBody { members: MemberSource::Set(set_name("secure")), protocol: UpstreamProtocol::Raw, tls };
+    let body = PoolBody {
+        members: MemberSource::Set(set_name("secure")),
+        protocol: UpstreamProtocol::Raw,
+        tls,
+        restriction: None,
+    };
     let response = fixture.commit([put(Kind::Pool, pool_name("secure").to_name(), None, &Body::Pool(body))]).await;
     assert_eq!(response.not_live, []);
     made.cert.der().to_vec()

@@ -12,7 +12,7 @@ use crate::gateway::fleet::GatewayFleet;
 use crate::gateway::parent::status::OwnerView;
 use crate::gateway::problem::Problem;
 use crate::model::HostKey;
-use crate::objects::{NamespacedName, ObjectId};
+use crate::objects::{NamespacedName, ObjectId, Tenancy};
 use crate::references::ReferenceView;
 use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
 use crate::tenancy::port_owner::Decision;
@@ -97,7 +97,7 @@ pub(super) struct PolicyContext<'a> {
 /// A valid policy of a rule.
 pub(super) struct BoundPolicy<'a> {
     pub(super) key: &'a NamespacedName,
-    pub(super) compiled: &'a Compiled,
+    pub(super) compiled: Arc<Compiled>,
     /// Whether the listener or one of its parents has it.
     pub(super) is_inherited: bool,
     /// Whether the route or the rule has it. `noAuthPaths` then does not apply.
@@ -128,6 +128,7 @@ impl<'a> PolicyContext<'a> {
             let policy = self.view.route_policy(key).ok_or_else(|| Problem::new("PolicyNotFound", field, why()))?;
             all.push((field, policy, false));
         }
+        let no_fleet = Tenancy::default();
         let mut bound: Vec<BoundPolicy<'a>> = Vec::new();
         for (field, policy, is_inherited) in all {
             if let Some(earlier) = bound.iter_mut().find(|earlier| *earlier.key == policy.key) {
@@ -136,7 +137,8 @@ impl<'a> PolicyContext<'a> {
             } else if bound.len() == POLICIES_MAX {
                 return Err(invalid(field, format!("more than {POLICIES_MAX} policies apply; remove some")));
             }
-            let compiled = policy.bind(&self.route.key().namespace).map_err(|why| invalid(field, why))?;
+            let tenancy = self.fleet.map_or(&no_fleet, |fleet| &fleet.tenancy);
+            let compiled = policy.bind(&self.route.key().namespace, tenancy).map_err(|why| invalid(field, why))?;
             bound.push(BoundPolicy { key: &policy.key, compiled, is_inherited, is_own: !is_inherited });
         }
         Ok(bound)

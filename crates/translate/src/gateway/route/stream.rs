@@ -34,7 +34,7 @@ pub(super) fn build(
     let mut action = RouteAction::of(Action::Stream(shares.collect()));
     let attached = route_policies(backends, context, field, specs.first().and_then(|rule| rule.name.as_deref()));
     let of_fleet = context.fleet.iter().flat_map(|fleet| &fleet.address_policies);
-    for policy in of_fleet.chain(attached.iter().flatten().copied()) {
+    for policy in of_fleet.chain(attached.iter().flatten()) {
         action.policies.push(policy.name.clone());
         shared.extend(&policy.shared);
     }
@@ -58,12 +58,12 @@ pub(super) fn build(
 }
 
 /// Returns the RoutePolicies of the rule at `field`. Fails if one of them could not be enforced on a stream.
-fn route_policies<'a>(
+fn route_policies(
     backends: &mut Backends<'_>,
-    context: PolicyContext<'a>,
+    context: PolicyContext<'_>,
     field: &str,
     rule_name: Option<&str>,
-) -> Result<Vec<&'a Policy>, Problem> {
+) -> Result<Vec<Policy>, Problem> {
     let bound = context.bind(field, rule_name, &[])?;
     if let Some(policy) = bound.iter().find(|policy| policy.compiled.requires_http()) {
         let message = format!(
@@ -77,5 +77,5 @@ fn route_policies<'a>(
         let message = format!("only the address lists of RoutePolicy {} apply to this kind of route", policy.key);
         backends.findings.push(Finding::note(reasons::FIELD_IGNORED, field, message));
     }
-    Ok(bound.iter().filter_map(|policy| policy.compiled.resource(false)).collect())
+    Ok(bound.iter().filter_map(|policy| policy.compiled.resource(false)).cloned().collect())
 }

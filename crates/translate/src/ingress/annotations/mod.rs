@@ -22,6 +22,7 @@ pub use own::{POLICY, REPLACES_SNIPPETS, snippet_digest};
 pub(crate) use routing::Routing;
 pub use table::{Entry, Group, OnInvalid, TABLE, Treatment, entries, entry};
 pub(crate) use upstream::Upstream;
+pub use variables::url_host;
 pub(crate) use variables::{Rewrite, RouteVariables, header_template};
 
 use crate::model::Finding;

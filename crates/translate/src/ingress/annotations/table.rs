@@ -210,7 +210,7 @@ table! {
             meaning: "the realm of the challenge", needs: "auth-type";
         AUTH_URL = "auth-url": ServiceUrl, Guard,
             meaning: "the external authentication service: 2xx admits the request, 401 and 403 are returned, anything else is 500",
-            difference: "the service's certificate is verified; a URL on `$host` is routed inside the proxy";
+            difference: "the service's certificate is verified; another namespace's Service or a private address needs permission; a URL on `$host` is routed inside the proxy";
         AUTH_SIGNIN = "auth-signin": Url, Refuse,
             meaning: "the URL to redirect to on 401", needs: "auth-url";
         AUTH_SIGNIN_REDIRECT_PARAM = "auth-signin-redirect-param": Token, Refuse,
@@ -290,7 +290,7 @@ table! {
             meaning: "sends to the cluster IP of the Service", default: "false", difference: OWN;
         MIRROR_TARGET = "mirror-target": ServiceUrl, Refuse,
             meaning: "receives a copy of each request",
-            difference: "copies are dropped if the mirror is slow or the body exceeds 4 MiB; the mirror's certificate is verified";
+            difference: "copies are dropped if the mirror is slow or the body exceeds 4 MiB; the mirror's certificate is verified; another namespace's Service or a private address needs permission";
         MIRROR_HOST = "mirror-host": Authority, Refuse,
             meaning: "the `Host` header of the copy", needs: "mirror-target";
         MIRROR_REQUEST_BODY = "mirror-request-body": Switch, Refuse,

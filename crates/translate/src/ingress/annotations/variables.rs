@@ -218,6 +218,11 @@ fn service_url(text: &str) -> Read<(Option<Server>, Template)> {
     Ok((server, target))
 }
 
+/// Returns the host of an `auth-url`, or `None` if the URL is invalid or uses `$host`.
+pub fn url_host(text: &str) -> Option<String> {
+    Some(service_url(text).ok()?.0?.host)
+}
+
 fn path(text: &str) -> Read<Template> {
     let text = line(text)?;
     template(only(text.starts_with('/') && !text.starts_with("//"), text)?)

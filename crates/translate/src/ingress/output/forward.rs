@@ -125,9 +125,11 @@ impl<'a> Builder<'a> {
     fn mirror(&mut self, names: RouteVariables<'_>) -> Option<Mirror> {
         let upstream = &self.parsed.annotations.upstream;
         let mirror = upstream.mirror.as_ref()?;
+        let (pool, shared) = self.resolved.mirror.as_ref()?;
+        self.shared.extend(shared);
         let own_host = || Template::text(mirror.server.authority());
         Some(Mirror {
-            pool: pool::of_server(&mut self.shared, names.namespace, &mirror.server, upstream.unverified),
+            pool: pool.clone(),
             host: Some(mirror.host.as_ref().map_or_else(own_host, |host| host.template(names))),
             target: Some(mirror.target.clone()),
             fraction: None,

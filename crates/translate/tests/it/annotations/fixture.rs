@@ -91,9 +91,11 @@ impl Fixture {
         Fixture(engine)
     }
 
-    /// Creates a fixture whose fleet allows unverified backends and a custom header.
+    /// Creates a fixture whose fleet allows unverified backends, a custom header and a shared login service.
     pub(crate) fn permissive() -> Fixture {
-        Fixture::new(&json!({"tenancy": {"unverifiedBackends": ["tenant"], "allowedResponseHeaders": ["X-Team"]}}))
+        Fixture::new(&json!({"tenancy": {
+            "unverifiedBackends": ["tenant"], "allowedResponseHeaders": ["X-Team"], "subrequestTargets": ["sso/*"],
+        }}))
     }
 
     /// Translates the subject with `annotations`. A canary uses the neighbor's path.

@@ -160,7 +160,10 @@ pub(crate) fn route_policy(rng: &mut Rng, namespace: &str, name: &str, created: 
         0 | 1 => json!({"allowSourceRanges": [rng.pick(&["10.0.0.0/8", "10.1.0.0/16"])]}),
         2 => json!({"basicAuth": {"secretName": own(rng)}}),
         3 => json!({"jwt": {"issuer": "i", "audiences": ["a"], "jwks": {"secretName": own(rng)}}}),
-        4 => json!({"externalAuth": {"url": "http://sso.example/"}, "authRequestHeaders": {"remove": ["cookie"]}}),
+        4 => {
+            let host = if created % 2 == 0 { "sso.example" } else { "o0.a.svc" };
+            json!({"externalAuth": {"url": format!("http://{host}/")}, "authRequestHeaders": {"remove": ["cookie"]}})
+        }
         5 => json!({"rules": [{"respond": {"status": 403}}]}),
         _ => json!({"requestHeaders": {"remove": ["x"]}, "maxBodyBytes": rng.index(3)}),
     };

@@ -19,6 +19,7 @@ fn annotations() -> impl Strategy<Value = Value> {
         json!({"service-upstream": true}),
         json!({"default-backend": "s1"}),
         json!({"custom-http-errors": 404, "mirror-target": "https://auth.x.io/"}),
+        json!({"auth-url": "http://s1.a.svc/", "mirror-target": "http://s0.scalws/"}),
         json!({"rewrite-target": "/", "affinity": "cookie"}),
         json!({"permanent-redirect": "https://y.io"}),
         json!({"server-alias": "h2.x.io"}),
@@ -72,6 +73,7 @@ fn referenced_object() -> impl Strategy<Value = Value> {
 fn fleet() -> impl Strategy<Value = Value> {
     let settings = vec![
         ("tenancy", json!({"allowedResponseHeaders": ["x-a"], "externalNames": ["*"]})),
+        ("tenancy", json!({"allowedResponseHeaders": ["x-a"], "subrequestTargets": ["scalws/s0", "10.0.0.0/8"]})),
         ("globalAuth", json!({"url": "http://auth.x.io/"})),
         ("defaults", json!({"allowlistSourceRange": ["10.1.0.0/16"]})),
         ("defaults", json!({"allowlistSourceRange": ["10.2.0.0/16"]})),

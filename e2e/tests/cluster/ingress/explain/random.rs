@@ -7,6 +7,7 @@ use testkit::Rng;
 use crate::ingress::fixture::IngressFixture;
 use crate::ingress::fixture::client::Request;
 use crate::ingress::fixture::objects::{backend, fleet, ingress, object, rule, service, tls_secret};
+use crate::ingress::fixture::pods::POD_NETWORKS;
 
 /// A marker placed wherever users put credentials.
 pub(super) const TOKEN: &str = "planted-token";
@@ -154,7 +155,8 @@ pub(super) fn objects(fixture: &IngressFixture, rng: &mut Rng) -> Vec<Value> {
         ("tenancy", json!({"crossNamespacePaths": true})),
         ("headers", json!({"request": {"x-token": TOKEN}})),
     ];
-    let settings = Value::from_iter(settings.into_iter().filter(|_| rng.one_in(4)));
+    let mut settings = Value::from_iter(settings.into_iter().filter(|_| rng.one_in(4)));
+    settings["tenancy"]["subrequestTargets"] = json!(POD_NETWORKS);
     let mut objects = vec![fleet(json!({"ingress": settings}))];
     for number in 0..4 + rng.index(9) {
         objects.extend(ingresses(fixture, rng, number));

@@ -312,7 +312,7 @@ fn differences(request: &Request, mut theirs: Seen, ours: &Seen) -> Vec<String> 
         // The proxy sends more of these to an authentication service.
         Some(("auth", header)) => {
             theirs.contains_key(name)
-                || !(header.starts_with("x-forwarded-") || ["x-scheme", "x-sent-from"].contains(&header))
+                || !(header.starts_with("x-forwarded-") || ["x-scheme", "x-sent-from", "cdn-loop"].contains(&header))
         }
         _ => true,
     };

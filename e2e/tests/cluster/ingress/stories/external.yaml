@@ -92,6 +92,22 @@
   # The authentication request would now reach the protected backend, which returns 200.
   - {ingresses: {auth: missing}, requests: "https://h.test/x => 500"}
 
+- story: Authentication requests and mirrors reach another namespace only if the fleet allows it.
+  fleet: {tenancy: {subrequestTargets: null}}
+  services: {sso/login: [auth]}
+  ingresses:
+    a: {auth-url: "http://login.sso.svc.cluster.local:8000/"}
+    b: {at: h.test/b, auth-url: "http://<auth>/"}
+  requests: / /b => 503
+  findings: [a Rejected*sso/login*subrequestTargets, b Rejected*subrequestTargets]
+  then:
+  - fleet: {tenancy: {subrequestTargets: [sso/login]}}
+    requests: |
+      / | tell-auth: 401 => 401
+      / => a
+      /b => 503
+    findings: [b Rejected*subrequestTargets]
+
 - story: A namespace can opt out of global authentication only if the fleet allows it.
   fleet: {globalAuth: {url: "http://<auth>/"}}
   ingresses: {a: {}, b: {at: h.test/b, enable-global-auth: false}}

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::ingress::fixture::IngressFixture;
 use crate::ingress::fixture::objects::{self, object, split};
-use crate::ingress::fixture::pods::POD_PORT;
+use crate::ingress::fixture::pods::{POD_NETWORKS, POD_PORT};
 
 /// The merged changes of the steps so far.
 pub(super) struct Manifests(Value);
@@ -34,7 +34,9 @@ struct Ingress {
 impl Manifests {
     pub(super) fn new() -> Manifests {
         let users = json!({"auth": "ann:{SHA}X8fji//gDKRq3YkUVGSi6vdZ1cI="});
-        Manifests(json!({"secrets": {"users": users, "ca": {"ca.crt": "<certificate ca>"}}}))
+        // Stories name the pods of authentication services and mirrors by their addresses.
+        let fleet = json!({"tenancy": {"subrequestTargets": POD_NETWORKS}});
+        Manifests(json!({"fleet": fleet, "secrets": {"users": users, "ca": {"ca.crt": "<certificate ca>"}}}))
     }
 
     pub(super) fn with(&self, change: &Value) -> Manifests {

@@ -1,0 +1,108 @@
+//! Keeps the subrequests of a namespace away from private addresses and from the endpoints of other namespaces.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use config::address;
+use parking_lot::RwLock;
+use router::Networks;
+
+/// The addresses in all member sets, each with the name of its set, which starts with the namespace.
+#[derive(Debug, Default)]
+pub(crate) struct KnownAddresses(RwLock<BTreeSet<(u128, Arc<str>)>>);
+
+fn key(address: IpAddr) -> u128 {
+    match address::canonical(address) {
+        IpAddr::V4(v4) => v4.to_ipv6_mapped().to_bits(),
+        IpAddr::V6(v6) => v6.to_bits(),
+    }
+}
+
+impl KnownAddresses {
+    /// Replaces the `old` addresses of a set.
+    pub(super) fn replace(&self, set: &Arc<str>, old: &[SocketAddr], new: &[SocketAddr]) {
+        let keys = |addresses: &[SocketAddr]| addresses.iter().map(|it| key(it.ip())).collect::<BTreeSet<_>>();
+        let old = keys(old);
+        let new = keys(new);
+        let mut known = self.0.write();
+        for address in old.difference(&new) {
+            known.remove(&(*address, Arc::clone(set)));
+        }
+        known.extend(new.difference(&old).map(|address| (*address, Arc::clone(set))));
+    }
+
+    /// Returns whether the names of all sets with this address start with `prefix`, or `None` if there is no such set.
+    fn is_only_in(&self, prefix: &str, address: IpAddr) -> Option<bool> {
+        let key = key(address);
+        let known = self.0.read();
+        let mut sets = known.range((key, Arc::default())..(key.saturating_add(1), Arc::default()));
+        // The names are sorted, so those between the first and the last have their common prefix.
+        let first = sets.next()?;
+        let last = sets.next_back().unwrap_or(first);
+        Some(first.1.starts_with(prefix) && last.1.starts_with(prefix))
+    }
+}
+
+/// The runtime form of [`config::Restriction`].
+#[derive(Debug)]
+pub struct Restriction {
+    /// The start of the names of the namespace's member sets.
+    prefix: String,
+    allow: Networks,
+    known: Arc<KnownAddresses>,
+}
+
+impl Restriction {
+    pub(crate) fn new(config: &config::Restriction, known: Arc<KnownAddresses>) -> Restriction {
+        Restriction { prefix: format!("{}/", config.namespace), allow: Networks::new(&config.allow), known }
+    }
+
+    /// Fails if no request may be sent to `address`. The error says what would allow it.
+    pub(super) fn check(&self, address: IpAddr) -> Result<(), String> {
+        let address = address::canonical(address);
+        // A pool has a loopback member only in local tests, where all namespaces share that address.
+        if address.is_loopback() || self.allow.contains(address) {
+            return Ok(());
+        }
+        let problem = match self.known.is_only_in(&self.prefix, address) {
+            Some(true) => return Ok(()),
+            Some(false) => "belongs to a Service of another namespace",
+            None if address::is_public(address) => return Ok(()),
+            None => "is not a public address",
+        };
+        Err(format!(
+            "{address} {problem}; use the name of a Service, or ask the fleet owner to add the host of the URL to \
+             spec.ingress.tenancy.subrequestTargets"
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::upstream::member_sets::Members;
+
+    #[test]
+    fn an_address_must_be_listed_or_public_or_only_in_the_own_namespace() {
+        let members = Members::default();
+        let put = |set: &str, addresses: &str| members.put(set, addresses.split(' ').map(Arc::from).collect()).unwrap();
+        let config = config::Restriction { namespace: "own".to_owned(), allow: vec!["10.9.0.0/16".parse().unwrap()] };
+        let restriction = Restriction::new(&config, Arc::clone(&members.known));
+        let allows = |address: &str| restriction.check(address.parse().unwrap()).is_ok();
+        put("own/web%3A80/tcp", "10.0.0.1:80 10.0.0.2:80 10.0.0.3:80");
+        put("a/web%3A80/tcp", "10.0.0.2:81 10.9.0.1:80 8.8.8.8:80 8.8.8.8:81 [2a00::1]:80");
+        put("own2/web%3A80/tcp", "10.0.0.3:80 10.0.0.4:80");
+        for address in ["10.0.0.1", "10.9.0.1", "64:ff9b::10.9.0.2", "8.8.4.4", "2a00::2"] {
+            assert!(allows(address), "{address}");
+        }
+        for address in "10.0.0.2 10.0.0.3 10.0.0.4 10.0.0.5 8.8.8.8 ::ffff:8.8.8.8 64:ff9b::8.8.8.8 2a00::1".split(' ')
+        {
+            assert!(!allows(address), "{address}");
+        }
+        put("a/web%3A80/tcp", "8.8.8.8:81 8.8.4.4:80");
+        assert!(allows("10.0.0.2") && allows("2a00::1") && !allows("8.8.8.8") && !allows("8.8.4.4"));
+        members.remove("a/web%3A80/tcp");
+        assert!(allows("8.8.8.8"));
+    }
+}

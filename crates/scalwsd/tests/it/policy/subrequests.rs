@@ -1,0 +1,109 @@
+//! Tests what a subrequest can reach, also when it passes through a proxy.
+
+use config::{
+    Action, Body, Kind, MemberSource, Mirror, PoolBody, Restriction, RouteAction, Template, UpstreamProtocol,
+};
+use serde_json::{Value, json};
+
+use super::{Guarded, guarded_route, values};
+use crate::client::{get, within};
+use crate::fixture::{act, forward_to, pool_name, put, set_name};
+
+/// Returns a policy whose authentication request has these headers.
+fn external_auth(headers: &[(&str, &str)]) -> Value {
+    let headers: Vec<_> = headers.iter().map(|(name, value)| (name, Template::text(*value))).collect();
+    json!({"external": {"pool": pool_name("auth"), "target": [{"text": "/check"}], "requestHeaders": headers}})
+}
+
+/// Sends the authentication requests of `from` to the proxy `to`.
+fn authenticate_at(from: &Guarded, to: &Guarded) {
+    from.fixture.members("auth", &[&format!("127.0.0.1:{}", to.fixture.http)]);
+}
+
+#[tokio::test]
+async fn a_restricted_pool_connects_to_no_private_address_and_no_endpoint_of_another_namespace() {
+    let mut guarded = Guarded::new().await;
+    guarded.set_policy(external_auth(&[])).await;
+    guarded.fixture.worker.members.put("other/web%3A80/tcp", vec!["192.0.2.1:80".into()]).unwrap();
+    guarded.fixture.members("auth", &["192.0.2.1:80"]);
+    let by_name = MemberSource::Dns { host: "192.0.2.2".to_owned(), port: 80 };
+    for (members, why) in
+        [(MemberSource::Set(set_name("auth")), "of another namespace"), (by_name, "not a public address")]
+    {
+        let restriction = Some(Restriction { namespace: "t".to_owned(), allow: Vec::new() });
+        let body = Body::Pool(PoolBody { members, protocol: UpstreamProtocol::Http1, tls: None, restriction });
+        guarded.fixture.commit([put(Kind::Pool, pool_name("auth").to_name(), None, &body)]).await;
+        guarded.routes(vec![("/", guarded_route()), ("/direct", act(Action::Forward(forward_to("auth"))))]).await;
+        assert_eq!(guarded.get(&[]).await.status, 500, "{why}");
+        assert_eq!(get(guarded.fixture.http, "a.example", "/direct").await.status, 502, "{why}");
+        let metrics = guarded.fixture.worker.proxy.metrics().text();
+        assert!(metrics.contains("connect_errors_total 0\n"), "{why}: it tried to connect: {metrics}");
+    }
+    assert_eq!(guarded.backend.requests(), 0);
+}
+
+#[tokio::test]
+async fn a_subrequest_passes_an_address_check_only_if_its_client_does() {
+    let (mut tenant, mut other) = (Guarded::new().await, Guarded::new().await);
+    authenticate_at(&tenant, &other);
+    let forged = "127.0.0.3";
+    let headers = [("x-forwarded-for", forged), ("x-client", forged), ("cdn-loop", "")];
+    tenant.set_policy(external_auth(&headers)).await;
+    let rule = json!({"when": [{"test": {"client": ["127.0.0.2"]}}], "status": 403});
+    let trusting = |header| json!({"forwarded": {"trusted": ["127.0.0.1"], "header": header}});
+    for options in [json!({}), trusting("x-forwarded-for"), trusting("x-client")] {
+        tenant.listen(options.clone()).await;
+        other.listen(options.clone()).await;
+        // The proxies connect from 127.0.0.1.
+        for policy in
+            [json!({"allow": ["127.0.0.1", "127.0.0.3"]}), json!({"deny": ["127.0.0.2"]}), json!({"rules": [rule]})]
+        {
+            other.set_policy(policy.clone()).await;
+            assert_eq!(tenant.fetch(2, "GET /", &[]).await.status, 403, "{options} {policy}");
+            assert_eq!(tenant.fetch(3, "GET /", &[]).await.status, 200, "{options} {policy}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_forged_mark_grants_nothing() {
+    let mut guarded = Guarded::new().await;
+    guarded.set_policy(json!({"allow": ["127.0.0.3"]})).await;
+    assert_eq!(guarded.fetch(2, "GET /", &["CDN-Loop: scalws-1; for=\"127.0.0.3\""]).await.status, 403);
+}
+
+#[tokio::test]
+async fn a_proxy_that_trusts_the_sender_passes_on_no_forged_header_of_a_mirror_request() {
+    let (mut tenant, mut other) = (Guarded::new().await, Guarded::new().await);
+    authenticate_at(&tenant, &other);
+    other.listen(json!({"forwarded": {"trusted": ["127.0.0.1"]}})).await;
+    other.routes(vec![("/", act(Action::Forward(forward_to("auth"))))]).await;
+    let mut forward = forward_to("app");
+    let mirror = Mirror { pool: pool_name("auth"), host: None, target: None, fraction: None, without_body: false };
+    forward.options.mirrors.push(mirror);
+    for name in
+        ["x-forwarded-for", "x-forwarded-user", "x-forwarded-host", "forwarded", "ssl-client-verify", "x-real-ip"]
+    {
+        forward.request_headers.set.push((name.to_owned(), "6.6.6.6".to_owned()));
+    }
+    forward.request_headers.remove.push("cdn-loop".to_owned());
+    tenant.routes(vec![("/", RouteAction::of(Action::Forward(forward)))]).await;
+    assert_eq!(tenant.fetch(2, "GET /", &[]).await.status, 200);
+    let head = within(other.requested.recv()).await.unwrap();
+    assert!(!head.contains("6.6.6.6"), "{head}");
+    assert_eq!(values(&head, "x-forwarded-for"), ["127.0.0.2"]);
+}
+
+#[tokio::test]
+async fn an_authentication_loop_between_proxies_ends_whatever_the_tenant_does_to_the_mark() {
+    for value in ["", "other", "\"unclosed"] {
+        let (mut one, mut two) = (Guarded::new().await, Guarded::new().await);
+        authenticate_at(&one, &two);
+        authenticate_at(&two, &one);
+        let policy = external_auth(&[("cdn-loop", value), ("cdn_loop", "")]);
+        one.set_policy(policy.clone()).await;
+        two.set_policy(policy).await;
+        assert_eq!(one.get(&[]).await.status, 500, "{value}");
+        assert_eq!([one.denied("external_error"), two.denied("external_error")], [2, 2], "{value}");
+    }
+}

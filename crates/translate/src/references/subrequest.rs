@@ -1,0 +1,145 @@
+//! The server in the URL of a mirror, an authentication request or a key fetch needs permission (ADR 0099).
+//!
+//! The DNS name of a Service is a reference to that Service. The proxy resolves any other name, and checks each address
+//! before it connects.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use config::{MemberSource, Network, PoolName, Restriction, Transport};
+
+use super::backend::ServiceInfo;
+use super::grant::{GrantView, Referrer};
+use super::pool::{self, Server};
+use crate::model::{BackendRef, ServicePool, SharedResources};
+use crate::objects::{NamespacedName, PortRef, Tenancy};
+
+/// The fleet's allow list.
+pub(crate) const SETTING: &str = "spec.ingress.tenancy.subrequestTargets";
+
+/// A host that has the form of a Service's DNS name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServiceHost {
+    /// The Service that it would name.
+    pub service: NamespacedName,
+    /// Whether it cannot be a public name. Otherwise it names the Service only if that exists.
+    pub is_cluster_name: bool,
+}
+
+impl ServiceHost {
+    /// Parses `NAME.NAMESPACE[.svc[.CLUSTER-DOMAIN]]` in lower case.
+    pub fn parse(host: &str) -> Option<ServiceHost> {
+        let mut parts = host.splitn(3, '.');
+        let name = parts.next()?;
+        let service = NamespacedName::new(parts.next()?, name);
+        let is_cluster_name = match parts.next() {
+            Some("svc" | "svc.cluster.local") => true,
+            Some(rest) if !rest.starts_with("svc.") => return None,
+            _ => false,
+        };
+        Some(ServiceHost { service, is_cluster_name })
+    }
+}
+
+/// The server of a tenant's URL, with everything that its permission depends on, except for the fleet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SubrequestTarget {
+    server: Server,
+    /// The namespace that sends the subrequests.
+    namespace: String,
+    service: Option<ServiceTarget>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct ServiceTarget {
+    name: NamespacedName,
+    /// Succeeds within a namespace, and with a ReferenceGrant.
+    grant: Result<(), String>,
+    /// The port and whether the Service has a selector. `None` if it is missing, lacks the port or is an ExternalName.
+    endpoints: Option<(u16, bool)>,
+}
+
+impl SubrequestTarget {
+    pub(crate) fn new(view: &dyn GrantView, from: Referrer<'_>, server: &Server) -> SubrequestTarget {
+        let service = ServiceHost::parse(&server.host).and_then(|ServiceHost { service: name, is_cluster_name }| {
+            let info = view.backend(&name);
+            if info.is_none() && !is_cluster_name {
+                return None;
+            }
+            let endpoints = |info: &Arc<ServiceInfo>| {
+                let found = info.find(&PortRef { number: server.port, ..PortRef::default() })?;
+                info.external.is_none().then_some((found.port, info.has_selector))
+            };
+            Some(ServiceTarget { grant: from.check(view, "Service", &name), endpoints: info.and_then(endpoints), name })
+        });
+        SubrequestTarget { server: server.clone(), namespace: from.namespace.to_owned(), service }
+    }
+
+    /// Adds the pool to `shared`. If the target is not allowed, the error says what would allow it.
+    pub(crate) fn pool(
+        &self,
+        shared: &mut SharedResources,
+        tenancy: &Tenancy,
+        unverified: bool,
+    ) -> Result<PoolName, String> {
+        let Server { host, port, .. } = &self.server;
+        let entries = &tenancy.subrequest_targets;
+        let name = self.server.pool_name(&self.namespace, unverified);
+        let mut members = MemberSource::Dns { host: host.clone(), port: *port };
+        let allow: Vec<Network> = entries.iter().filter_map(|entry| entry.parse().ok()).collect();
+        let mut restriction = Some(Restriction { namespace: self.namespace.clone(), allow });
+        if entries.contains(host) {
+            restriction = None;
+        } else if let Some(ServiceTarget { name: service, grant, endpoints }) = &self.service {
+            let is_listed =
+                entries.contains(&service.to_string()) || entries.contains(&format!("{}/*", service.namespace));
+            if let (Err(why), false) = (grant, is_listed) {
+                return Err(format!("{why}, or ask the fleet owner to add {service} to {SETTING}"));
+            }
+            if let Some((port, has_selector)) = *endpoints {
+                let backend = BackendRef::new(service, Transport::Tcp, port);
+                members = MemberSource::Set(backend.set_name());
+                shared.pools.insert(ServicePool { backend, is_plain: false }, ());
+                // Kubernetes selects only pods of the Service's namespace, but hand-written endpoints can be anywhere.
+                if has_selector {
+                    restriction = None;
+                } else if let Some(restriction) = &mut restriction {
+                    restriction.namespace = service.namespace.to_string();
+                }
+            }
+        } else if let Ok(address) = host.parse::<IpAddr>() {
+            let mut allow = restriction.iter().flat_map(|it| &it.allow);
+            if !config::address::is_public(address) && !allow.any(|network| network.addresses().contains(&address)) {
+                return Err(format!(
+                    "{host} is not a public address; use the name of a Service, or ask the fleet owner to add {host} \
+                     to {SETTING}"
+                ));
+            }
+        }
+        shared.resource(pool::of_server(&name, &self.server, members, restriction, unverified));
+        Ok(name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_below_svc_are_certain_to_be_services() {
+        for (host, wanted) in [
+            ("a.b.svc", Some(true)),
+            ("a.b.svc.cluster.local", Some(true)),
+            ("a.b", Some(false)),
+            ("a.b.svc.corp.example", Some(false)),
+            ("a", None),
+            ("a.b.c", None),
+            ("pod.a.b.svc", None),
+            ("10.0.0.1", None),
+        ] {
+            let wanted =
+                wanted.map(|is_cluster_name| ServiceHost { service: NamespacedName::new("b", "a"), is_cluster_name });
+            assert_eq!(ServiceHost::parse(host), wanted, "{host}");
+        }
+    }
+}
