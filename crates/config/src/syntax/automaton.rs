@@ -88,6 +88,11 @@ enum Frame {
 }
 
 impl Automaton {
+    /// Returns the size of an automaton without its tables, in bytes.
+    pub(super) fn state_bytes(nfa: &NFA) -> usize {
+        size_of::<Automaton>() + nfa.memory_usage() + nfa.states().len() * size_of::<Branch>()
+    }
+
     /// Returns the size of the tables that [`Automaton::new`] builds, in bytes.
     pub(super) fn table_bytes(nfa: &NFA) -> usize {
         let widths = nfa.states().iter().map(|state| alternatives(state, &mut Default::default()).len().div_ceil(8));

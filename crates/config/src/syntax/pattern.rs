@@ -116,6 +116,7 @@ impl PatternCompiler {
         groups: WhichCaptures,
     ) -> Result<Arc<Automaton>, String> {
         let invalid = |why: &dyn Display| format!("regex {text:?} does not parse: {why}");
+        let before = self.used;
         let mut hirs = Vec::new();
         for part in parts {
             self.charge(text, regex_cost::AUTOMATON + part.len() * regex_cost::TEXT_BYTE)?;
@@ -136,7 +137,9 @@ impl PatternCompiler {
         let nfa =
             Compiler::new().configure(Config::new().utf8(false).which_captures(groups)).build_many_from_hir(&hirs);
         let nfa = nfa.map_err(|error| invalid(&error))?;
-        self.charge(text, Automaton::table_bytes(&nfa))?;
+        // The estimate can be too low for a Unicode class with unusual ranges.
+        let excess = Automaton::state_bytes(&nfa).saturating_sub(self.used - before);
+        self.charge(text, excess + Automaton::table_bytes(&nfa))?;
         Ok(Arc::new(Automaton::new(nfa)))
     }
 

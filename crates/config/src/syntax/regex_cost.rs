@@ -26,8 +26,9 @@ const UNICODE_FOLD: usize = 768 << 10;
 /// One state of the NFA, and one more range of a class.
 const STATE: usize = 40;
 const RANGE: usize = 8;
-/// One range of a Unicode class, which becomes several sequences of UTF-8.
-const UNICODE_RANGE: usize = 256;
+/// A Unicode class, and one of its ranges, which becomes several sequences of UTF-8.
+const UNICODE_CLASS: usize = 768;
+const UNICODE_RANGE: usize = 96;
 
 /// Returns the cost of translating a syntax tree, which includes case folding and class operations.
 pub(super) fn of_translation(ast: &Ast) -> usize {
@@ -116,7 +117,7 @@ pub(super) fn of_nfa(hir: &Hir) -> usize {
         HirKind::Literal(literal) => STATE * literal.0.len(),
         HirKind::Class(Class::Bytes(class)) => STATE + RANGE * class.ranges().len(),
         HirKind::Class(Class::Unicode(class)) if class.is_ascii() => STATE + RANGE * class.ranges().len(),
-        HirKind::Class(Class::Unicode(class)) => UNICODE_RANGE * (2 + class.ranges().len()),
+        HirKind::Class(Class::Unicode(class)) => UNICODE_CLASS + UNICODE_RANGE * class.ranges().len(),
         HirKind::Capture(group) => {
             of_nfa(&group.sub).saturating_add(3 * STATE + group.name.as_deref().map_or(0, str::len))
         }

@@ -217,7 +217,7 @@ mod tests {
         let ingress = |name: &str, path: &str, annotations: Value| {
             let backend = json!({"service": {"name": name, "port": {"number": 80}}});
             let paths = json!([{"path": path, "pathType": "ImplementationSpecific", "backend": backend}]);
-            let spec = json!({"rules": [{"host": "a.test", "http": {"paths": paths}}]});
+            let spec = json!({"ingressClassName": "c", "rules": [{"host": "a.test", "http": {"paths": paths}}]});
             object("networking.k8s.io/v1", "Ingress", name, annotations, spec)
         };
         let rules = json!({"rules": [{"when": [{"path": {"regex": [costly]}}], "respond": {"status": 403}}]});
@@ -236,7 +236,11 @@ mod tests {
         ] {
             let service = |name| object("v1", "Service", name, json!({}), json!({"ports": [{"port": 80}]}));
             let mut state = ClusterState::new(Settings::local(80, 443));
-            for object in ["main", "canary"].map(service).iter().chain(&objects) {
+            let class = json!({
+                "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "c"},
+                "spec": {"controller": translate::INGRESS_CONTROLLER},
+            });
+            for object in [class, service("main"), service("canary")].iter().chain(&objects) {
                 state.apply(&Change::Put(Object::from_value(object.clone()).unwrap().into()));
             }
             let resources = Resources::of_fleet(translate::translate(&state).fleets.values().next().unwrap()).unwrap();
@@ -247,7 +251,7 @@ mod tests {
                 raw: None,
                 method: "GET".to_owned(),
                 authority: "a.test".to_owned(),
-                headers: http::HeaderMap::from_iter([("x".parse().unwrap(), target.parse().unwrap())]),
+                headers: HeaderMap::from_iter([("x".parse().unwrap(), target.parse().unwrap())]),
                 target,
             };
             let outcomes = explain(&resources, &request).outcomes;
