@@ -623,41 +623,33 @@ spec:
                               !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
                         maxItems: 64
                         type: array
-                      caps:
-                        description: The default limits per namespace.
+                      budget:
+                        description: The memory that each namespace and the whole fleet may use.
                         properties:
-                          configMapBytes:
-                            description: The maximum total size of referenced ConfigMaps, in bytes.
-                            format: int32
-                            maximum: 2147483647
-                            minimum: 0
-                            type: integer
-                          hosts:
-                            description: The maximum number of hosts.
-                            format: int32
-                            maximum: 2147483647
-                            minimum: 0
-                            type: integer
-                          policyBytes:
+                          fleetBytes:
                             description: >-
-                              The maximum total size of RoutePolicies, in bytes. The built-in limit of 1 MiB
-                              always applies.
-                            format: int32
-                            maximum: 2147483647
+                              The total above which new objects are rejected. Served objects may grow to half
+                              as much again.
+                            format: int64
+                            maximum: 1125899906842624
                             minimum: 0
                             type: integer
-                          pools:
-                            description: The maximum number of upstream pools.
-                            format: int32
-                            maximum: 2147483647
+                          namespaceBytes:
+                            description: >-
+                              The budget for the objects of each namespace. The data that they refer to may
+                              cost half as much again. The newest objects that exceed it are rejected.
+                            format: int64
+                            maximum: 1125899906842624
                             minimum: 0
                             type: integer
-                          routes:
-                            description: The maximum number of paths across all hosts.
-                            format: int32
-                            maximum: 2147483647
-                            minimum: 0
-                            type: integer
+                          namespaces:
+                            additionalProperties:
+                              format: int64
+                              maximum: 1125899906842624
+                              minimum: 0
+                              type: integer
+                            description: Budgets for individual namespaces, which replace `namespaceBytes`.
+                            type: object
                         type: object
                       crossNamespacePaths:
                         description: >-
@@ -692,47 +684,14 @@ spec:
                           type: string
                         maxItems: 4096
                         type: array
-                      namespaceCaps:
-                        additionalProperties:
-                          description: >-
-                            The limits of one namespace; 0 means unlimited. The newest Ingresses that
-                            exceed a limit are rejected.
-                          properties:
-                            configMapBytes:
-                              description: The maximum total size of referenced ConfigMaps, in bytes.
-                              format: int32
-                              maximum: 2147483647
-                              minimum: 0
-                              type: integer
-                            hosts:
-                              description: The maximum number of hosts.
-                              format: int32
-                              maximum: 2147483647
-                              minimum: 0
-                              type: integer
-                            policyBytes:
-                              description: >-
-                                The maximum total size of RoutePolicies, in bytes. The built-in limit of 1 MiB
-                                always applies.
-                              format: int32
-                              maximum: 2147483647
-                              minimum: 0
-                              type: integer
-                            pools:
-                              description: The maximum number of upstream pools.
-                              format: int32
-                              maximum: 2147483647
-                              minimum: 0
-                              type: integer
-                            routes:
-                              description: The maximum number of paths across all hosts.
-                              format: int32
-                              maximum: 2147483647
-                              minimum: 0
-                              type: integer
-                          type: object
-                        description: Limits for individual namespaces, which replace `caps`.
-                        type: object
+                      subrequestTargets:
+                        description: "What every namespace may name in the URL of a mirror, authentication service or key set, in addition to its own Services and public addresses: a Service as `NAMESPACE/NAME` or `NAMESPACE/*`, a host name, an address or a CIDR. Tenants can send any request to these."
+                        items:
+                          maxLength: 253
+                          pattern: ^[-_.:a-z0-9]+(/([*]|[-a-z0-9]+))?$
+                          type: string
+                        maxItems: 256
+                        type: array
                       unverifiedBackends:
                         description: "Namespaces that may set `proxy-ssl-verify: \"off\"`."
                         items:
@@ -1524,41 +1483,33 @@ spec:
                               !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
                         maxItems: 64
                         type: array
-                      caps:
-                        description: The default limits per namespace.
+                      budget:
+                        description: The memory that each namespace and the whole fleet may use.
                         properties:
-                          configMapBytes:
-                            description: The maximum total size of referenced ConfigMaps, in bytes.
-                            format: int32
-                            maximum: 2147483647
-                            minimum: 0
-                            type: integer
-                          hosts:
-                            description: The maximum number of hosts.
-                            format: int32
-                            maximum: 2147483647
-                            minimum: 0
-                            type: integer
-                          policyBytes:
+                          fleetBytes:
                             description: >-
-                              The maximum total size of RoutePolicies, in bytes. The built-in limit of 1 MiB
-                              always applies.
-                            format: int32
-                            maximum: 2147483647
+                              The total above which new objects are rejected. Served objects may grow to half
+                              as much again.
+                            format: int64
+                            maximum: 1125899906842624
                             minimum: 0
                             type: integer
-                          pools:
-                            description: The maximum number of upstream pools.
-                            format: int32
-                            maximum: 2147483647
+                          namespaceBytes:
+                            description: >-
+                              The budget for the objects of each namespace. The data that they refer to may
+                              cost half as much again. The newest objects that exceed it are rejected.
+                            format: int64
+                            maximum: 1125899906842624
                             minimum: 0
                             type: integer
-                          routes:
-                            description: The maximum number of paths across all hosts.
-                            format: int32
-                            maximum: 2147483647
-                            minimum: 0
-                            type: integer
+                          namespaces:
+                            additionalProperties:
+                              format: int64
+                              maximum: 1125899906842624
+                              minimum: 0
+                              type: integer
+                            description: Budgets for individual namespaces, which replace `namespaceBytes`.
+                            type: object
                         type: object
                       crossNamespacePaths:
                         description: >-
@@ -1593,47 +1544,14 @@ spec:
                           type: string
                         maxItems: 4096
                         type: array
-                      namespaceCaps:
-                        additionalProperties:
-                          description: >-
-                            The limits of one namespace; 0 means unlimited. The newest Ingresses that
-                            exceed a limit are rejected.
-                          properties:
-                            configMapBytes:
-                              description: The maximum total size of referenced ConfigMaps, in bytes.
-                              format: int32
-                              maximum: 2147483647
-                              minimum: 0
-                              type: integer
-                            hosts:
-                              description: The maximum number of hosts.
-                              format: int32
-                              maximum: 2147483647
-                              minimum: 0
-                              type: integer
-                            policyBytes:
-                              description: >-
-                                The maximum total size of RoutePolicies, in bytes. The built-in limit of 1 MiB
-                                always applies.
-                              format: int32
-                              maximum: 2147483647
-                              minimum: 0
-                              type: integer
-                            pools:
-                              description: The maximum number of upstream pools.
-                              format: int32
-                              maximum: 2147483647
-                              minimum: 0
-                              type: integer
-                            routes:
-                              description: The maximum number of paths across all hosts.
-                              format: int32
-                              maximum: 2147483647
-                              minimum: 0
-                              type: integer
-                          type: object
-                        description: Limits for individual namespaces, which replace `caps`.
-                        type: object
+                      subrequestTargets:
+                        description: "What every namespace may name in the URL of a mirror, authentication service or key set, in addition to its own Services and public addresses: a Service as `NAMESPACE/NAME` or `NAMESPACE/*`, a host name, an address or a CIDR. Tenants can send any request to these."
+                        items:
+                          maxLength: 253
+                          pattern: ^[-_.:a-z0-9]+(/([*]|[-a-z0-9]+))?$
+                          type: string
+                        maxItems: 256
+                        type: array
                       unverifiedBackends:
                         description: "Namespaces that may set `proxy-ssl-verify: \"off\"`."
                         items:

@@ -41,11 +41,15 @@ impl Watcher {
             Timing { initial_backoff_ms: 2, max_backoff_ms: 200, verify_interval_ms: 3_600_000, ..Timing::default() };
         let settings = WatchSettings { timing, ..WatchSettings::default() };
         let states = Arc::default();
-        Ok(Watcher { cluster: Cluster::start(connections, &settings, &states)?, states, cached: Objects::new() })
+        Ok(Watcher {
+            cluster: Cluster::start(connections, &settings, &states, &Default::default())?,
+            states,
+            cached: Objects::new(),
+        })
     }
 
     fn step(&mut self) -> Result<()> {
-        for batch in self.cluster.step()? {
+        for batch in self.cluster.step() {
             ensure!(batch.findings.iter().all(|(_, findings)| findings.is_empty()), "{:?}", batch.findings);
             let listed = batch.listed.map(|listing| listing.changes).unwrap_or_default();
             for change in batch.observed.into_iter().chain(listed) {
