@@ -50,7 +50,9 @@ async fn main() {
     let (snapshot, metrics) = (fixture.worker.proxy.snapshot.load_full(), fixture.worker.proxy.metrics());
     let find_host = |domain: &String| snapshot.router.find_host(ListenerName::tcp(port), domain).unwrap();
     let (hosts, headers): (Vec<_>, _) = (domains.iter().map(find_host).collect(), http::HeaderMap::new());
-    let found = hosts.iter().map(|host| host.route("GET", "/", &headers, None).unwrap().unwrap());
+    let found = hosts
+        .iter()
+        .map(|host| host.route("GET", "/", &headers, None, &router::MatchBudget::default()).unwrap().unwrap());
     let all: Vec<&FragmentSeries> = found.map(|found| &found.fragment.payload().series).collect();
     all.iter().for_each(|series| record(metrics, series));
 

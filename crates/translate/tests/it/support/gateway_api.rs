@@ -161,7 +161,7 @@ pub(crate) fn route_policy(rng: &mut Rng, namespace: &str, name: &str, created: 
         2 => json!({"basicAuth": {"secretName": own(rng)}}),
         3 => json!({"jwt": {"issuer": "i", "audiences": ["a"], "jwks": {"secretName": own(rng)}}}),
         4 => {
-            let host = if created % 2 == 0 { "sso.example" } else { "o0.a.svc" };
+            let host = if created.is_multiple_of(2) { "sso.example" } else { "o0.a.svc" };
             json!({"externalAuth": {"url": format!("http://{host}/")}, "authRequestHeaders": {"remove": ["cookie"]}})
         }
         5 => json!({"rules": [{"respond": {"status": 403}}]}),
