@@ -31,7 +31,7 @@ const OUTLIERS: &str = "it needs an endpoint that hangs for seconds; the tests o
 const STREAMS: &str = "it needs a stream listener; the tests of scalwsd move it";
 
 /// Metrics that stay zero in this test, with the reason.
-const STAY: [(&str, &str); 20] = [
+const STAY: [(&str, &str); 21] = [
     ("scalws_controller_webhook_requests", WEBHOOK),
     ("scalws_controller_webhook_review_seconds", WEBHOOK),
     ("scalws_controller_acme_hosts", ACME),
@@ -47,6 +47,7 @@ const STAY: [(&str, &str); 20] = [
     ("scalwsd_upstream_ejections", OUTLIERS),
     ("scalwsd_upstream_members_ejected", OUTLIERS),
     ("scalwsd_overload_refusals", "it needs an overloaded proxy; the tests of scalwsd move it"),
+    ("scalwsd_upstream_retries_refused", "it needs over 50 retries to one backend; the tests of scalwsd move it"),
     ("scalwsd_streams", STREAMS),
     ("scalwsd_streams_active", STREAMS),
     ("scalwsd_stream_bytes", STREAMS),
