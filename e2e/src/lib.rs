@@ -9,6 +9,7 @@
 
 pub mod acme;
 pub mod cluster;
+pub mod http2_frames;
 pub mod http_client;
 pub mod machine;
 pub mod operator;

@@ -220,10 +220,10 @@ impl Installation {
         Ok(reply)
     }
 
-    /// Returns the sum of a metric of the agent or `scalwsd` in one pod.
-    pub(super) fn metric(&self, proxy: &PodState, name: &str) -> Result<f64> {
+    /// Returns the sum of the series with `labels` of a metric of the agent or `scalwsd` in one pod.
+    pub(super) fn metric(&self, proxy: &PodState, name: &str, labels: &str) -> Result<f64> {
         let reply = self.request(proxy, 9446, "localhost", "/metrics")?;
-        reply.metric(name, "").with_context(|| format!("{} has no metric {name}", proxy.name))
+        reply.metric(name, labels).with_context(|| format!("{} has no metric {name}", proxy.name))
     }
 
     fn request(&self, pod: &PodState, port: u16, host: &str, path: &str) -> Result<Reply> {

@@ -1,5 +1,6 @@
 //! This module injects faults into an installation of the charts with their default values, under traffic.
 
+mod hostile;
 mod installation;
 mod pods;
 pub mod scenarios;

@@ -1,17 +1,21 @@
 //! Each scenario injects one fault and measures its cost. A test asserts on the result, and a benchmark prints it.
 
 use std::collections::BTreeSet;
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
+use super::hostile::{self, Addresses};
 use super::installation::{CONTROLLERS, Installation, RATE, Undo, plan};
 use super::pods::{PodState, Program};
+use crate::swarm::usage;
 use crate::traffic::{Plan, Report, Traffic};
 
 /// The name of the time from the loss of the leader until every proxy serves an Ingress that was created afterwards.
 pub const LIVE: &str = "a new Ingress is live";
 const FALLBACKS: &str = "scalwsd_service_fallbacks_total";
+const REFUSALS: &str = "scalwsd_overload_refusals_total";
 const STALE: &str = "scalwsd_endpoints_stale_seconds";
 
 /// A fault and the number of requests that it may cost.
@@ -25,7 +29,7 @@ pub struct Scenario {
 }
 
 /// All scenarios. Those that restart a proxy pod's containers come last, because replacing that pod takes time.
-pub const ALL: [Scenario; 10] = [
+pub const ALL: [Scenario; 11] = [
     Scenario { name: "endpoint-hangs", allowed_failures: 6, inject: |at| endpoint_hangs(at, usize::MAX) },
     Scenario { name: "endpoint-hangs-sequential", allowed_failures: 6, inject: |at| endpoint_hangs(at, 1) },
     Scenario { name: "leader-killed", allowed_failures: 0, inject: leader_killed },
@@ -34,6 +38,7 @@ pub const ALL: [Scenario; 10] = [
     Scenario { name: "leader-killed-rollout", allowed_failures: 0, inject: leader_killed_rollout },
     Scenario { name: "no-controller-rollout", allowed_failures: 0, inject: |at| no_controller_rollout(at, false) },
     Scenario { name: "no-controller-rollout-drop", allowed_failures: 0, inject: |at| no_controller_rollout(at, true) },
+    Scenario { name: "hostile-neighbor", allowed_failures: 0, inject: hostile_neighbor },
     Scenario { name: "agent-frozen", allowed_failures: 0, inject: agent_frozen },
     // The frozen proxy gets half of the requests until it is unready, so this allows for 10 s.
     Scenario { name: "proxy-frozen", allowed_failures: 100, inject: proxy_frozen },
@@ -122,7 +127,7 @@ fn no_controller_rollout(installation: &Installation, drop_packets: bool) -> Res
         installation.release.kubectl(&["scale", "deployment/scalws-controller", &replicas]).map(drop)
     };
     let proxies = installation.pods(Program::Proxy)?;
-    let metric = |name| proxies.iter().map(|proxy| installation.metric(proxy, name)).collect::<Result<Vec<_>>>();
+    let metric = |name| proxies.iter().map(|proxy| installation.metric(proxy, name, "")).collect::<Result<Vec<_>>>();
     let (before, traffic) = (metric(FALLBACKS)?, warm_traffic(installation)?);
     let controllers = Undo::new(|| scale(CONTROLLERS));
     scale(0)?;
@@ -214,6 +219,71 @@ fn endpoint_hangs(installation: &Installation, max_in_flight: usize) -> Result<O
     let traffic = Traffic::start(Plan { max_in_flight, ..plan("web", [installation.service]) })?;
     traffic.wait_completed(2 * RATE)?;
     finish(traffic, Vec::new())
+}
+
+/// Another namespace creates costly objects, while clients flood one proxy from the application's own client address.
+fn hostile_neighbor(installation: &Installation) -> Result<Outcome> {
+    let plane = &installation.release.plane;
+    let proxies = installation.pods(Program::Proxy)?;
+    let flooded = SocketAddr::new(proxies[0].address, 80);
+    let silent = TcpListener::bind((TcpStream::connect(flooded)?.local_addr()?.ip(), 0))?;
+    let victim = installation.pods(Program::Backend)?[0].address;
+    let objects = hostile::objects(&Addresses { fleet: installation.service, victim, silent: silent.local_addr()? });
+    let before = processes(installation)?;
+    // The floods saturate an unoptimized build, so `bench overload` measures the latency. A proxy that is full closes idle
+    // connections, which can race with a request, so each request has its own.
+    let quiet = plan("web", proxies.iter().map(|proxy| proxy.address));
+    let traffic = Traffic::start(Plan { kept: 0, limit: Duration::from_secs(30), ..quiet })?;
+
+    plane.apply(&format!("{{apiVersion: v1, kind: Namespace, metadata: {{name: {}}}}}", hostile::NAMESPACE))?;
+    let delete = ["delete", hostile::KINDS, "--all", "--wait=false", "--namespace", hostile::NAMESPACE];
+    let created = Undo::new(|| plane.kubectl(&delete).map(drop));
+    let list = serde_json::json!({ "apiVersion": "v1", "kind": "List", "items": objects });
+    plane.kubectl_stdin(&list.to_string(), &["create", "--validate=false", "--filename=-"])?;
+    installation.wait("the hostile objects are live", || hostile::expect_status(flooded, "login", 401))?;
+
+    usage::raise_descriptors();
+    let floods = hostile::floods();
+    let mut slowest = Duration::ZERO;
+    let connections = std::thread::scope(|scope| {
+        let clients: Vec<_> = floods.iter().map(|flood| scope.spawn(|| flood.send(flooded))).collect();
+        loop {
+            let began = Instant::now();
+            installation.new_ingress(&proxies)?;
+            slowest = slowest.max(began.elapsed());
+            if clients.iter().all(|client| client.is_finished()) {
+                break;
+            }
+        }
+        let joined = clients.into_iter().map(|client| client.join().ok().context("a client panicked")?);
+        joined.collect::<Result<Vec<_>>>()
+    })?;
+    for reason in ["idle", "http2_flood"] {
+        installation.wait("the proxy has refused work", || {
+            let refusals = installation.metric(&proxies[0], REFUSALS, &format!("reason=\"{reason}\""))?;
+            ensure!(refusals > 0.0, "no refusal has the reason {reason}");
+            Ok(())
+        })?;
+    }
+    installation.new_ingress(&proxies)?;
+    drop(connections);
+    drop(created);
+    installation.wait("the hostile objects are gone", || hostile::expect_status(flooded, "login", 404))?;
+
+    let after = processes(installation)?;
+    ensure!(after == before, "a process restarted, or a pod was unready: {before:#?}, then {after:#?}");
+    finish(traffic, vec![("the slowest change is live", slowest)])
+}
+
+/// Returns the pod and the PID of every controller, agent and proxy.
+fn processes(installation: &Installation) -> Result<Vec<(i32, PodState)>> {
+    let mut processes = Vec::new();
+    for program in [Program::Controller, Program::Agent, Program::Proxy] {
+        for pod in installation.pods(program)? {
+            processes.push((pod.process(program)?, pod));
+        }
+    }
+    Ok(processes)
 }
 
 /// Returns the names of the pods that respond to 60 requests through one proxy.
