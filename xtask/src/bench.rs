@@ -11,6 +11,8 @@ use crate::command::{self, cargo};
 enum Benchmark {
     /// CPU time, latency and connection memory of the proxy, compared with nginx and HAProxy
     Proxy,
+    /// Latency of one namespace and peak memory while another overloads the proxy, compared with nginx
+    Overload,
     /// Latency from a manifest change to the first request that sees it
     Route,
     /// Cost of translating one change in a large cluster
@@ -52,6 +54,7 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let name = match options.benchmark {
         Benchmark::Proxy => "proxy",
+        Benchmark::Overload => "overload",
         Benchmark::Route => "route",
         Benchmark::Translate => "translate",
         Benchmark::Push => "push",

@@ -94,4 +94,11 @@ mod nightly {
         ensure!(rows.iter().filter(|row| row[1] == "scalwsd").count() == 11, "{rows:?}");
         Ok(())
     }
+
+    #[test]
+    fn overload_is_measured_beside_nginx_at_every_load() -> Result<()> {
+        let rows = rows(&bench(&["overload", "--short"])?, "load")?;
+        ensure!(rows.iter().filter(|row| row[1] == "scalwsd").count() == 4, "{rows:?}");
+        Ok(())
+    }
 }

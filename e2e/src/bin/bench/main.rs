@@ -25,7 +25,7 @@ use clap::{Parser, Subcommand};
 struct Cli {
     #[command(subcommand)]
     what: What,
-    /// Compare with the release binaries of another commit in this directory. `proxy` also accepts the path of a scalwsd
+    /// Compare with the release binaries of another commit in this directory. `proxy` and `overload` also accept the path of a scalwsd
     #[arg(long, global = true, value_name = "DIR")]
     baseline: Option<PathBuf>,
     /// How often --baseline runs the whole benchmark with each set of binaries, in turn; use it with `--rounds 1`
@@ -40,6 +40,8 @@ struct Cli {
 enum What {
     /// Compare the cost of requests and idle connections with nginx and HAProxy
     Proxy(proxy::Options),
+    /// Measure one namespace's latency while another overloads the proxy, compared with nginx
+    Overload(proxy::overload::Options),
     /// Measure the time from a manifest change to the first request that sees it
     Route(route::Options),
     /// Measure the incremental translation of one change
@@ -80,7 +82,7 @@ fn main() -> anyhow::Result<()> {
     }
     match (&what, &baseline) {
         // These alternate between the binaries themselves.
-        (What::Proxy(_), _) | (_, None) => {}
+        (What::Proxy(_) | What::Overload(_), _) | (_, None) => {}
         (What::Cluster(options), _) if options.is_cold_start() => {}
         (What::Translate(_) | What::Counts(_), _) => {
             bail!("--baseline does not apply: this benchmark starts no binary")
@@ -89,6 +91,7 @@ fn main() -> anyhow::Result<()> {
     }
     match what {
         What::Proxy(mut options) => proxy::run(&mut options, baseline.as_deref()),
+        What::Overload(mut options) => proxy::overload::run(&mut options, baseline.as_deref()),
         What::Route(options) => route::run(&options),
         What::Translate(options) => translation::run(&options),
         What::Push(mut options) => push::run(&mut options),

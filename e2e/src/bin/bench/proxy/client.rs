@@ -10,6 +10,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use e2e::http2_frames::{
+    ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, RST_STREAM, SETTINGS, WINDOW_UPDATE, frame, preface,
+};
 use e2e::process::TIMEOUT;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustls::crypto::{CryptoProvider, ring};
@@ -20,18 +23,6 @@ use crate::stats::Samples;
 
 /// A gRPC message of 11 bytes, which the backend echoes.
 const MESSAGE: &[u8] = b"\0\0\0\0\x0b\x0a\x09benchmark";
-
-// Frame types and flags (RFC 9113 section 6).
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const RST_STREAM: u8 = 3;
-const SETTINGS: u8 = 4;
-const PING: u8 = 6;
-const GOAWAY: u8 = 7;
-const WINDOW_UPDATE: u8 = 8;
-const ACK: u8 = 1;
-const END_STREAM: u8 = 1;
-const END_HEADERS: u8 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
@@ -92,10 +83,6 @@ impl Protocol {
     }
 }
 
-fn frame(kind: u8, flags: u8, id: u32, payload: &[u8]) -> Vec<u8> {
-    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &id.to_be_bytes(), payload].concat()
-}
-
 impl Connection {
     fn open(server: &Server, protocol: Protocol, tls: &Arc<ClientConfig>) -> Result<Connection> {
         let port = if protocol == Protocol::Plain { server.http } else { server.https };
@@ -109,8 +96,7 @@ impl Connection {
         }
         if protocol.is_http2() {
             let window = frame(WINDOW_UPDATE, 0, 0, &(1u32 << 30).to_be_bytes());
-            let preface = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", &frame(SETTINGS, 0, 0, &[])[..], &window].concat();
-            stream.write_all(&preface)?;
+            stream.write_all(&[preface(&[]), window].concat())?;
         }
         let (unparsed, body) = (Vec::new(), Vec::new());
         let mut connection = Connection { protocol, socket, stream, next_id: 1, unparsed, body, sent: Instant::now() };

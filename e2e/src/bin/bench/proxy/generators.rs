@@ -1,4 +1,4 @@
-//! This module runs wrk and h2load, which send requests as fast as a proxy responds.
+//! This module runs wrk and h2load, which send requests as fast as a proxy responds, or at a given rate.
 
 use std::fs;
 use std::path::Path;
@@ -97,4 +97,24 @@ pub(super) fn h2load(server: &Server, arguments: &[&str], requests: u64, dir: &P
         latencies.add(Duration::from_micros(line.split('\t').nth(2).context("no latency in the log")?.parse()?));
     }
     Ok(Run::of(&latencies, elapsed))
+}
+
+/// The numbers of responses.
+#[derive(Default)]
+pub(super) struct Counts {
+    /// With status 2xx.
+    pub(super) succeeded: u32,
+    /// With status 5xx.
+    pub(super) refused: u32,
+}
+
+/// Sends HTTP/2 requests over TLS for `seconds`, whatever the responses. `arguments` select the concurrency and the rate.
+pub(super) fn flood(server: &Server, arguments: &[&str], seconds: u32) -> Result<Counts> {
+    let mut h2load = Command::new(installed("h2load", "nghttp2-client")?);
+    h2load.args(arguments).args([format!("--duration={seconds}"), format!("--connect-to=127.0.0.1:{}", server.https)]);
+    let text = output(h2load.arg(format!("https://{TLS_HOST}/")))?;
+    let line = text.lines().find_map(|line| line.strip_prefix("status codes: ")).unwrap_or_default();
+    let numbers: Vec<u32> = line.split(' ').flat_map(str::parse).collect();
+    let [succeeded, _, _, refused] = numbers[..] else { anyhow::bail!("h2load reported no status codes:\n{text}") };
+    Ok(Counts { succeeded, refused })
 }

@@ -2,6 +2,7 @@
 
 mod client;
 mod generators;
+pub(crate) mod overload;
 mod servers;
 
 use std::collections::BTreeSet;
@@ -126,14 +127,10 @@ pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> 
         options.rows = Row::value_variants().to_vec();
     }
     ensure!(usage::processors() >= 2, "this benchmark needs two CPUs");
-    let scalwsd = |path: &Path| {
-        let path = if path.is_dir() { path.join("scalwsd") } else { path.to_owned() };
-        fs::canonicalize(&path).map(Proxy::Scalwsd).with_context(|| path.display().to_string())
-    };
     let mut proxies = vec![("nginx", Proxy::Nginx)];
     proxies.extend((!options.no_haproxy).then_some(("HAProxy", Proxy::Haproxy)));
-    proxies.push(("scalwsd", scalwsd(&options.scalwsd.clone().map_or_else(|| program("scalwsd"), Ok)?)?));
-    proxies.extend(baseline.map(scalwsd).transpose()?.map(|proxy| ("baseline", proxy)));
+    proxies.push(("scalwsd", Proxy::scalwsd(&options.scalwsd.clone().map_or_else(|| program("scalwsd"), Ok)?)?));
+    proxies.extend(baseline.map(Proxy::scalwsd).transpose()?.map(|proxy| ("baseline", proxy)));
     usage::raise_descriptors();
     usage::bind_this_thread(Some(LOAD_CPU.parse()?));
     let _awake = (!options.let_cpus_halt).then(servers::keep_cpus_awake).transpose()?;
@@ -153,9 +150,8 @@ pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> 
         println!("\n| row | proxy | {} |\n|{}", columns.join(" | "), " --- |".repeat(columns.len() + 2));
         for (row, proxies) in &rows {
             for (name, figures) in names.iter().zip(proxies) {
-                let cells =
-                    figures.iter().map(|it| format!("{it:.*}", if *it < 10.0 { 2 } else { usize::from(*it < 1e3) }));
-                println!("| {} | {name} | {} |", row.name(), cells.collect::<Vec<_>>().join(" | "));
+                let cells: Vec<_> = figures.iter().copied().map(cell).collect();
+                println!("| {} | {name} | {} |", row.name(), cells.join(" | "));
             }
         }
         if let Some(dir) = &options.plots {
@@ -166,6 +162,11 @@ pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> 
         }
     }
     Ok(())
+}
+
+/// Formats a figure with about three digits.
+fn cell(figure: f64) -> String {
+    format!("{figure:.*}", if figure < 10.0 { 2 } else { usize::from(figure < 1e3) })
 }
 
 /// Returns the medians of each proxy, followed by the medians of its ratios to nginx within a round.

@@ -14,7 +14,7 @@ use testkit::until;
 
 use crate::push::LIMIT;
 
-/// The first of the hosts `app-N.test`.
+/// The first of the hosts `app-N.test`, which are in the namespace `apps`. The hosts with TLS are in `default`.
 pub(super) const PLAIN_HOST: &str = "app-0.test";
 pub(super) const TLS_HOST: &str = "tls.test";
 pub(super) const GRPC_HOST: &str = "grpc.test";
@@ -54,22 +54,21 @@ fn free_ports() -> Result<[u16; 2]> {
     Ok([first.local_addr()?.port(), second.local_addr()?.port()])
 }
 
+/// Starts a busy loop on `cpu`. `policy` is an option of chrt(1).
+fn spin(cpu: &str, policy: &str) -> Result<ChildGuard> {
+    let until_parent_exits = "while kill -0 $PPID; do :; done";
+    let mut chrt = Command::new(installed("chrt", "util-linux")?);
+    ChildGuard::spawn(chrt.args([policy, "0", "taskset", "-c", cpu, "sh", "-c", until_parent_exits]))
+}
+
 /// Keeps both CPUs from halting, like the kernel parameter `idle=poll`. Any other process preempts these loops at once.
 pub(super) fn keep_cpus_awake() -> Result<Vec<ChildGuard>> {
-    let spin = |cpu: &str| {
-        let until_parent_exits = "while kill -0 $PPID; do :; done";
-        ChildGuard::spawn(Command::new(installed("chrt", "util-linux")?).args([
-            "--idle",
-            "0",
-            "taskset",
-            "-c",
-            cpu,
-            "sh",
-            "-c",
-            until_parent_exits,
-        ]))
-    };
-    [PROXY_CPU, LOAD_CPU].into_iter().map(spin).collect()
+    [PROXY_CPU, LOAD_CPU].into_iter().map(|cpu| spin(cpu, "--idle")).collect()
+}
+
+/// Starts `count` processes, each of which gets as much of the proxies' CPU as a busy proxy.
+pub(super) fn compete_with_proxies(count: usize) -> Result<Vec<ChildGuard>> {
+    (0..count).map(|_| spin(PROXY_CPU, "--other")).collect()
 }
 
 /// Starts a server and waits until it listens on `port`.
@@ -87,7 +86,7 @@ fn spawn(command: &mut Command, dir: &Path, port: u16) -> Result<ChildGuard> {
 fn nginx(cpu: &str, dir: &Path, modules: &str, http: &str, port: u16) -> Result<ChildGuard> {
     let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|it| format!("{it}_temp_path {it};"));
     let config = format!(
-        "{modules} daemon off; master_process off; pid nginx.pid; events {{ worker_connections 8192; }}
+        "{modules} daemon off; master_process off; pid nginx.pid; events {{ worker_connections 16384; }}
         http {{ {} keepalive_requests 1000000000; {http} }}",
         temporary.concat()
     );
@@ -113,8 +112,9 @@ impl Backend {
         let config = format!(
             "access_log off; sendfile on; client_body_buffer_size 2m;
             server {{
-                listen 127.0.0.1:{http};
+                listen 127.0.0.1:{http} backlog=4096;
                 location / {{ return 200 '{BODY}'; }}
+                location /service {{ return 200 '{{\"service\": \"apps/web\"}}'; }}
                 location /download {{ root .; }}
                 location /upload {{ echo_read_request_body; echo received; }}
                 location /headers {{ echo -n $echo_client_request_headers; }}
@@ -137,6 +137,14 @@ pub(super) enum Proxy {
     Haproxy,
     /// The path of the binary.
     Scalwsd(PathBuf),
+}
+
+impl Proxy {
+    /// `path` is a binary, or its directory.
+    pub(super) fn scalwsd(path: &Path) -> Result<Proxy> {
+        let path = if path.is_dir() { path.join("scalwsd") } else { path.to_owned() };
+        fs::canonicalize(&path).map(Proxy::Scalwsd).with_context(|| path.display().to_string())
+    }
 }
 
 /// What all proxies of a row are configured with.
@@ -206,7 +214,7 @@ impl Setup<'_> {
             .map(|(name, value, _)| format!("proxy_set_header {name} {value}; grpc_set_header {name} {value};"));
         let server = |host| {
             format!(
-                "server {{ listen 127.0.0.1:{http}; server_name {host}; location / {{ proxy_pass http://web; }} }}\n"
+                "server {{ listen 127.0.0.1:{http}; server_name {host}; location / {{ proxy_pass http://apps; }} }}\n"
             )
         };
         let tls = format!(
@@ -223,6 +231,7 @@ impl Setup<'_> {
             proxy_http_version 1.1; proxy_buffers 8 32k; proxy_max_temp_file_size 0; client_body_buffer_size 2m;
             proxy_set_header Host $http_host; proxy_set_header Connection ""; {headers}
             upstream web {{ server 127.0.0.1:{web}; keepalive 320; keepalive_requests 1000000000; }}
+            upstream apps {{ server 127.0.0.1:{web}; keepalive 320; keepalive_requests 1000000000; }}
             upstream grpc {{ server 127.0.0.1:{grpc}; keepalive 320; keepalive_requests 1000000000; }}
             server {{ {tls} server_name {TLS_HOST}; location / {{ proxy_pass http://web; }} }}
             server {{ {tls} server_name {GRPC_HOST}; location / {{ grpc_pass grpc://grpc; }} }}
@@ -267,8 +276,10 @@ impl Setup<'_> {
             "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls", "metadata": { "name": "tls" },
             "stringData": { "tls.crt": chain, "tls.key": key },
         })];
-        for (name, port) in [("web", self.backend.http), ("grpc", self.backend.grpc)] {
-            let metadata = json!({ "name": name, "labels": { "kubernetes.io/service-name": name } });
+        let Backend { http, grpc, .. } = self.backend;
+        for (namespace, name, port) in [("apps", "web", http), ("default", "web", http), ("default", "grpc", grpc)] {
+            let labels = json!({ "kubernetes.io/service-name": name });
+            let metadata = json!({ "namespace": namespace, "name": name, "labels": labels });
             let spec = json!({ "ports": [{ "name": "http", "port": 80 }] });
             objects.push(json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec }));
             objects.push(json!({
@@ -309,6 +320,8 @@ fn ingress(host: &str) -> Value {
     });
     if [TLS_HOST, GRPC_HOST].contains(&host) {
         ingress["spec"]["tls"] = json!([{ "hosts": [host], "secretName": "tls" }]);
+    } else {
+        ingress["metadata"]["namespace"] = "apps".into();
     }
     if host == GRPC_HOST {
         ingress["metadata"]["annotations"] = json!({ "nginx.ingress.kubernetes.io/backend-protocol": "GRPC" });
