@@ -1,21 +1,20 @@
 //! Each test gets its own kube-apiserver and etcd in private namespaces, and can inject faults into them.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::Write;
-use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use fake_apiserver::changes::SAMPLES;
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::{not_run, until};
 use tokio::runtime::Runtime;
 
 use super::prerequisites;
+use crate::machine::network::enter_network_of;
 use crate::process::{program, tail};
 
 /// The timeout for startup and for recovery from a fault.
@@ -120,9 +119,7 @@ impl ControlPlane {
     /// Moves this thread and its future children into the cluster's network namespace, and returns a runtime whose
     /// threads are in it too.
     pub fn enter(&self) -> Result<Runtime> {
-        let path = format!("/proc/{}/ns/net", self.pid);
-        let file = File::open(&path).context(path)?;
-        move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?;
+        enter_network_of(self.pid)?;
         Ok(tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?)
     }
 

@@ -1,5 +1,6 @@
 //! A network namespace isolates a test from the host network.
 
+use std::fmt::Display;
 use std::fs::File;
 use std::os::fd::AsFd;
 use std::process::Command;
@@ -42,10 +43,18 @@ impl Network {
 
     /// Moves this thread and its future children into the namespace.
     pub fn enter(&self) -> Result<()> {
-        let path = format!("/run/netns/{}", self.0);
-        let file = File::open(&path).context(path)?;
-        Ok(move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?)
+        enter(&format!("/run/netns/{}", self.0))
     }
+}
+
+/// Moves this thread and its future children into the network namespace of a process.
+pub fn enter_network_of(pid: impl Display) -> Result<()> {
+    enter(&format!("/proc/{pid}/ns/net"))
+}
+
+fn enter(path: &str) -> Result<()> {
+    let file = File::open(path).with_context(|| path.to_owned())?;
+    Ok(move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?)
 }
 
 impl Drop for Network {

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-use super::hostile::{self, Addresses};
+use super::hostile::{self, Addresses, Flood};
 use super::installation::{CONTROLLERS, Installation, RATE, Undo, plan};
 use super::pods::{PodState, Program};
+use crate::machine::network::enter_network_of;
 use crate::swarm::usage;
 use crate::traffic::{Plan, Report, Traffic};
 
@@ -221,13 +222,14 @@ fn endpoint_hangs(installation: &Installation, max_in_flight: usize) -> Result<O
     finish(traffic, Vec::new())
 }
 
-/// Another namespace creates costly objects, while clients flood one proxy from the application's own client address.
+/// Another namespace creates costly objects, while one client floods a proxy.
 fn hostile_neighbor(installation: &Installation) -> Result<Outcome> {
     let plane = &installation.release.plane;
     let proxies = installation.pods(Program::Proxy)?;
     let flooded = SocketAddr::new(proxies[0].address, 80);
     let silent = TcpListener::bind((TcpStream::connect(flooded)?.local_addr()?.ip(), 0))?;
-    let victim = installation.pods(Program::Backend)?[0].address;
+    let backend = installation.pods(Program::Backend)?.pop().context("no backend")?;
+    let victim = backend.address;
     let objects = hostile::objects(&Addresses { fleet: installation.service, victim, silent: silent.local_addr()? });
     let before = processes(installation)?;
     // The floods saturate an unoptimized build, so `bench overload` measures the latency. A proxy that is full closes idle
@@ -244,9 +246,12 @@ fn hostile_neighbor(installation: &Installation) -> Result<Outcome> {
 
     usage::raise_descriptors();
     let floods = hostile::floods();
+    // The client needs an address of its own, and any pod has one.
+    let pod = backend.process(Program::Backend)?;
+    let send = |flood: &Flood| enter_network_of(pod).and_then(|()| flood.send(flooded));
     let mut slowest = Duration::ZERO;
     let connections = std::thread::scope(|scope| {
-        let clients: Vec<_> = floods.iter().map(|flood| scope.spawn(|| flood.send(flooded))).collect();
+        let clients: Vec<_> = floods.iter().map(|flood| scope.spawn(|| send(flood))).collect();
         loop {
             let began = Instant::now();
             installation.new_ingress(&proxies)?;

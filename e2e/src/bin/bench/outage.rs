@@ -30,6 +30,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             match scenario.run(&installation) {
                 Ok(outcome) => {
                     eprintln!("round {round}, {}: {:.2?}, {}", scenario.name, outcome.times, outcome.report);
+                    if let Some(failed) = outcome.report.failed.first() {
+                        eprintln!("the first failure: {failed:?}");
+                    }
                     outcomes.push(outcome);
                 }
                 Err(error) => {
