@@ -1,4 +1,8 @@
 //! Expands templates with the attributes of a routed request.
+//!
+//! A variable takes one step of the request's budget for each byte that it searches or yields. Without that, templates that
+//! repeat a variable could expand one request to gigabytes. Once the budget is spent, variables are empty, so **callers must
+//! check the budget before they use a result**.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -36,7 +40,7 @@ pub struct RequestInfo<'a> {
     pub headers: &'a HeaderMap,
     /// The capture groups of the path regex.
     pub captures: Option<&'a Captures>,
-    /// What the request has left for matching regexes.
+    /// What the request has left for regexes and variables.
     pub budget: &'a MatchBudget,
 }
 
@@ -84,6 +88,7 @@ impl<'a> RequestInfo<'a> {
         let mut out = String::new();
         for piece in &template.0 {
             let text = self.piece(piece);
+            let start = out.len();
             match piece {
                 Piece::Text(_) | Piece::IfQuery(_) => out.push_str(&text),
                 Piece::Header(_) | Piece::Cookie(_) => out.extend(utf8_percent_encode(&text, RESERVED)),
@@ -93,12 +98,26 @@ impl<'a> RequestInfo<'a> {
                 }
                 _ => out.extend(utf8_percent_encode(&text, ILLEGAL)),
             }
-            in_query = in_query || out.contains('?');
+            in_query = in_query || out[start..].contains('?');
         }
         out
     }
 
     fn piece<'p>(&'p self, piece: &'p Piece) -> Cow<'p, str> {
+        let searched = match piece {
+            Piece::Text(text) => return text.into(),
+            Piece::Cookie(_) => self.headers.get_all(COOKIE).iter().map(|line| line.len() + 1).sum(),
+            Piece::Parameter(_) => self.target.len(),
+            _ => 0,
+        };
+        if self.budget.take(searched).is_err() {
+            return "".into();
+        }
+        let value = self.value(piece);
+        if self.budget.take(value.len()).is_ok() { value } else { "".into() }
+    }
+
+    fn value<'p>(&'p self, piece: &'p Piece) -> Cow<'p, str> {
         Cow::Borrowed(match piece {
             Piece::Text(text) => text,
             Piece::IfQuery(text) => self.query().map_or("", |_| text),

@@ -17,7 +17,7 @@ use crate::policy::{Admission, AdmissionRequest, Admitted, Denial, Reason};
 use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
 use crate::protocol::compression;
 use crate::protocol::headers::subrequest::{self, Subrequest};
-use crate::protocol::headers::{Origin, excess_memory};
+use crate::protocol::headers::{Origin, request_memory};
 use crate::protocol::validate::{self, Rejection};
 use crate::snapshot::route::{self, Action, Route, Routes};
 use crate::snapshot::{Handshake, Host, Listener, MatchedHost, Protocol, Snapshot, is_gateway_listener};
@@ -107,7 +107,6 @@ impl Handler {
         let is_gateway_sni = sni_host.as_ref().is_some_and(is_gateway_listener);
         let client = peer.first_hop(&options.forwarding, &head.headers);
         charge.begin_request(client.address);
-        let _head = charge.reserve(excess_memory(&head.headers));
         body.charge_to(charge);
         let mut record = RequestRecord::new(
             Arc::clone(&self.proxy.telemetry),
@@ -116,6 +115,7 @@ impl Handler {
             client.address,
             options.access_log,
         );
+        record.head_memory = charge.reserve_head(request_memory(&head.uri, &head.headers));
         let authority = match rejection.map_or_else(|| validate::check(head, peer.tls), Err) {
             Ok(authority) => authority,
             Err(reject) => {
@@ -181,7 +181,8 @@ impl Handler {
         }
         let encoding = options.compression.as_ref().and_then(|settings| compression::negotiate(settings, head));
         let mut admission = Admission::new(&routed.route.policies, &head.headers);
-        let mut response = match admit(&routed, &origin, head, &mut body, &mut admission, &mut record, charge).await {
+        let admitted = admit(&routed, &origin, head, &mut body, &mut admission, &mut record, charge).await;
+        let mut response = match budget.check().map_err(|error| EarlyResponse::Denied(error.into())).and(admitted) {
             Ok(()) => run_action(&routed, &origin, &admission, Exchange { record, head, body, charge }).await,
             Err(EarlyResponse::Redirect(status, location)) => redirected(record, status, location),
             Err(EarlyResponse::Preflight) => local_response(record, StatusCode::NO_CONTENT),
@@ -332,6 +333,7 @@ async fn admit(
     if let Some(pool) = route.pools().next() {
         charge.set_backend(pool.id);
     }
+    let _headers = charge.reserve_head(admission.memory());
     // Boxed to keep the future small for routes without policies.
     let decided = charge.unless_evicted(Box::pin(admission.decide(&request, body, &mut record.slots))).await;
     record.id = admission.request_id();
@@ -369,7 +371,13 @@ async fn run_action(
         Action::Redirect { redirect: change, status } => {
             redirected(record, *status, redirect::location(change, &info, found.covered, origin.port))
         }
-        Action::RedirectTo(status, url) => redirected(record, *status, info.url(url)),
+        Action::RedirectTo(status, url) => {
+            let location = info.url(url);
+            match routed.budget.check() {
+                Ok(()) => redirected(record, *status, location),
+                Err(error) => denied(record, error.into()),
+            }
+        }
         Action::Forward(forward) => {
             let (covered, captures) = (found.covered, found.captures.as_ref());
             let series = &found.fragment.payload().series;

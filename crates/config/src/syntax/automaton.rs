@@ -21,7 +21,7 @@ const UNICODE_LOOK_STEPS: usize = 24;
 const RUN_BYTES_MAX: usize = 64;
 const RUN_BYTES_PER_STEP: usize = 4;
 
-/// The steps that one request has left for all of its regex searches. A step allocates at most 8 bytes.
+/// The steps that one request has left for all of its regex searches and template variables. A step allocates at most 8 bytes.
 ///
 /// The steps of a search depend only on the regex and the text, so every proxy reaches the same result.
 // Atomic only so that a future can hold a reference. One request is never matched on two threads at once.
@@ -30,7 +30,7 @@ pub struct MatchBudget(AtomicIsize);
 
 /// The error for a request whose [`MatchBudget`] is spent. The request gets 400.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the request exceeds the budget for matching regexes")]
+#[error("the request exceeds the budget for regexes and variables")]
 pub struct OverBudget;
 
 impl Default for MatchBudget {
@@ -43,6 +43,12 @@ impl MatchBudget {
     /// Fails if a search has run out of steps. Every later search fails too.
     pub fn check(&self) -> Result<(), OverBudget> {
         if self.0.load(Ordering::Relaxed) < 0 { Err(OverBudget) } else { Ok(()) }
+    }
+
+    /// Takes steps for work outside a search.
+    pub fn take(&self, steps: usize) -> Result<(), OverBudget> {
+        self.0.store(self.0.load(Ordering::Relaxed).saturating_sub_unsigned(steps), Ordering::Relaxed);
+        self.check()
     }
 
     /// Returns the steps that have been taken.

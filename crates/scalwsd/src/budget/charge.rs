@@ -197,6 +197,11 @@ impl Charge {
         reservation
     }
 
+    /// Reserves the memory of a head, unless it is within the fixed cost of a request.
+    pub(crate) fn reserve_head(&self, bytes: u64) -> Option<Reservation> {
+        (bytes > Cost::ORDINARY_HEAD_BYTES).then(|| self.reserve(bytes))
+    }
+
     /// Reserves the memory of an encoder, unless the client has its share of encoders or the budget has no room.
     pub(crate) fn reserve_encoder(&self, bytes: u64) -> Option<EncoderPermit> {
         let budget = &self.holder.budget;

@@ -25,6 +25,8 @@ pub struct Cost {
 impl Cost {
     /// The state of a request, including a head of ordinary size.
     pub(crate) const REQUEST_BYTES: u64 = 12 << 10;
+    /// The part of [`Cost::REQUEST_BYTES`] that is for the head.
+    pub(crate) const ORDINARY_HEAD_BYTES: u64 = 4 << 10;
     /// The state of an established TLS session.
     pub(crate) const TLS_BYTES: u64 = 16 << 10;
     /// The buffers and header tables of an HTTP/2 connection.

@@ -111,7 +111,9 @@ impl ErrorPages {
         let status = response.status();
         let challenges: Vec<_> = response.headers().get_all(WWW_AUTHENTICATE).iter().cloned().collect();
         if is_request_sent(&record) {
-            ResponseBody::upstream(response, 0, Some(deadline()), Box::new(lease)).into_body().discard();
+            ResponseBody::upstream(response, 0, Some(deadline()), Box::new(lease))
+                .into_body()
+                .discard(self.pool.budget());
         }
         record.set_reason(format!("upstream status {} was replaced with an error page", status.as_u16()));
         let mut response = self.page(status, request, record).await;

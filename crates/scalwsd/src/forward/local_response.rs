@@ -27,7 +27,7 @@ pub fn local_response(record: Box<RequestRecord>, status: StatusCode) -> Respons
     response
 }
 
-/// Logs and counts a request whose budget for matching regexes is spent, and returns its status.
+/// Logs and counts a request whose budget for regexes and variables is spent, and returns its status.
 pub fn over_budget(record: &mut RequestRecord, error: OverBudget) -> StatusCode {
     let denial = Denial::from(error);
     record.telemetry().metrics.count_denial(denial.reason);

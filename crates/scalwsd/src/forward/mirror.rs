@@ -10,10 +10,9 @@ use http::{HeaderMap, Request};
 use router::RequestInfo;
 use tokio::sync::Semaphore;
 
-use crate::budget::Cost;
 use crate::protocol::body::RequestBody;
 use crate::protocol::headers::subrequest::Subrequest;
-use crate::protocol::headers::{Origin, as_host, excess_memory};
+use crate::protocol::headers::{Origin, as_host};
 use crate::upstream::Pool;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -80,14 +79,8 @@ async fn send(pool: Arc<Pool>, slots: Arc<Semaphore>, copy: Request<Bytes>) {
         tracing::warn!(repeats = true, "too many mirror requests in flight; dropping requests");
         return;
     };
-    let bytes = Cost::REQUEST_BYTES + excess_memory(copy.headers());
-    let charge = pool.account.buffers.budget.pin(Cost { bytes, descriptors: 0 });
-    charge.set_backend(pool.id);
-    let sending = async {
-        match pool.send(copy, TIMEOUT).await {
-            Ok(response) => response.into_body().skip().await,
-            Err(error) => tracing::warn!(%error, repeats = true, "mirror request failed"),
-        }
-    };
-    charge.unless_evicted(Box::pin(sending)).await;
+    match pool.send(copy, TIMEOUT).await {
+        Ok(response) => response.into_body().skip(Arc::clone(pool.budget())).await,
+        Err(error) => tracing::warn!(%error, repeats = true, "mirror request failed"),
+    }
 }

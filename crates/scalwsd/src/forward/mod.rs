@@ -24,7 +24,7 @@ use hyper::body::Body;
 use tokio::time::Instant;
 
 use crate::budget::{Charge, EVICTED};
-use crate::policy::{Admission, Expander};
+use crate::policy::{Admission, header_value};
 use crate::protocol::body::{Account, BodyError, RequestBody, ResponseBody, UnreadBody};
 use crate::protocol::headers::{self, Origin};
 use crate::telemetry::RequestRecord;
@@ -49,7 +49,7 @@ pub struct ForwardContext<'a> {
     pub covered: usize,
     /// The capture groups of a regular expression match.
     pub captures: Option<&'a router::Captures>,
-    /// What the request has left for matching regexes.
+    /// What the request has left for regexes and variables.
     pub budget: &'a router::MatchBudget,
     /// The result of the route's policies.
     pub admission: &'a Admission<'a>,
@@ -155,10 +155,13 @@ impl<'a> ForwardContext<'a> {
         let share = forward.share_changes(plan.destination.share);
         let target = forward.target(share, &info, self.covered)?.or_else(|| head.uri.path_and_query().cloned());
         let host = forward.host(share, &info)?;
-        let mut expander = Expander::new(&info);
-        let computed = options.computed_headers.iter().map(|(name, value)| (name, expander.value(value))).collect();
+        let computed =
+            options.computed_headers.iter().map(|(name, value)| (name, header_value(&info, value))).collect();
         let of_policies = self.admission.request_headers(&info);
         let copies: Vec<_> = options.mirrors.iter().filter_map(|mirror| mirror.prepare(&info, origin)).collect();
+        if let Err(error) = self.budget.check() {
+            return Err(SendError::new(over_budget(record, error), error.to_string()));
+        }
         *request.method_mut() = head.method.clone();
         *request.uri_mut() = Uri::from(target.ok_or_else(SendError::invalid_request)?);
         *request.headers_mut() = std::mem::take(&mut head.headers);
@@ -232,6 +235,11 @@ impl<'a> ForwardContext<'a> {
             .pool
             .map_err(|status| SendError::new(status, "the selected backend is unavailable or has a fixed status"))?;
         self.charge.set_backend(pool.id);
+        let options = self.forward.options();
+        // The route may have enlarged the head. A step of the budget expands a template by at most one byte.
+        let copies = 1 + options.mirrors.len() as u64 + u64::from(plan.page.is_some());
+        let head = copies * headers::request_memory(request.uri(), request.headers());
+        let _memory = self.charge.reserve_head(head + self.admission.memory() + self.budget.used() as u64);
         let progress = record.progress.clone();
         let (progress, deadline) = (progress.as_deref(), plan.deadline);
         // HTTP/2 pools always stream: a gRPC client may wait for a response before ending its request.
@@ -239,12 +247,13 @@ impl<'a> ForwardContext<'a> {
             // Boxed to keep the future small for requests without a body.
             Box::pin(buffer(request, &pool.account, deadline)).await?;
         }
-        let options = self.forward.options();
         let (strategy, retry, head_bytes) = (plan.destination.strategy, &options.retry, options.head_bytes);
         let peer = Arc::clone(&record.peer);
         let client = Some(Client { address: origin.client, pinned: &peer.pinned });
         let retries = *retries;
-        let attempts = Attempts { pool, strategy, timeouts, deadline, retry, retries, head_bytes, progress, client };
+        let charge = self.charge;
+        let attempts =
+            Attempts { pool, strategy, timeouts, deadline, retry, retries, head_bytes, progress, client, charge };
         attempts.run(request, record).await
     }
 }

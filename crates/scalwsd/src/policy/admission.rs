@@ -9,7 +9,7 @@ use router::RequestInfo;
 
 use super::cors::{Cors, Grant};
 use super::external::AuthOutput;
-use super::header_changes::{Expander, HeaderChanges, ResponseHeader};
+use super::header_changes::{HeaderChanges, ResponseHeader, header_value};
 use super::{AdmissionRequest, Denial, Policy, Reason, Slot};
 use crate::clock;
 use crate::protocol::body::UnreadBody;
@@ -63,10 +63,16 @@ impl<'a> Admission<'a> {
         }
         let hidden = without_password(self.policies, None, info.headers);
         let info = RequestInfo { headers: hidden.as_ref().unwrap_or(info.headers), ..*info };
-        let mut expander = Expander::new(&info);
         for header in self.header_changes().flat_map(|changes| &changes.response) {
-            self.response_headers.push((header, expander.value(&header.value)));
+            self.response_headers.push((header, header_value(&info, &header.value)));
         }
+    }
+
+    /// Returns the memory of the headers that wait for the response, in bytes.
+    pub(crate) fn memory(&self) -> u64 {
+        let of_policies = self.response_headers.iter().flat_map(|(_, value)| value);
+        let of_services = self.auth_output.for_client.iter().map(|(_, value, _)| value);
+        of_policies.chain(of_services).map(headers::value_memory).sum()
     }
 
     /// Checks deny lists, limits and CORS preflight, each across all policies, and then the rules and access controls
@@ -188,9 +194,8 @@ impl<'a> Admission<'a> {
 
     /// Expands the request headers of the policies, in the order to apply them. `None` removes a header.
     pub fn request_headers(&self, info: &RequestInfo<'_>) -> Vec<(&'a HeaderName, Option<HeaderValue>)> {
-        let mut expander = Expander::new(info);
         let templates = self.header_changes().flat_map(|changes| &changes.request);
-        templates.map(|(name, template)| (name, expander.value(template))).collect()
+        templates.map(|(name, template)| (name, header_value(info, template))).collect()
     }
 
     /// Returns the headers that policies and authentication services control, and that a client must not send as trailers.

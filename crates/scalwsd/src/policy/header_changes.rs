@@ -1,6 +1,5 @@
 //! Expands and applies the request and response headers of a policy.
 
-use std::borrow::Cow;
 use std::fmt;
 
 use config::{PolicyBody, SecretDigest, Template};
@@ -12,8 +11,6 @@ use crate::resource::{Fault, Keys};
 
 /// The statuses to which nginx's `add_header` applies without `always`.
 const SUCCESS: [u16; 10] = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
-/// Without this budget, templates that repeat a variable could expand one request to gigabytes.
-const EXPANDED_BYTES_MAX: usize = 2 << 20;
 
 /// The header changes of a policy, in order.
 pub(super) struct HeaderChanges {
@@ -71,33 +68,9 @@ impl ResponseHeader {
     }
 }
 
-/// Expands the header templates of one message.
-pub(crate) struct Expander<'a> {
-    info: &'a RequestInfo<'a>,
-    /// The size of the values so far, not counting literal ones.
-    bytes: usize,
-}
-
-impl<'a> Expander<'a> {
-    pub(crate) fn new(info: &'a RequestInfo<'a>) -> Expander<'a> {
-        Expander { info, bytes: 0 }
-    }
-
-    /// Returns `None` for a value that is empty or invalid, or that has variables and exceeds the budget.
-    pub(crate) fn value(&mut self, template: &Template) -> Option<HeaderValue> {
-        let text = self.text(template)?;
-        HeaderValue::from_str(text.trim()).ok().filter(|value| !value.is_empty())
-    }
-
-    /// Returns `None` for a template that has variables and exceeds the budget.
-    pub(super) fn text<'t>(&mut self, template: &'t Template) -> Option<Cow<'t, str>> {
-        if let Some(literal) = template.literal() {
-            return Some(literal.into());
-        }
-        let text = (self.bytes <= EXPANDED_BYTES_MAX).then(|| self.info.text(template))?;
-        self.bytes += text.len();
-        (self.bytes <= EXPANDED_BYTES_MAX).then_some(text.into())
-    }
+/// Expands a header's template. Returns `None` for a value that is empty or invalid.
+pub(crate) fn header_value(info: &RequestInfo<'_>, template: &Template) -> Option<HeaderValue> {
+    HeaderValue::from_str(info.text(template).trim()).ok().filter(|value| !value.is_empty())
 }
 
 /// Parses the name of a header that is not reserved for the proxy.

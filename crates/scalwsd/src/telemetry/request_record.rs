@@ -14,6 +14,7 @@ use super::Telemetry;
 use super::access_log::{Client, Line, Time, milliseconds, truncate};
 use super::route_metrics::{Sample, Series};
 use super::span::Span;
+use crate::budget::Reservation;
 use crate::peer::Peer;
 use crate::policy::Slot;
 use crate::protocol::body::Progress;
@@ -29,6 +30,8 @@ pub struct RequestRecord {
     telemetry: Arc<Telemetry>,
     /// The concurrency limit slots, released when the request ends.
     pub slots: Vec<Slot>,
+    /// The memory of a large request head, parts of which the record keeps.
+    pub head_memory: Option<Reservation>,
     /// The client connection.
     pub peer: Arc<Peer>,
     started: Instant,
@@ -111,6 +114,7 @@ impl RequestRecord {
             upstream: None,
             member: None,
             tries: 0,
+            head_memory: None,
             slots: Vec::new(),
             progress: None,
             tunnel_received: 0,

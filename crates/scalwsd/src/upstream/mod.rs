@@ -23,6 +23,7 @@ mod timeouts;
 mod tls;
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,8 +35,9 @@ use http::{HeaderValue, Request, Response, StatusCode, Uri, Version};
 use hyper::body::Body;
 use tokio::time::Instant;
 
-use crate::budget::BackendId;
+use crate::budget::{BackendId, Budget, Cost, EVICTED};
 use crate::protocol::body::{Account, RequestBody, ResponseBody};
+use crate::protocol::headers::{excess_memory, request_memory};
 pub use balancing::Strategy;
 pub use fallback::Fallback;
 pub use lease::Lease;
@@ -154,8 +156,12 @@ impl Pool {
         if self.protocol != UpstreamProtocol::H2 {
             headers.remove(TE);
         }
+        let bytes = Cost::REQUEST_BYTES + 2 * request_memory(request.uri(), request.headers());
+        let charge = self.budget().pin(Cost { bytes, descriptors: 0 });
+        charge.set_backend(self.id);
         let attempts = Attempts {
             pool: self,
+            charge: &charge,
             strategy: Strategy::LeastLoaded,
             timeouts: &Timeouts::from(&config::Timeouts { idle_ms: Some(0), ..config::Timeouts::default() }),
             deadline: Some(deadline),
@@ -165,7 +171,21 @@ impl Pool {
             progress: None,
             client: None,
         };
-        attempts.run(&mut request.map(RequestBody::from), &mut ()).await
+        let mut request = request.map(RequestBody::from);
+        let sent = charge.unless_evicted(pin!(attempts.run(&mut request, &mut ()))).await;
+        let mut upstream = sent.ok_or_else(|| SendError::new(StatusCode::SERVICE_UNAVAILABLE, EVICTED))??;
+        if excess_memory(upstream.response.headers()) > 0 {
+            // The values share one buffer, and the caller is charged only for those that it keeps.
+            for value in upstream.response.headers_mut().values_mut() {
+                *value = HeaderValue::from_bytes(value.as_bytes()).unwrap_or_else(|_| value.clone());
+            }
+        }
+        Ok(upstream)
+    }
+
+    /// Returns the resource budget of the proxy.
+    pub(crate) fn budget(&self) -> &Arc<Budget> {
+        &self.account.buffers.budget
     }
 
     /// Sets `Content-Length`, and converts `Host` to `:authority` for HTTP/2 (RFC 9113 section 8.3.1).

@@ -23,6 +23,7 @@ use super::outliers::PendingAttempt;
 use super::sender::{SendFailure, Sender};
 use super::sharing::{Client, Sharing};
 use super::{Lease, Pool, SendError, Strategy, Timeouts};
+use crate::budget::Charge;
 use crate::clock;
 use crate::protocol::body::{BodyError, Progress, ReceivedBody, RequestBody, Stage};
 use crate::protocol::validate::normalize_framing;
@@ -38,6 +39,8 @@ const BACKOFF_FACTOR_MAX: u64 = 10;
 pub struct Attempts<'a> {
     /// The pool.
     pub pool: &'a Pool,
+    /// The request's part of the resource budget.
+    pub charge: &'a Charge,
     /// The load balancing strategy.
     pub strategy: Strategy<'a>,
     /// The timeouts of each attempt.
@@ -273,7 +276,7 @@ impl Attempts<'_> {
         }
         let mut timer = sender.timer.take();
         let sent = {
-            let sending = pin!(sender.send(request, copy));
+            let sending = pin!(sender.send(request, copy, self.charge));
             self.timeouts.wait(sending, &mut timer, self.progress, deadline).await
         };
         sender.timer = timer;

@@ -100,8 +100,14 @@ impl From<h2::Error> for SendFailure {
 type Sent = Result<Response<ReceivedBody>, SendFailure>;
 
 impl Sender {
-    /// Sends `request` and returns the response head. With a `copy` of its body, the request stays intact.
-    pub(super) async fn send(&mut self, request: &mut Request<RequestBody>, copy: Option<RequestBody>) -> Sent {
+    /// Sends `request` and returns the response head. With a `copy` of its body, the request stays intact. An
+    /// incomplete response head counts for the request's `charge`.
+    pub(super) async fn send(
+        &mut self,
+        request: &mut Request<RequestBody>,
+        copy: Option<RequestBody>,
+        charge: &Charge,
+    ) -> Sent {
         let (connection, head_bytes, keep_alive) = match &mut self.protocol {
             Protocol::Http1 { connection, head_bytes, keep_alive } => (connection, *head_bytes, keep_alive),
             Protocol::Http2 { sender, .. } => {
@@ -141,7 +147,7 @@ impl Sender {
             }
             let head = connection.poll_head(cx, head_bytes, |input, max| parse_response(input, max, method));
             if head.is_pending() && connection.has_input() {
-                partial_head.get_or_insert_with(|| self.charge.reserve(2 * u64::from(head_bytes)));
+                partial_head.get_or_insert_with(|| charge.reserve(2 * u64::from(head_bytes)));
             }
             let head = ready!(head)?;
             Poll::Ready(head.map_err(|why| SendFailure::new(BodyError::Http(why.into()), true)))

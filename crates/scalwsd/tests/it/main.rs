@@ -30,6 +30,7 @@ mod passthrough;
 mod policy;
 mod pools;
 mod reload;
+mod request_memory;
 mod retries;
 mod rewriting;
 mod route_metrics;

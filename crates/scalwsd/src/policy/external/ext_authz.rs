@@ -90,6 +90,7 @@ impl External {
         body: Bytes,
     ) -> Result<Allowed, Denial> {
         let target = info.target(&self.target);
+        info.budget.check()?;
         let path = router::normalize(target.split('?').next().unwrap_or_default()).map_err(failed)?;
         if router::upstream_target(None, None, &RequestInfo { target: &target, path: &path, ..*info }, 0) != Ok(None) {
             return Err(failed("the subrequest path contains dot segments"));
@@ -100,7 +101,7 @@ impl External {
         origin.mark_subrequest(request.headers_mut());
         let (response, body) = for_client(pool.send(request, TIMEOUT).await.map_err(failed)?).into_parts();
         if response.status == StatusCode::OK {
-            body.discard();
+            body.discard(pool.budget());
             return Ok(Allowed { edits: self.copy_headers(&response.headers)?, for_client: Vec::new() });
         }
         let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(failed)?.to_bytes();

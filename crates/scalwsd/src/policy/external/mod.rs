@@ -18,7 +18,7 @@ use http::header::{
 use http::{Method, Request, StatusCode};
 use router::RequestInfo;
 
-use super::header_changes::{Expander, read_file};
+use super::header_changes::read_file;
 use super::{AdmissionRequest, Denial, Reason};
 use crate::protocol::body::UnreadBody;
 use crate::protocol::headers::{self, Changes, X_REQUEST_ID};
@@ -174,7 +174,7 @@ impl External {
     async fn call(&self, incoming: &AdmissionRequest<'_>, auth_output: &mut AuthOutput) -> Result<HeaderMap, Denial> {
         let (pool, request) = self.subrequest(incoming, auth_output)?;
         let (response, body) = pool.send(request, TIMEOUT).await.map_err(failed)?.into_parts();
-        body.discard();
+        body.discard(pool.budget());
         let cookies = response.headers.get_all(SET_COOKIE).iter();
         auth_output.for_client.extend(cookies.map(|cookie| (SET_COOKIE, cookie.clone(), self.always_set_cookie)));
         if !response.status.is_success() {
@@ -232,6 +232,7 @@ impl External {
                 incoming.host.route_subrequest(&subrequest, incoming.origin, &mut request).map_err(failed)?
             }
         };
+        info.budget.check()?;
         Ok((pool, request))
     }
 
@@ -241,11 +242,9 @@ impl External {
         for name in &[CONTENT_LENGTH, TRAILER] {
             headers.remove(name);
         }
-        let mut expander = Expander::new(info);
         for (name, value) in &self.request_headers {
             headers::remove_all_spellings(&mut headers, name);
-            let text = expander.text(value).ok_or_else(|| failed("the subrequest headers are too large"))?;
-            let value = HeaderValue::from_str(&text).map_err(failed)?;
+            let value = HeaderValue::from_str(&info.text(value)).map_err(failed)?;
             if !value.is_empty() {
                 headers.insert(name, value);
             }

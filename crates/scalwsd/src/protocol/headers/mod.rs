@@ -8,8 +8,10 @@ use http::header::{
     AUTHORIZATION, CACHE_CONTROL, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, Entry, FORWARDED, HOST, HeaderMap,
     HeaderName, HeaderValue, SET_COOKIE, TE,
 };
-use http::{Response, Version};
+use http::{Response, Uri, Version};
 pub use origin::{CertificateHeaders, ForwardingOptions, Origin};
+
+use crate::budget::Cost;
 
 /// `X-Forwarded-For`
 pub const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
@@ -268,11 +270,21 @@ pub(crate) fn as_host(text: String) -> Option<HeaderValue> {
     text.try_into().ok()
 }
 
+/// Returns the memory of one field in bytes, without its name.
+pub(crate) fn value_memory(value: &HeaderValue) -> u64 {
+    const FIELD_OVERHEAD: u64 = 160;
+    FIELD_OVERHEAD + value.len() as u64
+}
+
 /// Returns the memory of parsed headers in bytes, or 0 if it is within the fixed cost of a request.
 pub(crate) fn excess_memory(headers: &HeaderMap) -> u64 {
-    const FIELD_OVERHEAD: usize = 160;
-    let bytes: usize = headers.iter().map(|(name, value)| FIELD_OVERHEAD + name.as_str().len() + value.len()).sum();
-    if bytes > 4 << 10 { bytes as u64 } else { 0 }
+    let bytes = headers.iter().map(|(name, value)| name.as_str().len() as u64 + value_memory(value)).sum();
+    if bytes > Cost::ORDINARY_HEAD_BYTES { bytes } else { 0 }
+}
+
+/// Returns [`excess_memory`] plus the memory of the target, which is also held normalized and encoded.
+pub(crate) fn request_memory(target: &Uri, headers: &HeaderMap) -> u64 {
+    excess_memory(headers) + 3 * target.path_and_query().map_or(0, |target| target.as_str().len() as u64)
 }
 
 #[cfg(test)]

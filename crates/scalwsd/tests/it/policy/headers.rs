@@ -75,13 +75,19 @@ async fn response_headers_apply_in_order_to_forwarded_and_local_responses() {
 #[tokio::test]
 async fn repeated_variables_cannot_expand_without_limit() {
     let mut guarded = Guarded::new().await;
-    let (repeated, large) = (vec![json!({"header": "x-large"}); 64], format!("X-Large: {}", "a".repeat(40 << 10)));
-    let file = guarded.fixture.write_key(&json!([["x-copy", repeated], ["x-team", [{"text": "a"}]]]).to_string());
-    guarded.set_policy(json!({"requestHeaders": file})).await;
-    let reply = guarded.get(&[&large]).await;
-    assert_eq!(["x-copy", "x-team"].map(|name| reply.upstream_header(name).len()), [0, 1]);
-    let external = json!({"pool": pool_name("auth"), "target": [{"text": "/"}], "secretHeaders": file});
-    guarded.set_policy(json!({"external": external})).await;
-    assert_eq!(guarded.get(&[&large]).await.status, 500);
+    let large = "a".repeat(30_000);
+    let headers = [format!("X-Large: {large}"), format!("Cookie: {}", ";".repeat(30_000))];
+    for variable in [json!({"header": "x-large"}), json!({"cookie": "absent"})] {
+        let repeated = vec![variable; 64];
+        let file = guarded.fixture.write_key(&json!([["x-copy", repeated]]).to_string());
+        for policy in [
+            json!({"requestHeaders": file}),
+            json!({"responseHeaders": [{"name": "x-copy", "value": repeated}]}),
+            json!({"external": {"pool": pool_name("auth"), "target": [{"text": "/"}], "secretHeaders": file}}),
+        ] {
+            guarded.set_policy(policy.clone()).await;
+            assert_eq!(guarded.get(&[&headers[0], &headers[1]]).await.status, 400, "{policy}");
+        }
+    }
     assert!(guarded.requested.try_recv().is_err());
 }

@@ -4,6 +4,7 @@ mod compressed;
 mod read_ahead;
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use tokio::time::{Instant, Sleep};
 
 use super::BodyError;
 use super::received::ReceivedBody;
+use crate::budget::{Budget, Cost};
 use crate::clock;
 use crate::protocol::http1::Connection;
 use compressed::Compressed;
@@ -78,16 +80,18 @@ impl ResponseBody {
         }
     }
 
-    /// Reads and discards a short body, so that its connection can be reused.
-    pub async fn skip(self) {
+    /// Reads and discards a short body, so that its connection can be reused. That connection counts as idle.
+    pub async fn skip(self, budget: Arc<Budget>) {
+        let charge = budget.pin(Cost::DESCRIPTOR);
+        charge.set_idle();
         let mut body = Limited::new(self, DISCARD_MAX);
-        while let Some(Ok(_)) = body.frame().await {}
+        while let Some(Some(Ok(_))) = charge.unless_evicted(body.frame()).await {}
     }
 
     /// Runs [`ResponseBody::skip`] in the background.
-    pub fn discard(self) {
+    pub fn discard(self, budget: &Arc<Budget>) {
         if !self.is_end_stream() {
-            tokio::spawn(self.skip());
+            tokio::spawn(self.skip(Arc::clone(budget)));
         }
     }
 
