@@ -12,12 +12,16 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use translate::objects::LAST_APPLIED;
 use translate::{NamespacedName, Object};
+use zeroize::Zeroizing;
 
 use super::cache::{Item, ObjectVersion, Watched};
 use super::failure::{Failure, FailureKind};
 use super::types::Event;
 use crate::source::stored::Stored;
 use crate::source::version::{Uid, Version};
+
+/// The nesting that is kept of an object that is too deep for serde_json.
+const DEPTH_MAX: usize = 64;
 
 #[derive(Deserialize)]
 struct Metadata<'a> {
@@ -178,10 +182,39 @@ fn item<T: Decode>(type_meta: &TypeMeta, json: &str) -> Result<Item<T>, Failure>
     let times = metadata.writers.iter().flatten().filter_map(|writer| writer.time.as_ref()?.parse::<Timestamp>().ok());
     let written = times.max().and_then(|time| u32::try_from(time.as_second()).ok());
     let ObjectVersion { key, uid, version } = object_version(metadata)?;
-    let object = T::decode(type_meta.kind, &type_meta.api_version, json)?;
+    let decode = |json: &str| T::decode(type_meta.kind, &type_meta.api_version, json);
+    let object = decode(json).or_else(|_| decode(&truncate_nesting(json)))?;
     let stored =
         Stored::has_status(type_meta.kind).then(|| Stored::read(&type_meta.api_version, json)).flatten().map(Arc::new);
     Ok(Item { key, uid, version, written, object, stored })
+}
+
+/// Replaces the arrays and objects below [`DEPTH_MAX`] in valid JSON with a string.
+///
+/// The API server stores 10,000 levels in `managedFields` and in fields without a schema, but serde_json reads only
+/// 128. One such object would otherwise fail every list of its kind.
+fn truncate_nesting(json: &str) -> Zeroizing<String> {
+    let mut out = Zeroizing::new(String::with_capacity(json.len()));
+    let mut depth = 0_usize;
+    let mut in_string = false;
+    let mut is_escaped = false;
+    for c in json.chars() {
+        let before = depth;
+        match c {
+            _ if is_escaped => is_escaped = false,
+            '\\' => is_escaped = true,
+            '"' => in_string = !in_string,
+            '{' | '[' if !in_string => depth += 1,
+            '}' | ']' if !in_string => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        if before <= DEPTH_MAX && depth <= DEPTH_MAX {
+            out.push(c);
+        } else if before <= DEPTH_MAX {
+            out.push_str("\"nested too deeply\"");
+        }
+    }
+    out
 }
 
 /// A [`Watched`] type that can be read from the API server's JSON.
@@ -305,6 +338,20 @@ mod tests {
         let why = page.objects[0].object.as_ref().unwrap_err();
         assert!(why.contains("ConfigMap/n/a") && why.contains("data"), "{why}");
         assert!(page.objects[1].object.is_ok());
+    }
+
+    #[test]
+    fn a_deeply_nested_object_fails_no_list_and_keeps_its_other_fields() {
+        for (open, close) in [("[", "]"), (r#"{"a\"]":"#, "}")] {
+            let deep = format!("{}1{}", open.repeat(10_000), close.repeat(10_000));
+            let spec = format!(r#"{{"deep":{deep},"targetRefs":[{{"group":"g","kind":"HTTPRoute","name":"r"}}]}}"#);
+            let object = format!(r#"{{"metadata":{{"name":"a","namespace":"n"}},"spec":{spec}}}"#);
+            let body = format!(r#"{{"metadata":{{"resourceVersion":"1"}},"items":[{object}]}}"#);
+            let type_meta = TypeMeta { kind: "RoutePolicy", api_version: "scalws.io/v1alpha1".to_owned() };
+            let page = items::<Object>(&type_meta, body.as_bytes()).unwrap();
+            let policy = format!("{:?}", page.objects[0].object.as_ref().unwrap());
+            assert!(policy.contains("spec.deep") && policy.contains("HTTPRoute"), "it closes its target: {policy}");
+        }
     }
 
     #[test]
