@@ -44,20 +44,7 @@ mod tests {
     use super::*;
 
     fn at<'a>(target: &'a str, headers: &'a http::HeaderMap) -> RequestInfo<'a> {
-        let (client, host, authority, path) = ([10, 0, 0, 1].into(), "a.example", "A.example:8080", "/foo/bar");
-        let budget = Box::leak(Box::default());
-        RequestInfo {
-            client,
-            https: false,
-            method: "GET",
-            host,
-            authority,
-            target,
-            path,
-            headers,
-            captures: None,
-            budget,
-        }
+        RequestInfo { host: "a.example", ..RequestInfo::example(target, headers) }
     }
 
     fn redirected(change: &Redirect, covered: usize) -> String {

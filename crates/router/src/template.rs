@@ -148,27 +148,33 @@ impl<'a> RequestInfo<'a> {
 }
 
 #[cfg(test)]
+impl<'a> RequestInfo<'a> {
+    /// Returns a plain HTTP request for `a.test`, whose path is already normalized.
+    pub(crate) fn example(target: &'a str, headers: &'a HeaderMap) -> RequestInfo<'a> {
+        RequestInfo {
+            client: [10, 0, 0, 1].into(),
+            https: false,
+            method: "GET",
+            host: "a.test",
+            authority: "A.test:81",
+            target,
+            path: target.split('?').next().unwrap_or(target),
+            headers,
+            captures: None,
+            budget: Box::leak(Box::default()),
+        }
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
     fn url(origin: &str, pieces: &[Piece], target: &str) -> String {
-        let path = target.split('?').next().unwrap();
-        let budget = &MatchBudget::default();
-        let captures = config::Pattern::of_path("/(.*)").unwrap().captures(path, budget).unwrap();
         let headers = HeaderMap::from_iter([(COOKIE, "xa=0; a=1&b/2".parse().unwrap())]);
-        let (client, host, authority) = ([10, 0, 0, 1].into(), "a.test", "A.test:81");
-        let request = RequestInfo {
-            client,
-            https: false,
-            method: "GET",
-            host,
-            authority,
-            target,
-            path,
-            headers: &headers,
-            captures: Some(&captures),
-            budget,
-        };
+        let request = RequestInfo::example(target, &headers);
+        let captures = config::Pattern::of_path("/(.*)").unwrap().captures(request.path, request.budget).unwrap();
+        let request = RequestInfo { captures: Some(&captures), ..request };
         request.url(&UrlTemplate { origin: Template::text(origin), target: Template(pieces.to_vec()) })
     }
 

@@ -162,10 +162,9 @@ impl Object {
     /// Returns a Secret or ConfigMap without its data, labels and annotations. Whatever refers to it fails closed.
     /// Objects of other kinds are copied.
     pub fn without_data(&self) -> Object {
-        let (key, uid) = (self.key().clone(), self.metadata().uid.clone());
         let metadata = ObjectMeta {
-            key,
-            uid,
+            key: self.key().clone(),
+            uid: self.metadata().uid.clone(),
             labels: StringMap::default(),
             annotations: StringMap::default(),
             ..*self.metadata()
