@@ -85,6 +85,12 @@ impl DeletionGuard {
         (!paused.is_empty()).then(|| paused.join("; "))
     }
 
+    /// Like [`DeletionGuard::paused`], but `None` if only the last objects of small kinds wait for their second list.
+    /// That is an ordinary deletion behind a broken watch, so it must not stop ACME orders or raise an alert.
+    pub fn suspicion(&self) -> Option<String> {
+        if self.open && self.can_trust("") { None } else { self.paused() }
+    }
+
     /// Returns when to call [`DeletionGuard::due`] next, in milliseconds.
     pub fn list_again_at(&self) -> Option<u64> {
         let waiting = self.guards.iter().filter(|(part, _)| !self.relisting.contains(*part));
@@ -144,7 +150,7 @@ impl DeletionGuard {
             self.namespaces_listed_ms = now_ms;
             let saved_cluster_id = self.saved_cluster_id.take();
             if saved_cluster_id.is_some() && saved_cluster_id.as_deref() == self.cluster_id() {
-                passed.extend(self.guards.values_mut().flat_map(|guard| guard.set_same_cluster(now_ms)));
+                passed.extend(self.guards.values_mut().flat_map(KindGuard::set_same_cluster));
             }
             // Release the kinds that were waiting for the cluster's identity.
             let repeated = self.guards.iter().filter(|(_, guard)| guard.is_repeated()).map(|(part, _)| *part);
@@ -259,7 +265,7 @@ mod tests {
     #[test]
     fn a_small_kind_may_become_empty_after_two_lists_from_the_same_cluster() {
         let mut guards = without_secrets(9);
-        assert_eq!(guards.list_again_at(), Some(11_000));
+        assert_eq!((guards.list_again_at(), guards.suspicion()), (Some(11_000), None));
         assert!(guards.listed(10_999, "Secret", list(Vec::new(), 0)).is_empty(), "not before the time");
         assert_eq!(guards.due(11_000), ["Secret", "Namespace"], "the cluster has to show that it is the same");
         assert!(guards.listed(11_010, "Namespace", list(Vec::new(), 2)).is_empty());
@@ -294,6 +300,7 @@ mod tests {
                 guards.listed(now_ms, "Namespace", list(Vec::new(), 1));
                 assert!(guards.listed(now_ms + 5, "Secret", list(Vec::new(), 0)).is_empty());
             }
+            assert!(guards.suspicion().is_some());
             assert_eq!(guards.confirm().len(), 9);
         }
     }
@@ -305,7 +312,7 @@ mod tests {
             guards.listed(12_010, "Secret", Listing { missing, ..list(Vec::new(), 0) })
         };
         let mut many = without_secrets(10);
-        assert_eq!(many.list_again_at(), None);
+        assert_eq!((many.list_again_at(), many.suspicion().is_some()), (None, true));
         assert!(later(&mut many, false).is_empty());
         let mut missing = without_secrets(9);
         assert!(later(&mut missing, true).is_empty());
@@ -356,14 +363,12 @@ mod tests {
     }
 
     #[test]
-    fn after_a_restart_in_the_same_cluster_an_empty_kind_needs_no_confirmation() {
+    fn after_a_restart_in_the_same_cluster_an_empty_kind_pauses_nothing() {
         for namespaces_first in [false, true] {
-            let few = restarted(9, "u1", false, namespaces_first);
-            assert_eq!((few.is_open(), few.paused()), (true, None));
-            let mut many = restarted(10, "u1", false, namespaces_first);
-            assert_eq!((many.is_open(), many.due(10_000)), (false, vec!["Secret"]));
-            many.listed(10_000, "Secret", list(Vec::new(), 0));
-            assert_eq!((many.is_open(), many.paused()), (true, None));
+            for before in [1, 10, 1_000] {
+                let guards = restarted(before, "u1", false, namespaces_first);
+                assert_eq!((guards.is_open(), guards.paused()), (true, None));
+            }
         }
     }
 

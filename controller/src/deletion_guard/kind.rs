@@ -4,7 +4,7 @@
 //! - A list that drops more than half of at least 10 objects is paused until an identical list arrives 10 s later.
 //! - An empty list is paused until confirmed, unless `--allow-empty` is set. If the kind had fewer than 10 objects and
 //!   the cluster is verified to be the same, an identical list is enough.
-//! - After a restart in the same cluster, an empty first list is treated like any other short list.
+//! - After a restart in the same cluster, the first list of a served kind passes, as it does in a new pod.
 //! - An excluded namespace explains the absence of its own objects, so they never require a confirmation.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -221,10 +221,10 @@ impl KindGuard {
     }
 
     /// Records that the cluster is the one of the baseline, and returns the initial objects if that ends a pause.
-    pub fn set_same_cluster(&mut self, now_ms: u64) -> Vec<Change> {
+    pub fn set_same_cluster(&mut self) -> Vec<Change> {
         self.is_same_cluster = true;
         match &self.paused {
-            Some(paused) if paused.empty && !self.open => self.first_list(now_ms, Vec::new(), 0, paused.missing),
+            Some(paused) if !paused.missing && !self.open => self.pass_initial(),
             _ => Vec::new(),
         }
     }
@@ -249,12 +249,12 @@ impl KindGuard {
         let same_objects = before.is_some_and(|before| before.iter().eq(self.initial.keys()));
         let total = self.before.objects.saturating_sub(excluded);
         let empty = objects == 0 && total > 0 && !self.allow_empty;
-        // Nothing is published during this pause, not even endpoints, so it must end by itself (decision 0036).
-        let empty = empty && (missing || !self.is_same_cluster);
+        // Nothing is published during this pause, not even endpoints, so a deletion must not cause it (decision 0036).
+        let is_trusted = self.is_same_cluster && !missing;
         let shrinks = total >= GUARDED_FROM && objects * 2 < total;
         let equal_later =
             self.paused.as_ref().is_some_and(|paused| same_objects && now_ms >= paused.since_ms + EQUAL_LIST_AFTER_MS);
-        if !empty && (!shrinks || equal_later) {
+        if is_trusted || !empty && (!shrinks || equal_later) {
             return self.pass_initial();
         }
         let same = self.paused.as_ref().is_some_and(|paused| paused.empty == empty) && same_objects;

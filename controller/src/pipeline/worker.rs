@@ -408,7 +408,7 @@ impl Worker {
 
     /// Translates and publishes changes. The initial state is published even if it is empty.
     fn publish(&mut self, mut passed: Vec<Change>, seen: Seen) {
-        self.publisher.report.update(|report| report.set_paused(self.guard.paused()));
+        self.publisher.report.update(|report| report.set_paused(self.guard.suspicion()));
         if !self.guard.is_open() || (passed.is_empty() && self.queued.is_empty() && self.published) {
             return;
         }

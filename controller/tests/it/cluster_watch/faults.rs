@@ -244,11 +244,10 @@ async fn an_empty_list_after_an_outage_deletes_nothing() {
         server.abort_watches(Some(INGRESSES));
         server.faults.add(Fault::of(INGRESSES, Effect::EmptyList))
     });
-    controller
-        .until("an empty list was taken for what it is", async |c| c.publisher.report.read(|r| r.paused().is_some()))
-        .await;
+    controller.until("the deletions are held back", async |c| c.paused().await.is_some()).await;
     assert_eq!(controller.objects().await, before);
-    let paused = controller.publisher.report.read(|report| report.paused().unwrap().to_owned());
+    assert!(controller.publisher.report.read(|report| report.paused().is_none()), "nothing else waits for so few");
+    let paused = controller.paused().await.unwrap();
     assert!(paused.contains("the API server has no Ingress objects left"), "{paused}");
     controller.api.with(|server| {
         server.faults.remove(fault);
@@ -358,12 +357,25 @@ async fn an_object_that_cannot_be_read_keeps_its_last_good_version_and_is_named(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_mass_deletion_across_a_restart_waits_for_confirmation() {
+async fn a_mass_deletion_across_a_restart_in_the_same_cluster_pauses_nothing() {
     let mut server = shop();
     (0..20).for_each(|number| server.apply(0, config_map(&format!("n{number}"), "1")).unwrap());
     let controller = Controller::start(server, &settings()).await;
     controller.ready().await;
     (0..20).for_each(|number| controller.remove("configmaps", &format!("n{number}")));
+    let controller = controller.again(&settings());
+    controller.caught_up().await;
+    assert!(controller.publisher.fleets.is_published());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_short_first_list_from_another_cluster_waits_for_confirmation() {
+    let mut server = shop();
+    (0..20).for_each(|number| server.apply(0, config_map(&format!("n{number}"), "1")).unwrap());
+    let controller = Controller::start(server, &settings()).await;
+    controller.ready().await;
+    (0..20).for_each(|number| controller.remove("configmaps", &format!("n{number}")));
+    assert!(controller.api.with(|server| server.remove("namespaces", "", "kube-system")));
     let controller = controller.again(&settings());
     controller.until("updates are paused", async |c| c.publisher.report.read(|report| report.paused().is_some())).await;
     assert!(!controller.publisher.fleets.is_published());

@@ -266,6 +266,9 @@ fn controller_failures(fixture: &mut TelemetryFixture) -> Result<()> {
     fixture.rises("scalws_controller_state_write_failures_total")?;
     fixture.controller.kill()?;
     fixture.environment.plane.kubectl(&["delete", "ingresses", "--all", "--wait=false", "--namespace", NAMESPACE])?;
+    // An initial sync is paused only if the counts are from another cluster.
+    let counts = fixture.file("state/status/last.json");
+    fs::write(&counts, fs::read_to_string(&counts)?.replace("\"cluster_id\":\"", "\"cluster_id\":\"another-"))?;
     fixture.controller.start_again()?;
     fixture.is("scalws_controller_updates_paused", 1)?;
     ensure!(fixture.sum("scalws_controller_agents")?.is_none(), "a controller that does not lead counts agents");
