@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustix::process::{Signal, getpid, kill_process};
 use translate::Change;
 
-/// The annotation whose value is the trigger. With the suffix ` in stand-in`, it also applies to the first stand-in.
+/// The annotation whose value is the trigger. A label of this name is the same, but a stand-in keeps it.
 pub(crate) const TRIGGER: &str = "test.scalws.io/poison";
 
 /// Acts on the triggers in `changes`. `kill` does what the kernel does when memory runs out. `kill once` needs the file
@@ -14,12 +14,8 @@ pub(crate) const TRIGGER: &str = "test.scalws.io/poison";
 pub(crate) fn trigger(changes: &[Change]) {
     for change in changes {
         let Change::Put(object) = change else { continue };
-        let Some(text) = object.metadata().annotations.get(TRIGGER) else { continue };
-        let word = match text.strip_suffix(" in stand-in") {
-            Some(word) => word,
-            None if object.metadata().is_quarantined => continue,
-            None => text,
-        };
+        let metadata = object.metadata();
+        let Some(word) = metadata.annotations.get(TRIGGER).or(metadata.labels.get(TRIGGER)) else { continue };
         let take_switch = || std::fs::remove_file(std::env::var_os("SCALWS_TEST_KILL_SWITCH").unwrap_or_default());
         match word {
             "panic" => panic!("panic caused by a test trigger"),
@@ -27,6 +23,7 @@ pub(crate) fn trigger(changes: &[Change]) {
             "overflow" => recurse(u64::MAX),
             "kill" => drop(kill_process(getpid(), Signal::KILL)),
             "kill once" => drop(take_switch().map(|()| kill_process(getpid(), Signal::KILL))),
+            // sleep: time must pass without using CPU time, which is what the watchdog has to tolerate.
             "suspend" => std::thread::sleep(step_limit().unwrap_or_default() * 2),
             "hang" => loop {
                 std::hint::spin_loop();
@@ -52,6 +49,7 @@ pub(crate) async fn fail_on_request<T>(name: &str, task: impl Future<Output = T>
     let requested = async {
         let Some(path) = std::env::var_os("SCALWS_TEST_FAIL_TASK") else { return std::future::pending().await };
         while !std::fs::read_to_string(&path).is_ok_and(|text| text == name) {
+            // sleep: polls a file that another process writes.
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };

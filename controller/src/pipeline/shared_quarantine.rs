@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::sync::watch;
 
 use super::claim_store::{ClaimStore, Failure, RETRY_DELAY};
-use super::quarantine::Entries;
+use super::quarantine::{Entries, VERSION_CRASHES};
 
 const KEY_PREFIX: &str = "quarantine.";
 /// These fit into the 24 KiB that the claims leave.
@@ -20,7 +20,9 @@ const MAX_SHARED: usize = 256;
 impl ClaimStore {
     /// Reads the entries, and retries until the API server responds. Returns none if reading is forbidden.
     pub(crate) async fn load_quarantine(&self) -> Entries {
-        let entry = |(key, level): (String, String)| Some((key.strip_prefix(KEY_PREFIX)?.into(), level.parse().ok()?));
+        let entry = |(key, json): (String, String)| {
+            Some((key.strip_prefix(KEY_PREFIX)?.into(), serde_json::from_str(&json).ok()?))
+        };
         loop {
             match self.call(self.api().get_opt(&self.named.name)).await {
                 Ok(map) => return map.and_then(|map| map.data).into_iter().flatten().filter_map(entry).collect(),
@@ -33,7 +35,9 @@ impl ClaimStore {
     /// Writes each change of `entries`. `stored` is the result of [`ClaimStore::load_quarantine`].
     pub(crate) async fn share_quarantine(self: Arc<Self>, mut stored: Entries, mut entries: watch::Receiver<Entries>) {
         loop {
-            let wanted: Entries = entries.borrow_and_update().clone().into_iter().take(MAX_SHARED).collect();
+            let all = entries.borrow_and_update().clone().into_iter();
+            let wanted: Entries =
+                all.filter(|(_, crashes)| crashes.count >= VERSION_CRASHES).take(MAX_SHARED).collect();
             if wanted != stored {
                 let result = self.call(self.write_quarantine(&stored, &wanted)).await;
                 // This also limits the rate of writes.
@@ -54,7 +58,8 @@ impl ClaimStore {
     async fn write_quarantine(&self, stored: &Entries, wanted: &Entries) -> kube::Result<()> {
         let name = &self.named.name;
         let data = |keys: Vec<&String>| -> BTreeMap<String, Option<String>> {
-            keys.into_iter().map(|key| (format!("{KEY_PREFIX}{key}"), wanted.get(key).map(usize::to_string))).collect()
+            let value = |key| wanted.get(key).map(|crashes| json!(crashes).to_string());
+            keys.into_iter().map(|key| (format!("{KEY_PREFIX}{key}"), value(key))).collect()
         };
         let api = self.api();
         let patch = json!({ "data": data(stored.keys().chain(wanted.keys()).collect()) });

@@ -11,8 +11,6 @@ use super::quarantine::Entry;
 /// One call of the engine.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Step {
-    /// The ID digests of the changed objects, unless there are many.
-    pub(super) suspects: Vec<String>,
     /// What is added to the quarantine if the process does not survive the step.
     pub(super) entry: Option<Entry>,
 }

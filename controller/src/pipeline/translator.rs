@@ -3,20 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
 
 use k8s_openapi::jiff::Timestamp;
 use translate::{Change, ClaimDates, ClaimRecord, ClusterState, Delta, Engine, Object, ObjectId, Settings};
 
-use super::quarantine::{Quarantine, id_digest};
+use super::quarantine::{BACKOFF_SECONDS, Quarantine};
 use super::step_file::{Step, StepFile};
 use super::watchdog::{self, Watchdog};
 
-/// A crash in a larger batch is not counted against its objects.
-const MAX_SUSPECTS: usize = 16;
-/// More attempts than an object and its stand-ins need.
-const MAX_ATTEMPTS: usize = 4;
+/// More attempts than an object and its stand-in need.
+const MAX_ATTEMPTS: usize = 3;
 
 /// The result of translating a batch of changes.
 #[derive(Debug, Default)]
@@ -34,13 +32,13 @@ pub struct Outcome {
 pub struct Translator {
     engine: Engine,
     has_started: bool,
-    dates_claims: bool,
+    is_cluster: bool,
     /// The objects in the next changes whose previous version could not be decoded.
     pub(super) repaired: BTreeSet<ObjectId>,
-    quarantine: Quarantine,
+    pub(super) quarantine: Quarantine,
     step_file: StepFile,
-    /// The step during which the previous process died, until the first changes arrive.
-    unfinished: Option<Step>,
+    /// When this process started, if the previous one died during a step.
+    restarted: Option<Instant>,
     watchdog: Watchdog,
 }
 
@@ -53,25 +51,28 @@ impl Translator {
         Translator {
             engine: Engine::new(settings),
             has_started: false,
-            dates_claims: false,
+            is_cluster: false,
             repaired: BTreeSet::new(),
             quarantine: Quarantine::default(),
             step_file: StepFile::default(),
-            unfinished: None,
+            restarted: None,
             watchdog: Watchdog::default(),
         }
     }
 
-    /// Sets whether the claims that edits add are dated. The result then depends on the order of changes, not only on the objects.
-    pub(super) fn dating_claims(self, dates_claims: bool) -> Translator {
-        Translator { dates_claims, ..self }
+    /// Sets whether the changes come from a cluster. The claims that edits add are then dated, so the result depends on
+    /// the order of changes, not only on the objects.
+    pub(super) fn for_cluster(self, is_cluster: bool) -> Translator {
+        Translator { is_cluster, ..self }
     }
 
     /// Restores the quarantine and records each step in `step_file`, before the first changes. The caller must run the
     /// returned watchdog.
     pub(super) fn track_crashes(&mut self, quarantine: Quarantine, step_file: &Path) -> Watchdog {
-        (self.step_file, self.unfinished) = StepFile::open(step_file);
-        if let Some(entry) = self.unfinished.as_mut().and_then(|step| step.entry.take()) {
+        let (file, unfinished) = StepFile::open(step_file);
+        self.step_file = file;
+        self.restarted = unfinished.is_some().then(Instant::now);
+        if let Some(entry) = unfinished.and_then(|step| step.entry) {
             quarantine.add(entry);
         }
         self.quarantine = quarantine;
@@ -105,27 +106,38 @@ impl Translator {
     /// Applies changes as one batch, and quarantines the objects that make translation panic.
     ///
     /// # Panics
-    /// Panics if no stand-in helps and the object cannot be left out safely.
+    /// Panics if a stand-in does too and its object cannot be left out safely.
     pub fn apply(&mut self, changes: Vec<Change>) -> Outcome {
         let settings = self.engine.cluster().settings();
-        let mut applied: Vec<_> = changes.into_iter().map(|change| self.quarantine.filter(change, settings)).collect();
-        if !self.has_started {
-            self.quarantine.prune();
-        }
+        // At an ordinary start, the objects are not new, and most of them are being served.
+        let backs_off = self.has_started || self.restarted.is_some();
+        let filter = |change| self.quarantine.filter(change, settings, backs_off);
+        let mut applied: Vec<_> = changes.into_iter().map(filter).collect();
+        self.quarantine.prune();
         let before = self.has_started.then(|| self.before(&applied));
         let dates = Arc::clone(self.cluster().claim_dates());
-        let delta = if let Some(step) = self.unfinished.take() {
+        let deltas = if !self.has_started && self.restarted.is_some() {
             tracing::warn!("the previous process ended during translation; translating one object at a time");
-            self.recover(None, &dates, &mut applied, &step.suspects)
-        } else if let Some(delta) = self.attempt(applied.clone(), &step_for(&applied), None) {
-            delta
+            vec![self.recover(None, &dates, &mut applied)]
+        } else if let Some(deltas) = self.attempt_batch(&applied) {
+            deltas
         } else {
             tracing::error!("translation panicked; translating one object at a time");
-            self.recover(before, &dates, &mut applied, &[])
+            vec![self.recover(before, &dates, &mut applied)]
         };
         self.has_started = true;
         let faults = applied.iter().filter_map(Change::object_id).filter(|id| self.quarantine.contains(id)).collect();
-        Outcome { deltas: vec![delta], applied, faults }
+        Outcome { deltas, applied, faults }
+    }
+
+    /// After a recent crash, each change from a cluster is a step of its own. The next crash is then counted even if
+    /// its object is deleted before the restart. A scan of a directory stays atomic.
+    fn attempt_batch(&mut self, changes: &[Change]) -> Option<Vec<Delta>> {
+        let has_crashed = self.restarted.is_some_and(|at| at.elapsed().as_secs() < BACKOFF_SECONDS.into());
+        if has_crashed && self.is_cluster {
+            return changes.iter().map(|change| self.attempt(vec![change.clone()], None)).collect();
+        }
+        Some(vec![self.attempt(changes.to_vec(), None)?])
     }
 
     fn before(&self, changes: &[Change]) -> Before {
@@ -134,13 +146,17 @@ impl Translator {
     }
 
     /// Runs one step, and returns `None` if it panics. The engine must then be discarded.
-    fn attempt(&mut self, changes: Vec<Change>, step: &Step, limit: Option<Duration>) -> Option<Delta> {
-        self.step_file.set(Some(step));
+    fn attempt(&mut self, changes: Vec<Change>, limit: Option<Duration>) -> Option<Delta> {
+        let entry = match &changes[..] {
+            [Change::Put(object)] if !is_low_on_memory() => Some(self.quarantine.entry_for(object, 1)),
+            _ => None,
+        };
+        self.step_file.set(Some(&Step { entry }));
         self.watchdog.arm(limit.unwrap_or_else(|| watchdog::limit(self.cluster().len() + changes.len())));
         let delta = catch_unwind(AssertUnwindSafe(|| {
             #[cfg(all(feature = "poison", debug_assertions))]
             crate::poison::trigger(&changes);
-            if self.dates_claims {
+            if self.is_cluster {
                 self.engine.apply_and_date_claims(changes, &self.repaired, Timestamp::now().as_second())
             } else {
                 self.engine.apply(changes)
@@ -153,13 +169,7 @@ impl Translator {
 
     /// Replaces the engine as a restart would, after a search for the objects that crash it. Appends their replacements
     /// to `changes`, and returns the difference from what is published. `before` is `None` if nothing is.
-    fn recover(
-        &mut self,
-        before: Option<Before>,
-        dates: &ClaimDates,
-        changes: &mut Vec<Change>,
-        suspects: &[String],
-    ) -> Delta {
+    fn recover(&mut self, before: Option<Before>, dates: &ClaimDates, changes: &mut Vec<Change>) -> Delta {
         let record = self.engine.claim_record().clone();
         let failed = self.engine.cluster();
         let mut state = ClusterState::new(failed.settings().clone());
@@ -177,7 +187,7 @@ impl Translator {
             published = Some(self.engine.translation());
         }
         changes.iter().for_each(|change| state.apply(change));
-        for replacement in self.search(&state, suspects) {
+        for replacement in self.search(&state) {
             state.apply(&replacement);
             changes.push(replacement);
         }
@@ -187,9 +197,9 @@ impl Translator {
         self.engine.restore_claim_record(record);
         self.engine.restore_waiting_objects(waiting);
         // Each object has kept its limit. If all together take long, another restart would not help.
-        let Some(whole) = self.attempt(puts(state.iter()), &Step::default(), Some(Duration::MAX)) else {
+        let Some(whole) = self.attempt(puts(state.iter()), Some(Duration::MAX)) else {
             // Only the full translation panics, so keep the engine of a search.
-            changes.extend(self.search(&state, &[]));
+            changes.extend(self.search(&state));
             self.engine.restore_claim_dates(dates.clone());
             return published.unwrap_or_default().difference(&self.engine.translation());
         };
@@ -197,8 +207,8 @@ impl Translator {
     }
 
     /// Adds the objects to a new engine one at a time, and returns the replacements of those that make it panic. If the
-    /// process dies instead, the next one quarantines the object, provided that it is among `suspects` already.
-    fn search(&mut self, state: &ClusterState, suspects: &[String]) -> Vec<Change> {
+    /// process dies instead, the next one counts a crash on the object.
+    fn search(&mut self, state: &ClusterState) -> Vec<Change> {
         let settings = state.settings();
         let mut objects: Vec<_> = state.iter().cloned().collect();
         // If two objects crash only together, the one that refers to the other is found, or else the newer one.
@@ -209,12 +219,7 @@ impl Translator {
         for mut object in objects {
             for attempt in 1.. {
                 let change = Change::Put(Arc::clone(&object));
-                let mut step = step_for(std::slice::from_ref(&change));
-                let is_suspect = self.quarantine.contains(&object.id()) || suspects.contains(&step.suspects[0]);
-                if is_suspect && !is_low_on_memory() {
-                    step.entry = Some(self.quarantine.entry_for(&object));
-                }
-                if self.attempt(vec![change.clone()], &step, None).is_some() {
+                if self.attempt(vec![change.clone()], None).is_some() {
                     accepted.push(change);
                     break;
                 }
@@ -240,13 +245,6 @@ fn puts<'a>(objects: impl Iterator<Item = &'a Arc<Object>>) -> Vec<Change> {
     objects.cloned().map(Change::Put).collect()
 }
 
-fn step_for(changes: &[Change]) -> Step {
-    if changes.len() > MAX_SUSPECTS {
-        return Step::default();
-    }
-    Step { suspects: changes.iter().filter_map(Change::object_id).map(|id| id_digest(&id)).collect(), entry: None }
-}
-
 /// Sorts a kind after those that it depends on.
 fn rank(kind: &str) -> u8 {
     match kind {
@@ -262,7 +260,8 @@ fn rank(kind: &str) -> u8 {
 
 /// Returns whether an ordinary object could exhaust the memory, because the cluster is too large for the limit.
 fn is_low_on_memory() -> bool {
-    let usage = process::usage::resident_bytes().zip(process::usage::memory_limit());
+    static LIMIT: LazyLock<Option<u64>> = LazyLock::new(process::usage::memory_limit);
+    let usage = process::usage::resident_bytes().zip(*LIMIT);
     usage.is_some_and(|(used, limit)| used.unsigned_abs() > limit / 4 * 3)
 }
 

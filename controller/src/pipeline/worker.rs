@@ -211,7 +211,7 @@ impl Worker {
             guard: DeletionGuard::new(&source.parts(), saved_counts.load(), allow_empty),
             source,
             saved_counts,
-            translator: Translator::new(settings).dating_claims(is_cluster),
+            translator: Translator::new(settings).for_cluster(is_cluster),
             publisher,
             commands,
             wake: Arc::clone(&wake),
@@ -282,6 +282,7 @@ impl Worker {
                     Err(TryRecvError::Disconnected) => return Ok(()),
                 }
             }
+            self.queued.extend(self.translator.quarantine.due());
             if !self.queued.is_empty() {
                 self.publish(Vec::new(), Seen::at(woke));
             }
@@ -323,7 +324,7 @@ impl Worker {
     fn wait(&self) -> std::io::Result<()> {
         let now = Instant::now();
         let list_again = self.guard.list_again_at().map(|ms| self.created + Duration::from_millis(ms));
-        let at = [self.source.wake_at(), list_again].into_iter().flatten().min();
+        let at = [self.source.wake_at(), list_again, self.translator.quarantine.retry_at()].into_iter().flatten().min();
         let timeout = at.map(|at| {
             let left = at.saturating_duration_since(now);
             Timespec { tv_sec: left.as_secs().cast_signed(), tv_nsec: left.subsec_nanos().into() }

@@ -24,7 +24,7 @@ async fn shop() -> Fixture {
 
 /// Starts a replica, and restarts it until it becomes ready. Also returns the number of crashes.
 async fn start(fixture: &Fixture, name: &str) -> (Replica, usize) {
-    for crashes in 0..5 {
+    for crashes in 0..12 {
         let mut replica = fixture.replica_with(name, &FLAGS);
         let pid = rustix::process::Pid::from_child(&replica.child);
         let is_ready = RefCell::new(false);
@@ -90,17 +90,16 @@ async fn an_object_that_crashes_or_hangs_a_replica_spares_the_next_and_is_releas
         apply(&fixture, poisoned("fixed"));
         until_served(&first, "bad").await;
         until_served(&second, "bad").await;
-        until("the entry is removed", &[&first], || async { !is_shared(&fixture).await }).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_object_in_the_initial_sync_is_found_even_if_its_stand_in_crashes_and_its_owner_is_told() {
+async fn an_object_in_the_initial_sync_is_found_and_its_owner_is_told() {
     let fixture = shop().await;
     (0..20).for_each(|number| apply(&fixture, ingress(&format!("other-{number}"), json!({}))));
-    apply(&fixture, poisoned("abort in stand-in"));
+    apply(&fixture, poisoned("abort"));
     let (first, crashes) = start(&fixture, "first").await;
-    assert_eq!(crashes, 4);
+    assert_eq!(crashes, 3);
     assert_quarantined(&first).await;
 
     // The Lease of a crashed process may not have been released.
@@ -116,6 +115,33 @@ async fn an_object_in_the_initial_sync_is_found_even_if_its_stand_in_crashes_and
         events.to_string().contains("quarantined")
     };
     until("the Ingress has an Event", &[&first], has_event).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn copies_of_a_crashing_object_cost_a_bounded_number_of_restarts() {
+    let fixture = shop().await;
+    for number in 0..30 {
+        apply(&fixture, ingress(&format!("copy-{number}"), json!({ "test.scalws.io/poison": "abort" })));
+    }
+    let (first, crashes) = start(&fixture, "first").await;
+    assert_eq!(crashes, 9, "one for the initial sync, and the limit of the namespace");
+    let copy = status(&first, "copy-29").await;
+    assert!(copy["served"] == "refused" && copy.to_string().contains("retried after 30 min"), "{copy}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_crash_counts_even_if_its_object_is_deleted_before_the_restart() {
+    let fixture = shop().await;
+    for _ in 0..4 {
+        let (mut first, _) = start(&fixture, "first").await;
+        apply(&fixture, poisoned("abort"));
+        assert!(!exit_status(&mut first).await.success());
+        assert!(fixture.api.with(|server| server.remove("ingresses.networking.k8s.io", "shop", "bad")));
+    }
+    let (first, _) = start(&fixture, "first").await;
+    apply(&fixture, poisoned("abort"));
+    until("it is refused", &[&first], || async { status(&first, "bad").await["served"] == "refused" }).await;
+    assert_quarantined(&first).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -107,7 +107,7 @@ pub struct ObjectMeta {
     pub generation: i64,
     /// Whether the object is being deleted and waits for its finalizers.
     pub is_terminating: bool,
-    /// Whether this is a [stand-in](super::Object::stand_ins). No manifest can set it.
+    /// Whether this is a [stand-in](super::Object::stand_in). No manifest can set it.
     pub is_quarantined: bool,
     /// Labels.
     pub labels: StringMap,

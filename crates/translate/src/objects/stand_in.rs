@@ -2,111 +2,76 @@
 
 use std::collections::BTreeMap;
 
-use compact_str::CompactString;
-use gateway_types::{HttpMatch, PathMatch, Rule};
+use gateway_types::{Rule, StreamRule};
 
 use super::{GatewayObject, GatewayObjectSpec, Ingress, Object, RoutePolicySpec};
 
 /// Why a stand-in is rejected.
-pub(crate) const QUARANTINED: &str = "this version crashed or hung the controller and is quarantined; edit it to retry";
+pub(crate) const QUARANTINED: &str = "the object is quarantined because the controller crashed or hung";
 /// The only unknown field of a Gateway API stand-in. Every real one is below it.
 pub(crate) const WHOLE_SPEC: &str = "spec";
 
-/// The annotations, without their prefix, that select a class, claim a host or protect a whole host.
-const HOST_ANNOTATIONS: [&str; 7] = [
+/// The annotations, without their prefix, that select a class, decide what is claimed or protect a whole host.
+const CLAIM_ANNOTATIONS: [&str; 9] = [
     "ingress.class",
     "canary",
     "server-alias",
     "from-to-www-redirect",
+    "use-regex",
+    "rewrite-target",
     "ssl-passthrough",
     "auth-tls-secret",
     "auth-tls-verify-client",
 ];
 
 impl Object {
-    /// Returns the stand-ins of this object, in the order in which to try them: first the whole object, and then little
-    /// more than its hosts, literal paths and targets. Kinds that are only referred to have none.
-    pub fn stand_ins(&self) -> Vec<Object> {
+    /// Returns a rejected copy with little more than the hosts, matches and targets, or `None` for a kind that is only
+    /// referred to. Its regexes are not compiled; like invalid ones, they claim their literal prefix.
+    pub fn stand_in(&self) -> Option<Object> {
         match self {
-            Object::Ingress(ingress) => {
-                let mut whole = ingress.clone();
-                whole.metadata.is_quarantined = true;
-                vec![Object::Ingress(whole.clone()), Object::Ingress(reduce_ingress(whole))]
-            }
-            Object::Gateway(object) => {
-                let mut whole = GatewayObject { unknown: [WHOLE_SPEC.to_owned()].into(), ..object.clone() };
-                whole.metadata.is_quarantined = true;
-                vec![Object::Gateway(whole.clone()), Object::Gateway(reduce(whole))]
-            }
-            _ => Vec::new(),
+            Object::Ingress(ingress) => Some(Object::Ingress(reduce_ingress(ingress.clone()))),
+            Object::Gateway(object) => reduce(object.clone()).map(Object::Gateway),
+            _ => None,
         }
     }
 }
 
 fn reduce_ingress(mut ingress: Ingress) -> Ingress {
-    let annotations = || ingress.metadata.annotations.iter();
-    let is_one_of = |name: &str, names: &[&str]| name.rsplit('/').next().is_some_and(|name| names.contains(&name));
-    let has_regex = annotations().any(|(name, _)| is_one_of(name, &["use-regex", "rewrite-target"]));
-    let kept = annotations().filter(|(name, _)| is_one_of(name, &HOST_ANNOTATIONS));
+    let is_kept = |name: &str| name.rsplit('/').next().is_some_and(|name| CLAIM_ANNOTATIONS.contains(&name));
+    let kept = ingress.metadata.annotations.iter().filter(|(name, _)| is_kept(name));
     let kept: BTreeMap<_, _> = kept.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     ingress.metadata.annotations = kept.into();
+    ingress.metadata.is_quarantined = true;
     ingress.spec.tls.iter_mut().for_each(|tls| tls.secret_name = None);
-    if has_regex {
-        for path in ingress.spec.rules.iter_mut().flat_map(|rule| &mut rule.http).flat_map(|http| &mut http.paths) {
-            path.path = path.path.as_deref().map(literal_prefix);
-            path.path_type = "ImplementationSpecific".into();
-        }
-    }
     ingress
 }
 
-/// Returns the text before the first special character of a regex, without parsing it.
-fn literal_prefix(regex: &str) -> CompactString {
-    let regex = regex.trim_start_matches('^');
-    let end = regex.find(|c: char| !c.is_ascii_alphanumeric() && !"/-_".contains(c)).unwrap_or(regex.len());
-    let (mut prefix, rest) = regex.split_at(end);
-    if rest.starts_with(['?', '*', '{']) {
-        // The last character is optional.
-        prefix = &prefix[..end.saturating_sub(1)];
-    }
-    if prefix.starts_with('/') { prefix.into() } else { "/".into() }
-}
-
-fn reduce(mut object: GatewayObject) -> GatewayObject {
+fn reduce(mut object: GatewayObject) -> Option<GatewayObject> {
     object.metadata.annotations = Default::default();
+    object.metadata.is_quarantined = true;
+    object.unknown = [WHOLE_SPEC.to_owned()].into();
     match &mut object.spec {
-        GatewayObjectSpec::HttpRoute(spec) => reduce_rules(&mut spec.rules, |matcher| {
-            let mut path = matcher.path.take();
-            if let Some(PathMatch { kind, value }) = &mut path
-                && is_regex(kind.as_deref())
-            {
-                *kind = Some("PathPrefix".into());
-                *value = value.as_deref().map(literal_prefix);
-            }
-            *matcher = HttpMatch { path, method: matcher.method.take(), ..HttpMatch::default() };
-        }),
-        GatewayObjectSpec::GrpcRoute(spec) => reduce_rules(&mut spec.rules, |matcher| {
-            matcher.headers.clear();
-            matcher.method.take_if(|method| is_regex(method.kind.as_deref()));
-        }),
+        GatewayObjectSpec::HttpRoute(spec) => keep_matches(&mut spec.rules),
+        GatewayObjectSpec::GrpcRoute(spec) => keep_matches(&mut spec.rules),
+        GatewayObjectSpec::TlsRoute(spec) => remove_backends(&mut spec.rules),
+        GatewayObjectSpec::TcpRoute(spec) | GatewayObjectSpec::UdpRoute(spec) => remove_backends(&mut spec.rules),
         GatewayObjectSpec::RoutePolicy(policy) => {
             let target_refs = std::mem::take(&mut policy.spec.target_refs);
             policy.spec = RoutePolicySpec { target_refs, ..RoutePolicySpec::default() };
         }
         GatewayObjectSpec::BackendTlsPolicy(spec) => spec.validation.ca_certificate_refs = Default::default(),
-        _ => {}
+        GatewayObjectSpec::GatewayClass(_) | GatewayObjectSpec::Gateway(_) | GatewayObjectSpec::ListenerSet(_) => {}
+        GatewayObjectSpec::ReferenceGrant(_) => return None,
     }
-    object
+    Some(object)
 }
 
-fn is_regex(kind: Option<&str>) -> bool {
-    kind == Some("RegularExpression")
-}
-
-fn reduce_rules<M: Default>(rules: &mut Option<Vec<Rule<M>>>, reduce_match: impl Fn(&mut M)) {
+fn keep_matches<M: Default>(rules: &mut Option<Vec<Rule<M>>>) {
     for rule in rules.iter_mut().flatten() {
-        let mut matches = std::mem::take(&mut rule.matches);
-        matches.iter_mut().for_each(&reduce_match);
-        *rule = Rule { name: rule.name.take(), matches, ..Rule::default() };
+        *rule = Rule { name: rule.name.take(), matches: std::mem::take(&mut rule.matches), ..Rule::default() };
     }
+}
+
+fn remove_backends(rules: &mut [StreamRule]) {
+    rules.iter_mut().for_each(|rule| rule.backend_refs.clear());
 }

@@ -350,6 +350,32 @@ fn violation(before: &Response, after: &Response, shares_hosts: bool) -> Option<
 }
 
 #[test]
+fn the_requests_of_a_quarantined_route_or_ingress_reach_no_other_route() {
+    let mut checked = 0;
+    for seed in 0..testkit::scaled(60, 2_000) {
+        let cluster = Cluster::random(&mut Rng::new(seed));
+        let mut engine = Engine::new(Settings::local(80, 443));
+        engine.apply(cluster.changes());
+        let proxy = Proxy::new(&engine.translation());
+        let before: Vec<_> = requests(&REQUEST_PATHS).map(|request| (request, proxy.send(request))).collect();
+        for value in cluster.of_kinds(&["Ingress", "HTTPRoute", "GRPCRoute"]) {
+            let original = object(value.clone());
+            engine.apply(vec![Change::Put(original.stand_in().unwrap().into())]);
+            let proxy = Proxy::new(&engine.translation());
+            let own_route = Some((original.reference(), false));
+            for (request, before) in before.iter().filter(|(_, before)| before.route == own_route) {
+                let after = proxy.send(*request);
+                let is_closed = !matches!(after.outcome, Outcome::Forwarded(_));
+                assert!(is_closed, "seed {seed}: {request:?}\n{before:?}\n{after:?}\n{}", cluster.describe());
+                checked += 1;
+            }
+            engine.apply(vec![Change::Put(original)]);
+        }
+    }
+    assert!(checked > 500, "only {checked} requests");
+}
+
+#[test]
 fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
     let (mut denied, mut forwarded, mut streams) = (0, 0, BTreeMap::<String, usize>::new());
     for seed in 0..testkit::scaled(150, 4_000) {

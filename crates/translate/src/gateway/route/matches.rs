@@ -33,7 +33,7 @@ pub(super) struct RouteMatches {
 impl RouteMatches {
     pub(super) fn of(route: RouteSpec<'_>) -> RouteMatches {
         let metadata = &route.0.metadata;
-        let mut patterns = PatternCompiler::new(REGEX_BYTES_MAX);
+        let mut patterns = PatternCompiler::new(if metadata.is_quarantined { 0 } else { REGEX_BYTES_MAX });
         let mut rules = Vec::new();
         let mut number = 0;
         for (index, spec) in route.rules().iter().enumerate() {

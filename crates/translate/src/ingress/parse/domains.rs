@@ -37,7 +37,8 @@ pub(super) fn domains(
             None
         }
     };
-    let (mut number, mut expressions) = (0, Expressions::default());
+    let mut number = 0;
+    let mut expressions = Expressions::new(ingress.metadata.is_quarantined);
     for (i, rule) in spec.rules.iter().enumerate() {
         let field = Field::Host(i);
         let domain = match rule.host.as_deref().filter(|host| !host.is_empty()) {

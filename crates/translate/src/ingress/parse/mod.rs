@@ -296,7 +296,9 @@ pub(crate) fn read(
         findings,
     };
     if let Some(rules) = rules {
-        parsed.reject_invalid_regex(texts, &rules.settings.annotations_prefix);
+        if !ingress.metadata.is_quarantined {
+            parsed.reject_invalid_regex(texts, &rules.settings.annotations_prefix);
+        }
         parsed.add_aliases(&rules.settings.annotations_prefix);
         parsed.add_tls_hosts();
         parsed.reject_oversized(rules.settings.tenancy.cross_namespace_paths);

@@ -40,13 +40,12 @@ impl Expression {
 /// Compiles the expressions of one Ingress within their combined limit.
 pub(crate) struct Expressions(PatternCompiler);
 
-impl Default for Expressions {
-    fn default() -> Expressions {
-        Expressions(PatternCompiler::new(INGRESS_PATTERN_BYTES_MAX))
-    }
-}
-
 impl Expressions {
+    /// The expressions of a stand-in are not compiled.
+    pub(crate) fn new(is_stand_in: bool) -> Expressions {
+        Expressions(PatternCompiler::new(if is_stand_in { 0 } else { INGRESS_PATTERN_BYTES_MAX }))
+    }
+
     pub(crate) fn read(&mut self, written: &str) -> Expression {
         let too_long = written.len() > MATCH_TEXT_BYTES_MAX;
         let text = format!("(?i){}", if too_long { written.to_owned() } else { pcre::convert(written) });
