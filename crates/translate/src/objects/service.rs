@@ -13,6 +13,12 @@ use super::meta::{NamespacedName, ObjectMeta, or_default};
 /// The label that links an EndpointSlice to its Service.
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 
+/// The labels of the slices that Kubernetes derives from a selector, directly or by mirroring the Service's Endpoints.
+const SELECTOR_LABELS: [(&str, &str); 2] = [
+    ("endpointslice.kubernetes.io/managed-by", "endpointslice-controller.k8s.io"),
+    ("endpoints.kubernetes.io/managed-by", "endpoint-controller"),
+];
+
 /// A Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Service {
@@ -170,6 +176,9 @@ pub struct EndpointSlice {
     pub ports: Box<[EndpointPort]>,
     #[serde(skip)]
     service: Option<NamespacedName>,
+    /// Whether Kubernetes derived it from a selector.
+    #[serde(skip)]
+    pub(crate) is_from_selector: bool,
 }
 
 impl EndpointSlice {
@@ -178,10 +187,11 @@ impl EndpointSlice {
         self.service.clone()
     }
 
-    /// Replaces the labels with the only one that is used.
+    /// Replaces the labels with what they say about the slice.
     pub(super) fn read_labels(&mut self) {
         let labels = std::mem::take(&mut self.metadata.labels);
         self.service = labels.get(SERVICE_NAME_LABEL).map(|name| NamespacedName::new(self.metadata.namespace(), name));
+        self.is_from_selector = SELECTOR_LABELS.iter().any(|(label, value)| labels.get(label) == Some(value));
     }
 }
 
@@ -194,7 +204,7 @@ pub struct Endpoint {
     /// The state.
     #[serde(default, deserialize_with = "or_default")]
     pub conditions: EndpointConditions,
-    /// The object behind the endpoint, for display only.
+    /// The object behind the endpoint.
     #[serde(default, rename = "targetRef")]
     pub target_ref: Option<TargetRef>,
     /// Which clients should use the endpoint. Kubernetes derives this from the Service's `trafficDistribution` or its

@@ -15,6 +15,9 @@ use crate::objects::{
     ServicePort,
 };
 
+/// Why a pod that a removed selector found gets no traffic, and the fix.
+const LEFT_OVER: &str = "left over from a removed selector; restore it, or delete the old EndpointSlices and Endpoints";
+
 /// Identifies a port within a Service.
 type PortKey = (Transport, u16);
 
@@ -36,7 +39,7 @@ pub(crate) struct ServiceInfo {
     pub(crate) name: NamespacedName,
     /// The target of an ExternalName Service.
     pub(crate) external: Option<String>,
-    /// `None` if the Service is headless or its address is forbidden.
+    /// `None` if the Service is headless, its address is forbidden, or it has left-over endpoints.
     pub(crate) cluster_ip: Option<IpAddr>,
     pub(crate) has_selector: bool,
     pub(crate) ports: Arc<[ServicePort]>,
@@ -160,12 +163,16 @@ pub(crate) fn read<'a>(
     };
     let (mut members, mut derived) = (SmallMap::default(), SmallMap::default());
     if info.external.is_none() {
-        let allowed = |ip: &IpAddr| config::address::forbidden(*ip, allow_loopback).is_none();
-        info.cluster_ip = spec.cluster_ip.parse().ok().filter(allowed);
         let slices: Vec<&EndpointSlice> = slices.filter(|slice| slice.address_type != AddressType::FQDN).collect();
+        // Kubernetes keeps these slices but stops updating them, so their addresses pass to pods of other namespaces.
+        let lost_selector = !spec.has_selector && slices.iter().any(|slice| slice.is_from_selector);
+        if !lost_selector {
+            let allowed = |ip: &IpAddr| config::address::forbidden(*ip, allow_loopback).is_none();
+            info.cluster_ip = spec.cluster_ip.parse().ok().filter(allowed);
+        }
         for port in spec.ports.iter() {
             let Some(key) = port.transport().map(|transport| (transport, port.port)) else { continue };
-            let gathered = gather(&slices, port, spec.ports.len(), allow_loopback);
+            let gathered = gather(&slices, port, spec.ports.len(), allow_loopback, lost_selector);
             // The cluster IP would also reach the forbidden endpoints.
             let cluster_ip = info.cluster_ip.filter(|_| gathered.excluded.is_empty());
             let fallback = cluster_ip.and_then(|cluster_ip| derived::fallback(spec, cluster_ip, port.port));
@@ -211,7 +218,13 @@ fn state(conditions: EndpointConditions) -> State {
     }
 }
 
-fn gather(slices: &[&EndpointSlice], port: &ServicePort, ports: usize, allow_loopback: bool) -> Gathered {
+fn gather(
+    slices: &[&EndpointSlice],
+    port: &ServicePort,
+    ports: usize,
+    allow_loopback: bool,
+    lost_selector: bool,
+) -> Gathered {
     let mut best: BTreeMap<SocketAddr, (State, Option<&EndpointHints>)> = BTreeMap::new();
     let mut excluded = BTreeMap::new();
     let (mut joined, mut endpoints) = (false, false);
@@ -225,9 +238,11 @@ fn gather(slices: &[&EndpointSlice], port: &ServicePort, ports: usize, allow_loo
             let Some(address) = endpoint.addresses.first().and_then(|text| text.parse::<IpAddr>().ok()) else {
                 continue;
             };
+            // Before Kubernetes 1.33, the mirror of the old Endpoints has no label, so this covers all slices.
+            let is_left_over = lost_selector && endpoint.target_ref.is_some();
             for number in &numbers {
                 let socket = SocketAddr::new(address, *number);
-                match config::address::forbidden(address, allow_loopback) {
+                match config::address::forbidden(address, allow_loopback).or(is_left_over.then_some(LEFT_OVER)) {
                     Some(why) => drop(excluded.insert(socket.to_string(), why)),
                     None => {
                         // Comparing the hints too makes the result independent of the order of the slices.
