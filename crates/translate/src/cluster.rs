@@ -287,6 +287,11 @@ impl ClusterState {
         self.ingresses.sorted().into_iter().map(|(key, _)| key)
     }
 
+    /// Returns the names of all Services, sorted.
+    pub(crate) fn service_keys(&self) -> impl Iterator<Item = &NamespacedName> {
+        self.services.sorted().into_iter().map(|(key, _)| key)
+    }
+
     /// Returns all Gateway API objects and RoutePolicies, sorted.
     pub fn gateway_objects(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.gateway.sorted().into_iter().map(|(_, object)| object)

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use config::CertificateName;
+use config::{CertificateName, MemberSetName};
 
 use crate::cluster::{ClusterState, FleetName};
+use crate::fleet::public_addresses;
 use crate::gateway::{class, placement};
 use crate::ingress::claims::Registration;
 use crate::ingress::{admission, canary, hosts, output};
@@ -60,7 +61,19 @@ pub fn translate(cluster: &ClusterState) -> Translation {
             translation.fleets.entry(fleet).or_default().resources.insert(resource.id.clone(), resource);
         }
     }
+    add_public_addresses(cluster, &mut translation);
     translation
+}
+
+/// The proxies of a Gateway's own fleet get none. They run in its namespace, and so reach only what its pods reach.
+fn add_public_addresses(cluster: &ClusterState, translation: &mut Translation) {
+    let services: Vec<_> = cluster.service_keys().collect();
+    for services in services.chunk_by(|one, other| one.namespace == other.namespace) {
+        let Some(members) = public_addresses::member_set(cluster, services.iter().copied()) else { continue };
+        for (_, fleet) in translation.fleets.iter_mut().filter(|(name, _)| !name.is_of_gateway()) {
+            fleet.members.insert(MemberSetName::public_addresses(&services[0].namespace), members.clone());
+        }
+    }
 }
 
 /// Reads the Services and Secrets among `keys`.

@@ -92,7 +92,7 @@ pub struct PoolBody {
 
 /// Requests fail unless the member's address is in `allow`, or only in member sets of `namespace`, or public and in no
 /// member set.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Restriction {
     /// The namespace whose endpoints are allowed.

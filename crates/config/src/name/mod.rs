@@ -448,6 +448,12 @@ impl ChallengeName {
 }
 
 impl MemberSetName {
+    /// Names the set with the public addresses and ports of all Services of a namespace. No pool uses it; it only
+    /// informs a [`crate::Restriction`].
+    pub fn public_addresses(namespace: &str) -> MemberSetName {
+        MemberSetName { namespace: namespace.into(), service: "all.public".into(), port: 1, transport: Transport::Tcp }
+    }
+
     /// Names the set with the Service's cluster IP, which replaces this set while it is stale.
     pub fn fallback(&self) -> MemberSetName {
         self.derived("fallback")

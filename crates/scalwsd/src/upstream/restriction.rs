@@ -4,13 +4,16 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use config::address;
+use config::{MemberSetName, address};
 use parking_lot::RwLock;
 use router::Networks;
 
-/// The addresses in all member sets, each with the name of its set, which starts with the namespace.
+/// Stands for every port of an address.
+const ALL_PORTS: u16 = 0;
+
+/// The addresses and ports in all member sets, each with the name of its set, which starts with the namespace.
 #[derive(Debug, Default)]
-pub(crate) struct KnownAddresses(RwLock<BTreeSet<(u128, Arc<str>)>>);
+pub(crate) struct KnownAddresses(RwLock<BTreeSet<(u128, u16, Arc<str>)>>);
 
 fn key(address: IpAddr) -> u128 {
     match address::canonical(address) {
@@ -22,25 +25,29 @@ fn key(address: IpAddr) -> u128 {
 impl KnownAddresses {
     /// Replaces the `old` addresses of a set.
     pub(super) fn replace(&self, set: &Arc<str>, old: &[SocketAddr], new: &[SocketAddr]) {
-        let keys = |addresses: &[SocketAddr]| addresses.iter().map(|it| key(it.ip())).collect::<BTreeSet<_>>();
-        let old = keys(old);
-        let new = keys(new);
+        // Services of several namespaces, and the fleet itself, may share the address of a load balancer or node.
+        let by_port =
+            set.parse().is_ok_and(|set: MemberSetName| set == MemberSetName::public_addresses(&set.namespace));
+        let entry = |address: &SocketAddr| (key(address.ip()), if by_port { address.port() } else { ALL_PORTS });
+        let old: BTreeSet<_> = old.iter().map(entry).collect();
+        let new: BTreeSet<_> = new.iter().map(entry).collect();
         let mut known = self.0.write();
-        for address in old.difference(&new) {
-            known.remove(&(*address, Arc::clone(set)));
+        for (address, port) in old.difference(&new) {
+            known.remove(&(*address, *port, Arc::clone(set)));
         }
-        known.extend(new.difference(&old).map(|address| (*address, Arc::clone(set))));
+        known.extend(new.difference(&old).map(|(address, port)| (*address, *port, Arc::clone(set))));
     }
 
-    /// Returns whether the names of all sets with this address start with `prefix`, or `None` if there is no such set.
-    fn is_only_in(&self, prefix: &str, address: IpAddr) -> Option<bool> {
+    /// Returns whether the names of all sets with this entry start with `prefix`, or `None` if there is no such set.
+    fn is_only_in(&self, prefix: &str, address: IpAddr, port: u16) -> Option<bool> {
         let key = key(address);
         let known = self.0.read();
-        let mut sets = known.range((key, Arc::default())..(key.saturating_add(1), Arc::default()));
+        // Names are ASCII.
+        let mut sets = known.range((key, port, Arc::default())..(key, port, "\u{80}".into()));
         // The names are sorted, so those between the first and the last have their common prefix.
         let first = sets.next()?;
         let last = sets.next_back().unwrap_or(first);
-        Some(first.1.starts_with(prefix) && last.1.starts_with(prefix))
+        Some(first.2.starts_with(prefix) && last.2.starts_with(prefix))
     }
 }
 
@@ -59,13 +66,14 @@ impl Restriction {
     }
 
     /// Fails if no request may be sent to `address`. The error says what would allow it.
-    pub(super) fn check(&self, address: IpAddr) -> Result<(), String> {
-        let address = address::canonical(address);
+    pub(super) fn check(&self, member: SocketAddr) -> Result<(), String> {
+        let address = address::canonical(member.ip());
         // A pool has a loopback member only in local tests, where all namespaces share that address.
         if address.is_loopback() || self.allow.contains(address) {
             return Ok(());
         }
-        let problem = match self.known.is_only_in(&self.prefix, address) {
+        let found = [ALL_PORTS, member.port()].map(|port| self.known.is_only_in(&self.prefix, address, port));
+        let problem = match found.into_iter().flatten().reduce(|one, other| one && other) {
             Some(true) => return Ok(()),
             Some(false) => "belongs to a Service of another namespace",
             None if address::is_public(address) => return Ok(()),
@@ -89,7 +97,7 @@ mod tests {
         let put = |set: &str, addresses: &str| members.put(set, addresses.split(' ').map(Arc::from).collect()).unwrap();
         let config = config::Restriction { namespace: "own".to_owned(), allow: vec!["10.9.0.0/16".parse().unwrap()] };
         let restriction = Restriction::new(&config, Arc::clone(&members.known));
-        let allows = |address: &str| restriction.check(address.parse().unwrap()).is_ok();
+        let allows = |address: &str| restriction.check(SocketAddr::new(address.parse().unwrap(), 443)).is_ok();
         put("own/web%3A80/tcp", "10.0.0.1:80 10.0.0.2:80 10.0.0.3:80");
         put("a/web%3A80/tcp", "10.0.0.2:81 10.9.0.1:80 8.8.8.8:80 8.8.8.8:81 [2a00::1]:80");
         put("own2/web%3A80/tcp", "10.0.0.3:80 10.0.0.4:80");
@@ -104,5 +112,28 @@ mod tests {
         assert!(allows("10.0.0.2") && allows("2a00::1") && !allows("8.8.8.8") && !allows("8.8.4.4"));
         members.remove("a/web%3A80/tcp");
         assert!(allows("8.8.8.8"));
+    }
+
+    #[test]
+    fn the_public_address_of_a_service_belongs_to_its_namespace_only_on_its_ports() {
+        let members = Members::default();
+        let put = |namespace: &str, addresses: &str| {
+            let set = MemberSetName::public_addresses(namespace).to_string();
+            members.put(&set, addresses.split(' ').map(Arc::from).collect()).unwrap()
+        };
+        let config = config::Restriction { namespace: "own".to_owned(), ..config::Restriction::default() };
+        let restriction = Restriction::new(&config, Arc::clone(&members.known));
+        let allows = |address: &str| restriction.check(address.parse().unwrap()).is_ok();
+        put("own", "8.8.8.8:80 8.8.8.8:81");
+        put("other", "8.8.8.8:81 8.8.8.8:65535 [2a00::1]:80");
+        members.put("own/web%3A80/tcp", vec!["[2a00::1]:81".into()]).unwrap();
+        for address in ["8.8.8.8:80", "8.8.8.8:443", "[2a00::1]:81"] {
+            assert!(allows(address), "{address}");
+        }
+        for address in ["8.8.8.8:81", "[::ffff:8.8.8.8]:65535", "[2a00::1]:80"] {
+            assert!(!allows(address), "{address}");
+        }
+        put("other", "8.8.8.8:80");
+        assert!(allows("8.8.8.8:81") && !allows("8.8.8.8:80"));
     }
 }

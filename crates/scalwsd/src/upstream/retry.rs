@@ -159,7 +159,7 @@ impl Attempts<'_> {
             let (load, connection) = self.select(&tried, fresh).ok_or_else(SendError::no_member)?;
             let address = load.member().address;
             if let Some(restriction) = &self.pool.restriction {
-                restriction.check(address.ip()).map_err(|why| SendError::new(StatusCode::BAD_GATEWAY, why))?;
+                restriction.check(address).map_err(|why| SendError::new(StatusCode::BAD_GATEWAY, why))?;
             }
             observer.on_attempt(address);
             let (result, decision) = self.attempt(request, load, connection, observer).await;

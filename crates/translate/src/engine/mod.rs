@@ -4,6 +4,7 @@ mod data_references;
 mod edits;
 mod entries;
 mod ledger;
+mod public_services;
 mod readers;
 mod record;
 mod refcounts;
@@ -22,6 +23,7 @@ use crate::stages::{Key, Stages, Unit};
 use crate::waiting_objects::WaitingObjects;
 use entries::Edits;
 use ledger::Ledger;
+use public_services::PublicServices;
 use refcounts::RefCounts;
 use subdomains::Subdomains;
 
@@ -35,6 +37,7 @@ pub struct Engine {
     stages: Stages,
     ledger: Ledger,
     refcounts: RefCounts,
+    public_services: PublicServices,
     readers: Table<Key, SmallSet<Unit>>,
     unit_reads: Table<Unit, Arc<[Key]>>,
     changed_references: BTreeSet<ObjectId>,
@@ -58,6 +61,7 @@ impl Engine {
             stages: Stages::default(),
             ledger: Ledger::default(),
             refcounts: RefCounts::default(),
+            public_services: PublicServices::default(),
             readers: Table::default(),
             unit_reads: Table::default(),
             changed_references: BTreeSet::new(),
@@ -137,6 +141,7 @@ impl Engine {
         self.run_while(|_| true);
         edits.iter().for_each(|edits| self.record_claims(edits));
         self.refcounts.flush(&self.stages, &mut self.ledger);
+        self.flush_public_addresses();
     }
 
     fn run_while(&mut self, is_due: fn(&Unit) -> bool) {

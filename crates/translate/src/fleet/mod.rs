@@ -3,6 +3,7 @@
 mod addresses;
 mod listeners;
 mod output;
+pub(crate) mod public_addresses;
 mod unmatched;
 
 use std::collections::{BTreeMap, BTreeSet};

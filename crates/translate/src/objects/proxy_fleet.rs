@@ -76,6 +76,13 @@ pub struct ProxyFleetSpec {
     pub ingress: Box<super::IngressSettings>,
 }
 
+impl ProxyFleetSpec {
+    /// Returns the ports of the Service that are for TCPRoutes.
+    pub(crate) fn tcp_ports(&self) -> Vec<u16> {
+        self.extra_ports.iter().filter(|extra| extra.protocol == FleetProtocol::Tcp).map(|extra| extra.port).collect()
+    }
+}
+
 /// A workload of apps/v1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Workload {

@@ -72,6 +72,14 @@ proptest! {
     ) {
         let mut cluster = ClusterState::new(settings(true, false));
         changes.iter().for_each(|change| cluster.apply(change));
+        // Every ProxyFleet may see the public addresses of all Services.
+        let translate = |cluster: &ClusterState| {
+            let mut translation = translate(cluster);
+            for fleet in translation.fleets.values_mut() {
+                fleet.members.retain(|set, _| *set != config::MemberSetName::public_addresses(&set.namespace));
+            }
+            translation
+        };
         let whole = translate(&cluster);
         for (fleet, config) in &whole.fleets {
             let alone = translate(&closure(&cluster, &whole, fleet));

@@ -12,6 +12,7 @@ mod fail_closed;
 mod fleets;
 mod gateway_fleets;
 mod mixed;
+mod public_addresses;
 mod route_policies;
 mod scale;
 mod stories;

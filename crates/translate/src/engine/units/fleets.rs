@@ -30,6 +30,10 @@ impl Engine {
         let last = Unit::FleetOutput(name.clone());
         self.declare_while(&last, new.is_some());
         self.queue.insert(last);
+        if !name.is_of_gateway() {
+            // A new fleet needs all sets, and the Service of any fleet is partly left out of them.
+            self.public_services.stale.extend(self.public_services.all.iter().cloned());
+        }
         if old == new {
             return;
         }

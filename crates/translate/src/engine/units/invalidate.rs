@@ -52,11 +52,13 @@ impl Engine {
                 }
                 Object::Service(_) => {
                     self.queue.extend(FleetName::is_gateway_workload(&key.name).then_some(Unit::Placements));
+                    self.public_services.stale.insert(key.clone());
                     self.invalidate(&Key::Service(key.clone()));
                     self.invalidate(&Key::Addresses(key));
                 }
                 Object::EndpointSlice(slice) => {
                     if let Some(service) = slice.service() {
+                        self.public_services.stale.insert(service.clone());
                         self.invalidate(&Key::Slices(service));
                     }
                 }

@@ -20,6 +20,7 @@ impl Engine {
         self.queue.extend(self.cluster.fleet_names().into_iter().map(Unit::Fleet));
         self.queue.extend(self.cluster.ingress_keys().cloned().map(Unit::Parse));
         self.queue.extend(self.cluster.acme_secrets().cloned().map(Unit::Challenge));
+        self.public_services.stale.extend(self.cluster.service_keys().cloned());
     }
 
     pub(super) fn run_unit(&mut self, unit: &Unit) {

@@ -204,6 +204,7 @@ fn slice() -> impl Strategy<Value = Value> {
     let endpoint = (0..5u8, 0..4u8, 0..4u8).prop_map(|(address, state, hint)| {
         let address = match address {
             4 => "127.0.0.1".to_owned(),
+            3 => "8.8.8.8".to_owned(),
             n => format!("10.0.0.{}", n + 1),
         };
         let conditions = match state {
