@@ -100,4 +100,7 @@ pub struct Restriction {
     /// The networks that are always allowed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allow: Vec<Network>,
+    /// The ports that are denied at public addresses, because any of those may be the fleet's load balancer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tcp_ports: Vec<u16>,
 }

@@ -16,6 +16,7 @@ use super::connection::{Accepted, Version, serve_tls, stopped};
 use super::stream::Stream;
 use crate::budget::Cost;
 use crate::handler::{Proxy, is_unrouted_stream};
+use crate::protocol::headers::subrequest::ALPN_MARK;
 use crate::snapshot::{Handshake, Protocol};
 use crate::tls::client_auth::{ClientAuth, PresentedChain};
 use crate::upstream::SendError;
@@ -78,7 +79,8 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
         Handshake::Close => return Some(Decision::Close),
         Handshake::Refuse => return None,
     };
-    let stream = Stream::route(proxy, &snapshot, accepted, Some(name));
+    let is_subrequest = hello.alpn().is_some_and(|mut protocols| protocols.any(|protocol| protocol == ALPN_MARK));
+    let stream = Stream::route(proxy, &snapshot, accepted, Some(name), is_subrequest);
     Some(stream.map_or(Decision::Close, |stream| Decision::Stream { stream: Box::new(stream), server }))
 }
 

@@ -11,10 +11,11 @@ use tokio_util::io::{InspectReader, InspectWriter};
 use super::connection::Accepted;
 use crate::budget::{Cost, EVICTED};
 use crate::handler::Proxy;
+use crate::protocol::headers::subrequest::Subrequest;
 use crate::protocol::http2::enable_keepalive;
 use crate::protocol::pipe::pipe;
 use crate::snapshot::Snapshot;
-use crate::snapshot::stream::{Backend, Refusal};
+use crate::snapshot::stream::{Backend, Refusal, StreamRoute};
 use crate::telemetry::{StreamProtocol, StreamRecord};
 use crate::upstream::{STREAM_KEEPALIVE, SendError};
 
@@ -30,16 +31,25 @@ pub(super) struct Stream {
     backend: Backend,
     /// The SNI; `None` on a raw listener.
     server_name: Option<Box<str>>,
+    is_subrequest: bool,
 }
 
 /// Serves a connection of a raw listener.
 pub(super) async fn serve_raw(proxy: &Proxy, socket: TcpStream, accepted: Accepted) {
-    let stream = Stream::route(proxy, &proxy.snapshot.load(), &accepted, None);
+    let stream = Stream::route(proxy, &proxy.snapshot.load(), &accepted, None, false);
     if let Some(mut stream) = stream
         && stream.prepare(&socket).await
     {
         stream.relay(proxy, socket, true, accepted).await;
     }
+}
+
+/// Checks the address lists of a route. The client of a subrequest is unknown, so it passes no allow list.
+fn admit<'a>(route: StreamRoute<'a>, accepted: &Accepted, is_subrequest: bool) -> Result<StreamRoute<'a>, Refusal> {
+    if is_subrequest {
+        route.admit(Subrequest::NO_CLIENT)?;
+    }
+    route.admit(accepted.client.ip())
 }
 
 impl Stream {
@@ -49,6 +59,7 @@ impl Stream {
         snapshot: &Snapshot,
         accepted: &Accepted,
         server_name: Option<&str>,
+        is_subrequest: bool,
     ) -> Option<Stream> {
         let Accepted { client, listener, accepted_by, .. } = accepted;
         let protocol = if server_name.is_some() { StreamProtocol::Tls } else { StreamProtocol::Tcp };
@@ -60,10 +71,10 @@ impl Stream {
             if !route.is_logged() {
                 record.format = AccessLogFormat::Off;
             }
-            route.admit(client.ip())?.pick()
+            admit(route, accepted, is_subrequest)?.pick()
         });
         let backend = backend.inspect_err(|refusal| record.set_refused(&(*refusal).into())).ok()?;
-        Some(Stream { record, backend, server_name: server_name.map(Box::from) })
+        Some(Stream { record, backend, server_name: server_name.map(Box::from), is_subrequest })
     }
 
     /// Enables TCP keepalive. Returns `false` if the pool is empty, so that no TLS handshake is started in vain.
@@ -148,6 +159,6 @@ impl Stream {
 
     fn check(&self, snapshot: &Snapshot, accepted: &Accepted) -> Result<(), Refusal> {
         let route = snapshot.stream_route(accepted.listener, self.server_name.as_deref())?;
-        route.admit(accepted.client.ip())?.current_pool(&self.backend.name).map(drop)
+        admit(route, accepted, self.is_subrequest)?.current_pool(&self.backend.name).map(drop)
     }
 }

@@ -57,12 +57,14 @@ pub struct Restriction {
     /// The start of the names of the namespace's member sets.
     prefix: String,
     allow: Networks,
+    tcp_ports: Vec<u16>,
     known: Arc<KnownAddresses>,
 }
 
 impl Restriction {
     pub(crate) fn new(config: &config::Restriction, known: Arc<KnownAddresses>) -> Restriction {
-        Restriction { prefix: format!("{}/", config.namespace), allow: Networks::new(&config.allow), known }
+        let prefix = format!("{}/", config.namespace);
+        Restriction { prefix, allow: Networks::new(&config.allow), tcp_ports: config.tcp_ports.clone(), known }
     }
 
     /// Fails if no request may be sent to `address`. The error says what would allow it.
@@ -76,8 +78,9 @@ impl Restriction {
         let problem = match found.into_iter().flatten().reduce(|one, other| one && other) {
             Some(true) => return Ok(()),
             Some(false) => "belongs to a Service of another namespace",
-            None if address::is_public(address) => return Ok(()),
-            None => "is not a public address",
+            None if !address::is_public(address) => "is not a public address",
+            None if self.tcp_ports.contains(&member.port()) => "may lead to a TCPRoute of the fleet on this port",
+            None => return Ok(()),
         };
         Err(format!(
             "{address} {problem}; use the name of a Service, or ask the fleet owner to add the host of the URL to \
@@ -95,7 +98,8 @@ mod tests {
     fn an_address_must_be_listed_or_public_or_only_in_the_own_namespace() {
         let members = Members::default();
         let put = |set: &str, addresses: &str| members.put(set, addresses.split(' ').map(Arc::from).collect()).unwrap();
-        let config = config::Restriction { namespace: "own".to_owned(), allow: vec!["10.9.0.0/16".parse().unwrap()] };
+        let allow = vec!["10.9.0.0/16".parse().unwrap()];
+        let config = config::Restriction { namespace: "own".to_owned(), allow, tcp_ports: Vec::new() };
         let restriction = Restriction::new(&config, Arc::clone(&members.known));
         let allows = |address: &str| restriction.check(SocketAddr::new(address.parse().unwrap(), 443)).is_ok();
         put("own/web%3A80/tcp", "10.0.0.1:80 10.0.0.2:80 10.0.0.3:80");
@@ -135,5 +139,15 @@ mod tests {
         }
         put("other", "8.8.8.8:80");
         assert!(allows("8.8.8.8:81") && !allows("8.8.8.8:80"));
+    }
+
+    #[test]
+    fn the_port_of_a_tcp_route_is_denied_at_every_unlisted_public_address() {
+        let allow = vec!["8.8.4.4".parse().unwrap()];
+        let config = config::Restriction { namespace: "own".to_owned(), allow, tcp_ports: vec![9000] };
+        let restriction = Restriction::new(&config, Arc::default());
+        let allows = |address: &str| restriction.check(address.parse().unwrap()).is_ok();
+        assert!(!allows("8.8.8.8:9000") && !allows("[2a00::1]:9000"));
+        assert!(allows("8.8.8.8:443") && allows("8.8.4.4:9000"));
     }
 }

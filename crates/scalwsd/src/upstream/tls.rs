@@ -25,6 +25,7 @@ use x509_parser::extensions::GeneralName;
 
 use super::member::ConnectError;
 use super::member_stream::MemberStream;
+use crate::protocol::headers::subrequest::ALPN_MARK;
 use crate::resource::{Fault, Keys};
 use crate::tls::ca_bundle::CaBundle;
 
@@ -54,15 +55,19 @@ impl MemberTls {
     pub fn build(
         tls: &BackendTls,
         protocol: UpstreamProtocol,
+        is_restricted: bool,
         certificate: Option<Arc<CertifiedKey>>,
         keys: &Keys,
     ) -> Result<MemberTls, Fault> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
-        let alpn = match protocol {
+        let mut alpn = match protocol {
             UpstreamProtocol::Http1 => vec![b"http/1.1".to_vec()],
             UpstreamProtocol::H2 => vec![b"h2".to_vec()],
             UpstreamProtocol::Raw => Vec::new(),
         };
+        if is_restricted {
+            alpn.push(ALPN_MARK.to_vec());
+        }
         let name = ServerName::try_from(tls.server_name.clone())
             .map_err(|e| Fault::invalid(format!("tls.serverName: {e}")))?;
         let versions: &[_] = match tls.versions {

@@ -100,6 +100,7 @@ pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetSta
     let usable = |ports, public| {
         let mut settings = object.map(|object| (*object.spec.ingress).clone()).unwrap_or_default();
         settings.tenancy.cross_namespace_paths |= global.cross_namespace_paths && *name == global.default_fleet;
+        settings.tenancy.tcp_ports = object.map(|object| object.spec.tcp_ports()).unwrap_or_default();
         if global.allow_external_names && object.is_none() {
             settings.tenancy.external_names.0.push("*".to_owned());
         }

@@ -230,6 +230,9 @@ pub struct Tenancy {
     pub allowed_response_headers: Vec<String>,
     /// The memory that each namespace and the whole fleet may use.
     pub budget: Budget,
+    /// The fleet's ports for TCPRoutes, from `spec.extraPorts`.
+    #[serde(skip)]
+    pub(crate) tcp_ports: Vec<u16>,
 }
 
 /// Namespace names; `*` matches all.

@@ -87,7 +87,8 @@ impl SubrequestTarget {
         let name = self.server.pool_name(&self.namespace, unverified);
         let mut members = MemberSource::Dns { host: host.clone(), port: *port };
         let allow: Vec<Network> = entries.iter().filter_map(|entry| entry.parse().ok()).collect();
-        let mut restriction = Some(Restriction { namespace: self.namespace.clone(), allow });
+        let tcp_ports = tenancy.tcp_ports.clone();
+        let mut restriction = Some(Restriction { namespace: self.namespace.clone(), allow, tcp_ports });
         if entries.contains(host) {
             restriction = None;
         } else if let Some(ServiceTarget { name: service, grant, endpoints }) = &self.service {

@@ -76,6 +76,17 @@ stories:
       resources:
         pool/a/alias.a.svc/80/dns: {members: {dns: {host: alias.a.svc}}, restriction: {namespace: a}}
         pool/a/pods.a.svc/80/dns: {members: {set: a/pods...}, restriction: null}
+  the proxy learns the ports of the fleet's TCPRoutes:
+    objects:
+    - apiVersion: scalws.io/v1alpha1
+      kind: ProxyFleet
+      metadata: {namespace: scalws, name: default}
+      spec: {workload: {kind: Deployment, name: edge}, extraPorts: [{port: 9000, containerPort: 19000, protocol: TCP}, {port: 8443, protocol: TLS}]}
+    ingresses:
+    - {name: a/i, annotations: {mirror-target: "http://fleet.x.io:9000/"}, rules: [h.x.io / Prefix web:80]}
+    expect:
+      resources:
+        pool/a/fleet.x.io/9000/dns: {restriction: {tcpPorts: [9000]}}
   a route with a policy whose URL is denied fails closed:
     fleet: {tenancy: {subrequestTargets: [sso/login]}}
     gatewayApi:

@@ -12,6 +12,9 @@ use super::tokens;
 /// Has one entry `scalws-PROCESS; for="CLIENT"` for each subrequest that led to a request.
 pub const CDN_LOOP: HeaderName = HeaderName::from_static("cdn-loop");
 
+/// An ALPN protocol (RFC 7301) that a restricted pool offers last, because a TLS stream route cannot see [`CDN_LOOP`].
+pub const ALPN_MARK: &[u8] = b"scalws-subrequest";
+
 /// A request with more entries is a loop. This allows a mirror to a host whose login service also has authentication.
 pub const DEPTH_MAX: usize = 3;
 

@@ -190,7 +190,7 @@ impl Builder {
         };
         let tls = body.tls.as_ref().map(|tls| {
             let certificate = tls.client_certificate.as_ref().map(live).transpose()?;
-            MemberTls::build(tls, body.protocol, certificate, &self.keys).map(Box::new)
+            MemberTls::build(tls, body.protocol, body.restriction.is_some(), certificate, &self.keys).map(Box::new)
         });
         let tls = tls.transpose()?;
         let targets = match &body.members {

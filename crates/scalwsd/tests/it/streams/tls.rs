@@ -3,16 +3,18 @@
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use config::{Action, BackendTls, Body, HostTls, Kind, ListenerName, MemberSource, PoolBody, Share, UpstreamProtocol};
+use config::{
+    Action, BackendTls, Body, HostTls, Kind, ListenerName, MemberSource, PoolBody, Restriction, Share, UpstreamProtocol,
+};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{Route, add_pools, echoes, listener_id, read};
 use crate::backend::scripted;
-use crate::client::{H2, Tls, send, served, within};
+use crate::client::{H2, Tls, get, send, served, until, within};
 use crate::fixture::{
-    Edit, Fixture, act, certificate_name, fragment, gateway_listener, host, policy, pool_name, put, raw, set_name,
-    terminate,
+    Edit, Fixture, act, certificate_name, forward_to, fragment, gateway_listener, host, policy, pool_name, put, raw,
+    set_name, terminate,
 };
 
 fn stream_host(fixture: &Fixture, domain: &str, certificate: Option<&str>) -> Edit {
@@ -220,4 +222,35 @@ async fn the_response_follows_a_half_close_without_close_notify() {
     assert_eq!(read(&mut stream).await, Some('a'));
     stream.get_mut().0.shutdown().await.unwrap();
     assert_eq!(read(&mut stream).await, Some('.'));
+}
+
+#[tokio::test]
+async fn a_subrequest_passes_no_allow_list_that_has_the_address_of_the_proxy() {
+    for (certificate, backend) in [(None, "secure"), (Some("own"), "a")] {
+        let mut fixture = Fixture::new().await;
+        add_pools(&mut fixture, &["a"]).await;
+        add_tls_pool(&mut fixture, "secure.t").await;
+        fixture.self_signed("own").await;
+        fixture.members("fleet", &[&format!("127.0.0.1:{}", fixture.https)]);
+        let tls = BackendTls { server_name: "b.x".to_owned(), insecure_skip_verify: true, ..BackendTls::default() };
+        let body = Body::Pool(PoolBody {
+            members: MemberSource::Set(set_name("fleet")),
+            protocol: UpstreamProtocol::Http1,
+            tls: Some(tls),
+            restriction: Some(Restriction::default()),
+        });
+        let edits = [
+            put(Kind::Pool, pool_name("fleet").to_name(), None, &body),
+            host(fixture.http, "a.x", None),
+            fragment(&[fixture.http], "a.x", vec![("/", act(Action::Forward(forward_to("fleet"))))]),
+            stream_host(&fixture, "b.x", certificate),
+            policy("lists", &json!({"allow": ["127.0.0.0/8"]})),
+            Route { policy: Some("lists"), ..route(&fixture, backend, "b.x") }.put(),
+        ];
+        assert_eq!(fixture.commit(edits).await.not_live, []);
+        let denied = |fixture: &Fixture| fixture.metric("streams_total{protocol=\"tls\",result=\"denied\"}");
+        assert!(greeting(&fixture, "b.x").await.is_some());
+        assert_eq!(get(fixture.http, "a.x", "/").await.status, 502);
+        until(|| denied(&fixture) > 0).await;
+    }
 }
