@@ -25,6 +25,11 @@ impl ObjectDates {
     pub(crate) fn get(&self, fleet: &FleetName, host: &Domain, port: Option<ListenerName>) -> Option<i64> {
         self.claims.get(&(fleet.clone(), host.clone(), port)).copied().max(self.all)
     }
+
+    /// Returns whether the claim of an Ingress has a date of its own.
+    pub(crate) fn has(&self, fleet: &FleetName, host: &Domain) -> bool {
+        self.claims.contains_key(&(fleet.clone(), host.clone(), None))
+    }
 }
 
 /// The dates of all claims that would otherwise take a host by means of an edit. It is an input of translation.

@@ -147,7 +147,9 @@ fn fleets(cluster: &ClusterState, stages: &mut Stages, translation: &mut Transla
 
 fn parse_all(cluster: &ClusterState, stages: &mut Stages) {
     for key in cluster.ingress_keys() {
-        let Some(parsed) = View::new(cluster, stages, &Unit::Parse(key.clone())).parse_ingress(key) else { continue };
+        let Some((parsed, _)) = View::new(cluster, stages, &Unit::Parse(key.clone())).parse_ingress(key) else {
+            continue;
+        };
         if let Some((fleet, ingress)) = parsed.fleet.as_ref().zip(cluster.ingress(key)) {
             stages.request_admission(fleet, admission::age(&parsed), Some(admission::usage(ingress, &parsed)));
         }

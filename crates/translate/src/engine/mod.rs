@@ -4,6 +4,7 @@ mod data_references;
 mod edits;
 mod entries;
 mod ledger;
+mod pins;
 mod public_services;
 mod readers;
 mod record;

@@ -1,5 +1,6 @@
 //! Units read through a view, which in debug builds panics on a key that the unit did not declare.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use config::{Domain, Resource};
@@ -58,15 +59,17 @@ impl<'a> View<'a> {
         backend::read(service, self.cluster.slices_of(key), self.settings().allow_loopback_endpoints)
     }
 
-    /// The dates of an object's claims are read under the key of the object.
-    pub(crate) fn parse_ingress(&self, key: &NamespacedName) -> Option<Arc<Parsed>> {
-        let mut parsed = parse::parse(self, key)?;
-        if let Some((dates, fleet)) = self.cluster.dates_of_ingress(key).zip(parsed.fleet.as_ref()) {
+    /// Also returns [`Parsed::unclaimed`]. The dates of an object's claims are read under the key of the object.
+    pub(crate) fn parse_ingress(&self, key: &NamespacedName) -> Option<(Arc<Parsed>, BTreeSet<Domain>)> {
+        let dates = self.cluster.dates_of_ingress(key);
+        let mut parsed = parse::parse(self, key, dates.as_deref())?;
+        let unclaimed = std::mem::take(&mut parsed.unclaimed);
+        if let Some((dates, fleet)) = dates.zip(parsed.fleet.as_ref()) {
             parsed.domains.iter_mut().for_each(|(domain, claim)| claim.date = dates.get(fleet, domain, None));
         }
         let routes = parsed.domains.iter_mut().flat_map(|(_, claim)| &mut claim.routes);
         routes.filter_map(|route| route.service.as_mut()).for_each(|(name, _)| self.cluster.share_service_name(name));
-        Some(Arc::new(parsed))
+        Some((Arc::new(parsed), unclaimed))
     }
 
     pub(crate) fn choose_tls(&self, key: &NamespacedName) -> Option<TlsChoices> {

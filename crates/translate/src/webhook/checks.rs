@@ -99,7 +99,7 @@ fn ingress(classes: &Classes, ingress: Ingress) -> Checked {
     exempt.tenancy.unverified_backends = Namespaces(vec!["*".to_owned()]);
     let origin = ObjectId::new("Ingress", ingress.metadata.key.clone());
     let rules = Rules::new(&origin, exempt, &[], FleetSettings { http_port: 80, https_port: 443 });
-    let parsed = parse::read(&ingress, None, Some(&rules), Vec::new());
+    let parsed = parse::read(&ingress, None, Some(&rules), None, Vec::new());
 
     // Parsing adds a rejection for the first invalid regex, which `path_faults` reports with the others.
     let read = |settings| annotations::read(&ingress.metadata.annotations, ingress.metadata.namespace(), settings);

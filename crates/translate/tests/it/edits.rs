@@ -394,3 +394,26 @@ fn a_namespace_with_too_many_dates_gains_no_host_and_displaces_no_other_date() {
     assert!(hosts.iter().all(|host| owner(&engine, host) == "shop"));
     assert_eq!(owner(&engine, "own.io"), "other");
 }
+
+#[test]
+fn an_edit_that_makes_an_ingress_too_large_keeps_its_hosts_wherever_it_lists_them() {
+    let oversized = |prefix: &str| {
+        let hosts: Vec<_> = (0..1_260).map(|number| format!("{prefix}{number}.y.io")).collect();
+        let mut rules: Vec<_> = hosts.iter().map(|host| json!({"host": host})).collect();
+        let ingress = ingress("owner", 1, &[HOST]);
+        rules.push(ingress["spec"]["rules"][0].clone());
+        puts(&[with(ingress, &["spec", "rules"], json!(rules))])
+    };
+    let objects = [ingress("owner", 1, &[HOST]), ingress("waiting", 2, &[HOST])];
+    let mut engine = start(&objects);
+    assert_eq!(owner(&restart_after(&engine, oversized("a")), HOST), "owner", "no controller saw the edit");
+    for prefix in ["a", "b"] {
+        step(&mut engine, oversized(prefix));
+        assert_eq!(owner(&engine, HOST), "owner", "{prefix}");
+        assert_eq!(engine.cluster().claim_dates().encode(usize::MAX).lines().count(), 1, "{prefix}");
+    }
+    assert_eq!(owner(&restart(&engine, usize::MAX), HOST), "owner");
+    step(&mut engine, puts(&[ingress("owner", 1, &["other.io"])]));
+    assert_eq!(owner(&engine, HOST), "waiting");
+    assert!(engine.cluster().claim_dates().is_empty());
+}

@@ -18,7 +18,13 @@ impl Engine {
         let exists = self.cluster.ingress(key).is_some();
         let declared_reads = if exists { unit.declared_reads(&self.cluster, &self.stages) } else { Vec::new() };
         self.declare(unit, declared_reads);
-        let new = View::new(&self.cluster, &self.stages, unit).parse_ingress(key);
+        let mut new = View::new(&self.cluster, &self.stages, unit).parse_ingress(key);
+        let pins = new.as_ref().map(|(parsed, unclaimed)| self.claims_to_pin(parsed, unclaimed)).unwrap_or_default();
+        if !pins.is_empty() {
+            self.pin_claims(key, pins);
+            new = View::new(&self.cluster, &self.stages, unit).parse_ingress(key);
+        }
+        let new = new.map(|(parsed, _)| parsed);
         let old = std::mem::replace(&mut self.stages.ingresses.or_default(key).requested, new.clone());
         if let Some(old) = old
             && let Some(fleet) = &old.fleet

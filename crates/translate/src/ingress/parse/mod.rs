@@ -5,6 +5,7 @@ mod annotated;
 mod domains;
 mod size;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -12,12 +13,14 @@ use compact_str::CompactString;
 use config::{ACME_CHALLENGE_PATH, Domain};
 
 use self::acme::AcmeHosts;
+pub(crate) use self::size::HOSTS_MAX;
 use super::annotations::{self, Annotations};
 use super::class::{self, Class, ClassView};
 use super::hosts::AliasKind;
 use super::path_claims::{Contender, PathKind, PathSlot};
 use super::regex::Expression;
 use super::rules::Rules;
+use crate::claim_dates::ObjectDates;
 use crate::cluster::FleetName;
 use crate::collections::SmallMap;
 use crate::model::{Claimant, Finding, HostKey, reasons};
@@ -35,6 +38,8 @@ pub(crate) struct Parsed {
     /// `None` if the fleet of the class is missing or invalid.
     pub(crate) fleet: Option<FleetName>,
     pub(crate) domains: SmallMap<Domain, DomainClaim>,
+    /// The hosts that an oversized Ingress does not claim. They are taken out before the result is stored.
+    pub(crate) unclaimed: BTreeSet<Domain>,
     /// The routes of a canary, which claims nothing.
     pub(crate) canary_routes: Box<[(Domain, Route)]>,
     pub(crate) tls: Vec<TlsEntry>,
@@ -229,7 +234,7 @@ impl DomainClaim {
 }
 
 /// Parses an Ingress. Returns `None` if it is missing or does not belong to this controller.
-pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed> {
+pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName, dates: Option<&ObjectDates>) -> Option<Parsed> {
     let ingress = view.ingress(key)?;
     let mut findings = Vec::new();
     let fleet = match class::resolve(view, ingress) {
@@ -241,7 +246,7 @@ pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed
         }
     };
     let rules = fleet.as_ref().and_then(|fleet| view.rules(fleet));
-    let mut parsed = read(ingress, fleet, rules, findings);
+    let mut parsed = read(ingress, fleet, rules, dates, findings);
     if let Some(rules) = rules {
         parsed.acme = parsed.acme_hosts(view.settings(), rules, &ingress.metadata.annotations).map(Box::new);
     }
@@ -253,6 +258,7 @@ pub(crate) fn read(
     ingress: &Ingress,
     fleet: Option<FleetName>,
     rules: Option<&Rules>,
+    dates: Option<&ObjectDates>,
     mut findings: Vec<Finding>,
 ) -> Parsed {
     let (key, texts) = (&ingress.metadata.key, &ingress.metadata.annotations);
@@ -289,6 +295,7 @@ pub(crate) fn read(
         created: ingress.metadata.creation_timestamp,
         fleet,
         domains,
+        unclaimed: BTreeSet::new(),
         canary_routes: canary_routes.into(),
         tls: tls.collect(),
         acme: None,
@@ -301,7 +308,9 @@ pub(crate) fn read(
         }
         parsed.add_aliases(&rules.settings.annotations_prefix);
         parsed.add_tls_hosts();
-        parsed.reject_oversized(rules.settings.tenancy.cross_namespace_paths);
+        let fleet = parsed.fleet.clone();
+        let is_pinned = |host: &Domain| dates.zip(fleet.as_ref()).is_some_and(|(dates, fleet)| dates.has(fleet, host));
+        parsed.reject_oversized(rules.settings.tenancy.cross_namespace_paths, &is_pinned);
     }
     parsed
 }

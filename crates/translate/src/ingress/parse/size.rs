@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use config::Domain;
+
 use super::{DomainClaim, Field, Parsed, Route};
 use crate::ingress::annotations::Rejection;
 use crate::ingress::hosts::{AliasKind, NAMES_MAX, SIZE_MAX};
@@ -14,7 +16,7 @@ use crate::model::{Finding, reasons};
 const HOST_SIZE: usize = 4;
 
 /// The number of hosts and of `spec.tls` entries that an oversized Ingress keeps. No accepted Ingress has more hosts.
-const HOSTS_MAX: usize = SIZE_MAX / HOST_SIZE;
+pub(crate) const HOSTS_MAX: usize = SIZE_MAX / HOST_SIZE;
 
 /// The bytes of path text, and of compiled regex, that count as one more path.
 const TEXT_BYTES: usize = 256;
@@ -67,16 +69,19 @@ impl Parsed {
         hosts.chain(canary).sum::<usize>() + self.tls.len()
     }
 
-    /// Keeps the hosts that the Ingress is most likely to have served: the catch-all, those of its rules in order, its
-    /// aliases, and then the names in `spec.tls`. Returns the number of the others.
-    fn truncate_hosts(&mut self) -> usize {
+    /// Keeps the hosts that the Ingress is most likely to have served: the catch-all, the pinned ones, those of its
+    /// rules in order, its aliases, and then the names in `spec.tls`. Returns the others.
+    fn truncate_hosts(&mut self, is_pinned: &dyn Fn(&Domain) -> bool) -> BTreeSet<Domain> {
         self.tls.truncate(HOSTS_MAX);
         let rank = |field: Field| match field {
             Field::Host(_) => 0,
             Field::TlsHost(..) => 2,
             _ => 1,
         };
-        let ranked = self.domains.iter().map(|(name, claim)| (!name.is_any(), rank(claim.field), claim.field, name));
+        let ranked = self
+            .domains
+            .iter()
+            .map(|(name, claim)| (!name.is_any(), !is_pinned(name), rank(claim.field), claim.field, name));
         let mut ranked: Vec<_> = ranked.collect();
         ranked.sort_unstable();
         let unclaimed: BTreeSet<_> = ranked.into_iter().skip(HOSTS_MAX).map(|(.., name)| name.clone()).collect();
@@ -89,7 +94,7 @@ impl Parsed {
         for entry in &mut self.tls {
             entry.hosts = entry.hosts.iter().filter(|name| !unclaimed.contains(name)).cloned().collect();
         }
-        unclaimed.len()
+        unclaimed
     }
 
     /// Rejects an Ingress above [`SIZE_MAX`], and reduces its claims to fewer, wider ones that return 503.
@@ -98,13 +103,13 @@ impl Parsed {
     ///
     /// If the fleet `shares_hosts`, the paths are not merged. The Ingress may be a non-owner, and one prefix cannot both
     /// cover its paths and leave the owner's protected paths alone.
-    pub(super) fn reject_oversized(&mut self, shares_hosts: bool) {
+    pub(super) fn reject_oversized(&mut self, shares_hosts: bool, is_pinned: &dyn Fn(&Domain) -> bool) {
         let size = self.size(|claim| claim.copies().min(NAMES_MAX));
         if size <= SIZE_MAX {
             return;
         }
         let merges = self.size(|_| 0) > SIZE_MAX;
-        let unclaimed = self.truncate_hosts();
+        self.unclaimed = self.truncate_hosts(is_pinned);
         for (_, claim) in self.domains.iter_mut() {
             let copies = claim.names.iter_mut().filter(|(_, kind)| kind.copies_routes());
             copies.for_each(|(_, kind)| *kind = AliasKind::Unavailable);
@@ -120,8 +125,8 @@ impl Parsed {
             "its hosts, aliases and paths expand to {size} routes, and the limit is {SIZE_MAX}; remove aliases or \
              split the Ingress"
         );
-        if unclaimed > 0 {
-            message += &format!("; it does not claim {unclaimed} of its hosts");
+        if !self.unclaimed.is_empty() {
+            message += &format!("; it does not claim {} of its hosts", self.unclaimed.len());
         }
         self.findings.push(Finding::warning(reasons::TOO_LARGE, "spec", message));
         let rejection = Rejection { annotation: String::new(), why: "the Ingress is too large".to_owned() };
