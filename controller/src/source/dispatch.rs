@@ -5,8 +5,8 @@ use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 use std::time::Instant;
 
-use manifests::{Directory, Update};
-use translate::{Change, Engine, ObjectId};
+use manifests::Directory;
+use translate::{Engine, ObjectId};
 
 use super::batch::Batch;
 use super::cluster::Cluster;
@@ -16,14 +16,16 @@ use super::retention::Retention;
 #[derive(Debug)]
 pub enum Source {
     /// A manifest directory and its latest ticket. Syncs complete immediately.
-    Directory(Box<Directory>, u64, Box<Retention>),
+    Directory(Box<Directory>, u64, Arc<Retention>),
     /// An API server.
     Cluster(Cluster),
 }
 
 impl From<Directory> for Source {
     fn from(directory: Directory) -> Source {
-        Source::Directory(Box::new(directory), 0, Box::default())
+        let retention = Arc::<Retention>::default();
+        let shared = Arc::clone(&retention);
+        Source::Directory(Box::new(directory.filtered(move |object| shared.filter(object))), 0, retention)
     }
 }
 
@@ -69,7 +71,7 @@ impl Source {
     /// Performs the initial scan of a directory. Cluster watches are already running.
     pub fn begin(&mut self, now: Instant) -> Option<Batch> {
         match self {
-            Source::Directory(directory, _, retention) => Some(filtered(directory, retention, |it| it.rescan(now))),
+            Source::Directory(directory, ..) => Some(directory.rescan(now).into()),
             Source::Cluster(_) => None,
         }
     }
@@ -77,7 +79,7 @@ impl Source {
     /// Takes the pending updates.
     pub fn step(&mut self, now: Instant) -> Vec<Batch> {
         match self {
-            Source::Directory(directory, _, retention) => vec![filtered(directory, retention, |it| it.step(now))],
+            Source::Directory(directory, ..) => vec![directory.step(now).into()],
             Source::Cluster(cluster) => cluster.step(),
         }
     }
@@ -85,9 +87,9 @@ impl Source {
     /// Requests that one part, or all parts, catch up. Returns any immediate result and an increasing ticket.
     pub fn request_sync(&mut self, now: Instant, part: Option<&str>) -> (Option<Batch>, u64) {
         match self {
-            Source::Directory(directory, ticket, retention) => {
+            Source::Directory(directory, ticket, _) => {
                 *ticket += 1;
-                (Some(filtered(directory, retention, |it| it.rescan(now))), *ticket)
+                (Some(directory.rescan(now).into()), *ticket)
             }
             Source::Cluster(cluster) => (None, cluster.request_sync(part)),
         }
@@ -105,7 +107,7 @@ impl Source {
         match self {
             Source::Directory(directory, _, retention) => {
                 let ids = retention.review(engine, changed, references);
-                (!ids.is_empty()).then(|| filtered(directory, retention, |it| it.reload(&ids, Instant::now())))
+                (!ids.is_empty()).then(|| directory.reload(&ids, Instant::now()).into())
             }
             Source::Cluster(cluster) => {
                 cluster.retention.review(engine, changed, references).iter().for_each(|id| cluster.reload(id));
@@ -140,24 +142,10 @@ impl Source {
     }
 }
 
-/// Reads from a directory, and drops the data that has no room.
-fn filtered(directory: &mut Directory, retention: &Retention, read: impl FnOnce(&mut Directory) -> Update) -> Batch {
-    let mut batch = Batch::from(read(directory));
-    for change in batch.observed.iter_mut().chain(batch.listed.iter_mut().flat_map(|listing| &mut listing.changes)) {
-        let Change::Put(object) = change else { continue };
-        let retained = retention.filter(Arc::clone(object));
-        if !Arc::ptr_eq(object, &retained) {
-            directory.replace(object, Arc::clone(&retained));
-            *object = retained;
-        }
-    }
-    batch
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use translate::Settings;
+    use translate::{Change, Settings};
 
     use super::*;
 

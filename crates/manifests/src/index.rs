@@ -4,6 +4,7 @@
 //! until the first is removed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -100,6 +101,15 @@ struct Claims {
     keep_all: bool,
 }
 
+/// Returns what to store of an object.
+pub(crate) struct Filter(pub(crate) Box<dyn Fn(Arc<Object>) -> Arc<Object> + Send + Sync>);
+
+impl fmt::Debug for Filter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Filter")
+    }
+}
+
 /// The objects and findings of a manifest directory.
 ///
 /// An object defined in several files belongs to the file that was indexed first. Callers add new files in path order,
@@ -124,6 +134,7 @@ pub struct Index {
     unreadable: BTreeMap<PathBuf, Unreadable>,
     /// Files to reevaluate because an object they define changed owner.
     waiting: BTreeSet<FilePath>,
+    pub(crate) filter: Option<Filter>,
 }
 
 impl Index {
@@ -287,13 +298,6 @@ impl Index {
             .collect()
     }
 
-    /// Stores `new` in place of `old` without reporting a change, unless the object has changed since.
-    pub(crate) fn replace(&mut self, old: &Arc<Object>, new: Arc<Object>) {
-        if let Some(owned) = self.objects.get_mut(&old.id()).filter(|owned| Arc::ptr_eq(&owned.object, old)) {
-            owned.object = new;
-        }
-    }
-
     /// Makes [`Index::take_changes`] report an object even if it is unchanged, and returns its file.
     pub(crate) fn report_again(&mut self, id: &ObjectId) -> Option<FilePath> {
         let file = self.objects.get(id)?.file.clone();
@@ -351,6 +355,7 @@ impl Index {
         if let Some(state) = self.files.get_mut(path) {
             state.owns = owns;
             let Claims { findings, contends, .. } = claims;
+            let documents = if contends.is_empty() { Vec::new() } else { documents };
             state.problems = has_findings.then(|| Box::new(Problems { findings, contends, documents }));
         }
         for reference in released {
@@ -411,6 +416,10 @@ impl Index {
 
     fn assign(&mut self, path: &FilePath, reference: ObjectId, object: Arc<Object>) {
         self.touch(&reference);
+        let object = match &self.filter {
+            Some(Filter(filter)) => filter(object),
+            None => object,
+        };
         let owned = Owned { file: path.clone(), object };
         if let Some(old) = self.objects.insert(reference.clone(), owned)
             && old.file != *path

@@ -8,14 +8,13 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant, SystemTime};
 
-use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use translate::{Change, Object, ObjectId};
 
-use crate::index::{Content, FileFinding, Index, UNREADABLE};
+use crate::index::{Content, FileFinding, Filter, Index, UNREADABLE};
 use crate::inotify::{Event, Watcher};
 use crate::path::{FilePath, display_path};
 use crate::rules::is_manifest;
@@ -102,6 +101,12 @@ impl Directory {
         Directory { kind: Some(kind), ..self }
     }
 
+    /// Stores and reports what `filter` returns for each object, as soon as its file is parsed.
+    pub fn filtered(mut self, filter: impl Fn(Arc<Object>) -> Arc<Object> + Send + Sync + 'static) -> Directory {
+        self.index.filter = Some(Filter(Box::new(filter)));
+        self
+    }
+
     /// Returns the current objects, or `None` while the root directory is missing.
     pub fn index(&self) -> Option<&Index> {
         (!self.missing).then_some(&self.index)
@@ -186,11 +191,6 @@ impl Directory {
         }
         update.findings.extend(self.take_findings());
         update
-    }
-
-    /// Stores a smaller copy in place of an object that an update has reported. [`Directory::reload`] undoes this.
-    pub fn replace(&mut self, old: &Arc<Object>, new: Arc<Object>) {
-        self.index.replace(old, new);
     }
 
     /// Reads the files of some objects again, and reports these objects even if they are unchanged.
@@ -305,17 +305,15 @@ impl Directory {
 
     /// Reads files and indexes them in the given order.
     fn read(&mut self, paths: Vec<FilePath>, now: Instant) {
-        for (path, found) in paths.iter().zip(read_all(&self.root, &paths)) {
-            match found {
-                Some((mut content, signature)) => {
-                    if let (Some(kind), Content::Documents(documents)) = (self.kind, &mut content) {
-                        documents.retain(|document| document.may_be(kind));
-                    }
-                    self.index.update_with_signature(path, content, signature);
+        read_all(&self.root.clone(), &paths, |path, found| match found {
+            Some((mut content, signature)) => {
+                if let (Some(kind), Content::Documents(documents)) = (self.kind, &mut content) {
+                    documents.retain(|document| document.may_be(kind));
                 }
-                None => self.gone(path, now),
+                self.index.update_with_signature(path, content, signature);
             }
-        }
+            None => self.gone(path, now),
+        });
     }
 
     fn gone(&mut self, path: &FilePath, now: Instant) {
@@ -329,37 +327,30 @@ impl Directory {
 
 /// The number of files from which parallel reading pays off.
 const PARALLEL_THRESHOLD: usize = 64;
-/// The number of files that a thread takes at a time.
-const CHUNK_SIZE: usize = 32;
+/// The number of parsed files that each thread may hold in advance.
+const READ_AHEAD: usize = 4;
 
-/// Reads and parses files, in parallel if there are many. Results are in input order.
-fn read_all(root: &Path, paths: &[FilePath]) -> Vec<Option<Parsed>> {
-    let one_by_one = || paths.iter().map(|path| parse_file(root, path)).collect();
+/// Reads and parses files, in parallel if there are many, and passes them to `take` in input order.
+fn read_all(root: &Path, paths: &[FilePath], mut take: impl FnMut(&FilePath, Option<Parsed>)) {
     if paths.len() < PARALLEL_THRESHOLD {
-        return one_by_one();
+        return paths.iter().for_each(|path| take(path, parse_file(root, path)));
     }
     // This reads cgroup files and costs more than one manifest, so small batches skip it.
     let threads = std::thread::available_parallelism().map_or(1, usize::from).min(8);
-    if threads == 1 {
-        return one_by_one();
-    }
-    let chunks: Vec<&[FilePath]> = paths.chunks(CHUNK_SIZE).collect();
-    let (next, done) = (AtomicUsize::new(0), Mutex::new(BTreeMap::new()));
-    let work = || {
-        loop {
-            let number = next.fetch_add(1, Ordering::Relaxed);
-            let Some(chunk) = chunks.get(number) else { return };
-            let read: Vec<_> = chunk.iter().map(|path| parse_file(root, path)).collect();
-            done.lock().insert(number, read);
-        }
-    };
     std::thread::scope(|scope| {
-        for _ in 1..threads {
-            scope.spawn(work);
+        let mut receivers = Vec::new();
+        for first in 0..threads {
+            let (sender, receiver) = sync_channel(READ_AHEAD);
+            let mut own = paths.iter().skip(first).step_by(threads);
+            scope.spawn(move || own.try_for_each(|path| sender.send(parse_file(root, path))).is_ok());
+            receivers.push(receiver);
         }
-        work();
+        for (path, receiver) in paths.iter().zip(receivers.iter().cycle()) {
+            // If a thread has panicked, so does the scope.
+            let Ok(found) = receiver.recv() else { return };
+            take(path, found);
+        }
     });
-    done.into_inner().into_values().flatten().collect()
 }
 
 #[cfg(test)]

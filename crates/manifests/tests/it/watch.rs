@@ -498,3 +498,22 @@ fn random_edits_converge_to_a_fresh_scan() {
         assert_eq!(fixture.changes, before, "seed {seed}: the scan found what the events had missed");
     }
 }
+
+#[test]
+fn only_the_result_of_the_filter_is_kept_while_further_files_are_read() {
+    for count in [3, 200] {
+        let root = tempfile::tempdir().unwrap();
+        let path = |number: usize| root.path().join(format!("{number:03}.yaml"));
+        (0..count).for_each(|number| fs::write(path(number), config_map(&format!("c{number}"), "data")).unwrap());
+        // The last file is found only if it is read before the first one is filtered.
+        let last = path(count - 1);
+        let mut directory = Directory::open(root.path()).unwrap().filtered(move |object| {
+            let _ = fs::remove_file(&last);
+            Arc::new(object.without_data())
+        });
+        directory.rescan(Instant::now());
+        let index = directory.index().unwrap();
+        assert_eq!(index.objects().filter(|object| object.is_data_dropped()).count(), count - 1);
+        assert_eq!(index.len(), count - 1);
+    }
+}
