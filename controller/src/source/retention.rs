@@ -75,6 +75,11 @@ impl Retention {
         Arc::new(object.without_data())
     }
 
+    /// Removes an object that was filtered but will not reach translation.
+    pub(super) fn forget(&self, id: &ObjectId) {
+        self.0.lock().take(id);
+    }
+
     /// Updates the accounts after a translation. `changed` has the changed objects, and `references` those that gained
     /// their first reference or lost their last. Returns the objects that their source must read and filter again.
     pub(super) fn review(

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use config::ObjectRef;
-use translate::{Change, NamespacedName, Object};
+use translate::{Change, NamespacedName, Object, ObjectId};
 
-use super::large_objects::LargeObjects;
+use super::allowance::{Allowance, Refusal};
 use crate::source::retention::Retention;
 use crate::source::stored::Stored;
 use crate::source::version::{Uid, Version};
@@ -24,11 +24,6 @@ pub trait Watched: std::fmt::Debug + PartialEq + Sized {
         None
     }
 
-    /// Returns the size that counts against the limit for large objects.
-    fn limited_size(&self) -> usize {
-        0
-    }
-
     /// Returns what to cache of a new version.
     fn retained(object: Arc<Self>, _: &Retention) -> Arc<Self> {
         object
@@ -44,11 +39,6 @@ impl Watched for Object {
 
     fn translation_input(object: &Arc<Object>) -> Option<Arc<Object>> {
         Some(Arc::clone(object))
-    }
-
-    fn limited_size(&self) -> usize {
-        let is_exempt = Retention::applies_to(self.kind()) || self.key().namespace.is_empty();
-        if is_exempt { 0 } else { self.size() }
     }
 
     fn retained(object: Arc<Object>, retention: &Retention) -> Arc<Object> {
@@ -71,6 +61,12 @@ pub struct Item<T = Object> {
     pub object: Result<Arc<T>, String>,
     /// The data for status writes, if the controller writes this kind's status.
     pub stored: Option<Arc<Stored>>,
+}
+
+impl<T: Watched> Item<T> {
+    fn translation_input(&self) -> Option<Arc<Object>> {
+        T::translation_input(self.object.as_ref().ok()?)
+    }
 }
 
 /// Identifies one version of an object, or its deletion.
@@ -112,7 +108,7 @@ pub struct Cache<T: Watched = Object> {
     findings: BTreeMap<NamespacedName, Option<String>>,
     stored: Vec<(NamespacedName, Option<Arc<Stored>>)>,
     pub(super) retention: Option<Arc<Retention>>,
-    pub(super) large_objects: LargeObjects,
+    pub(super) allowance: Option<Allowance>,
 }
 
 impl<T: Watched> Cache<T> {
@@ -129,7 +125,7 @@ impl<T: Watched> Cache<T> {
             findings: BTreeMap::new(),
             stored: Vec::new(),
             retention: None,
-            large_objects: LargeObjects::default(),
+            allowance: None,
         }
     }
 
@@ -156,6 +152,17 @@ impl<T: Watched> Cache<T> {
     /// Returns the UID and resourceVersion of an object.
     pub fn get(&self, key: &NamespacedName) -> Option<(&Uid, &Version)> {
         self.entries.get(key).map(|cached| (&cached.uid, &cached.version))
+    }
+
+    /// Returns whether an object may be missing because its namespace has no room for it.
+    pub(super) fn may_ignore(&self, key: &NamespacedName) -> bool {
+        self.allowance.as_ref().is_some_and(|allowance| allowance.is_incomplete(&key.namespace))
+            && !self.entries.contains_key(key)
+    }
+
+    /// Returns whether there is room for objects that were ignored.
+    pub(super) fn needs_list(&self) -> bool {
+        self.allowance.as_ref().is_some_and(Allowance::needs_list)
     }
 
     /// Returns the resourceVersion of a recent deletion.
@@ -195,6 +202,7 @@ impl<T: Watched> Cache<T> {
         if known {
             return;
         }
+        let Some(item) = self.admit(item) else { return };
         self.tombstones.remove(&item.key);
         let (key, new) = self.next(item);
         let old = self.entries.remove(&key);
@@ -216,9 +224,12 @@ impl<T: Watched> Cache<T> {
         if !is_cached && !is_listed {
             return;
         }
+        let Some(item) = self.admit(item) else { return };
         let (key, new) = self.next(item);
         if let Some(listed) = self.pending_list.get_mut(&key).filter(|listed| listed.version == new.version) {
             listed.object.clone_from(&new.object);
+            listed.error.clone_from(&new.error);
+            listed.stored.clone_from(&new.stored);
         }
         if is_cached {
             let old = self.entries.remove(&key);
@@ -235,7 +246,7 @@ impl<T: Watched> Cache<T> {
                 return;
             }
             let old = self.entries.remove(&deleted.key);
-            self.large_objects.remove(&deleted.key);
+            self.allowance.iter_mut().for_each(|allowance| allowance.remove(&deleted.key));
             self.diff(&deleted.key, old.as_ref(), None).into_iter().for_each(|change| self.changes.push(change));
         }
         let known =
@@ -256,6 +267,7 @@ impl<T: Watched> Cache<T> {
     /// Starts a list. The cache is unchanged until [`Cache::end_list`].
     pub fn begin_list(&mut self) {
         self.pending_list.clear();
+        self.allowance.iter_mut().for_each(Allowance::begin_list);
     }
 
     /// Adds an object to the pending list.
@@ -263,8 +275,27 @@ impl<T: Watched> Cache<T> {
         if self.pending_list.get(&item.key).is_some_and(|cached| !item.version.supersedes(&cached.version)) {
             return;
         }
+        let mut displaced = Vec::new();
+        let item = match &mut self.allowance {
+            Some(allowance) if self.entries.is_empty() => {
+                displaced = allowance.admit_by_age(&item.key, item.translation_input().as_deref());
+                Some(item)
+            }
+            _ => self.admit(item),
+        };
+        let Some(item) = item else { return };
         let (key, new) = self.next(item);
         self.pending_list.insert(key, new);
+        displaced.into_iter().for_each(|(key, refusal)| self.displace(key, refusal));
+    }
+
+    /// Drops an object from the first list.
+    fn displace(&mut self, key: NamespacedName, refusal: Refusal) {
+        self.retention.iter().for_each(|retention| retention.forget(&ObjectId::new(self.kind, key.clone())));
+        let Some(mut listed) = self.pending_list.remove(&key) else { return };
+        let Refusal::Reported(why) = refusal else { return };
+        listed.stored.iter_mut().for_each(|stored| Arc::make_mut(stored).object = None);
+        self.pending_list.insert(key, Cached { object: None, error: Some(why.into()), ..listed });
     }
 
     /// Removes an object that was deleted during a streaming list.
@@ -287,21 +318,26 @@ impl<T: Watched> Cache<T> {
         }
         // Collecting fills the nodes of the tree, which inserting leaves half empty.
         self.entries = new.into_iter().collect();
-        self.large_objects.retain(|key| self.entries.contains_key(key));
+        self.allowance.iter_mut().for_each(|allowance| allowance.end_list(|key| self.entries.contains_key(key)));
         self.floor = version.clone();
         self.tombstones.clear();
         changes
+    }
+
+    /// Makes an item invalid if its namespace has no room for it. Returns `None` if it is to be ignored.
+    fn admit(&mut self, item: Item<T>) -> Option<Item<T>> {
+        let Some(allowance) = &mut self.allowance else { return Some(item) };
+        match allowance.admit(&item.key, item.translation_input().as_deref()) {
+            Ok(()) => Some(item),
+            Err(Refusal::Reported(why)) => Some(Item { object: Err(why), ..item }),
+            Err(Refusal::Ignored) => None,
+        }
     }
 
     /// Builds the new entry for `item`.
     fn next(&mut self, item: Item<T>) -> (NamespacedName, Cached<T>) {
         let Item { key, uid, version, written, object, mut stored } = item;
         let old = self.entries.get(&key);
-        let is_cached = old.is_some_and(|cached| cached.object.is_some());
-        let object = object.and_then(|object| {
-            self.large_objects.admit(&key, object.limited_size(), is_cached)?;
-            Ok(object)
-        });
         let object = match &self.retention {
             Some(retention) => object.map(|object| T::retained(object, retention)),
             None => object,

@@ -3,13 +3,13 @@
 //! [`KindWatch`] is the state machine for one kind, `Watcher` performs its I/O, and [`Cluster`] feeds all kinds to the
 //! pipeline.
 
+mod allowance;
 mod args;
 mod cache;
 mod comparison;
 mod failure;
 mod kind_watch;
 mod kinds;
-mod large_objects;
 mod metrics;
 mod namespace_gate;
 mod parse;

@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::task::AbortOnDropHandle;
 use translate::{NamespacedName, ObjectId};
 
+use super::allowance::Allowance;
 use super::cache::reference;
 use super::failure::FailureKind;
 use super::kinds::{KINDS, Kind};
@@ -53,6 +54,8 @@ pub struct WatchSettings {
     pub fleets: Option<Arc<str>>,
     /// The namespace whose Secrets are all watched, regardless of `namespaces` and `secrets`.
     pub acme_namespace: Option<String>,
+    /// The memory limit of the process, which bounds what is cached for a namespace; none for the chart's default.
+    pub memory_bytes: Option<u64>,
     /// Timeouts and backoff.
     pub timing: Timing,
 }
@@ -67,6 +70,7 @@ impl Default for WatchSettings {
             config_maps: None,
             fleets: None,
             acme_namespace: None,
+            memory_bytes: process::usage::memory_limit(),
             timing: Timing::default(),
         }
     }
@@ -164,9 +168,13 @@ impl Cluster {
             let longest = if Declared::depends_on(scope.kind.name) { Timing::SHORT_WATCH_S } else { u32::MAX };
             let timing = Timing { watch_s: settings.timing.watch_s.min(longest), ..settings.timing };
             let place = (scope.kind.name, scope.namespace.as_deref().unwrap_or_default().to_owned());
+            let is_namespaced = scope.kind.namespaced;
             let mut watcher = Watcher::new(connections.clone(), scope, timing);
             // The controller itself reads the Secrets of ACME.
             let is_acme = place.0 == "Secret" && settings.acme_namespace.as_ref() == Some(&place.1);
+            if is_namespaced && !is_acme {
+                watcher.kind.cache.allowance = Some(Allowance::new(kind, settings.memory_bytes));
+            }
             if Retention::applies_to(place.0) && !is_acme {
                 reloaders.insert(place.clone(), watcher.retain_with(&retention));
             }

@@ -26,7 +26,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const WATCH_GRACE: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(15)];
 /// The API server limits objects to 3 MiB.
 const MAX_EVENT_BYTES: usize = 16 * 1024 * 1024;
-const MAX_PAGE_BYTES: usize = 512 * 1024 * 1024;
+/// A page is held whole, as JSON and decoded. One of at most [`SMALLEST_PAGE`] objects has the limit of as many events.
+const MAX_PAGE_BYTES: usize = 8 * 1024 * 1024;
+const SMALLEST_PAGE: u32 = 2;
 const MAX_ERROR_BYTES: usize = 64 * 1024;
 
 /// A part of a response.
@@ -40,6 +42,8 @@ pub(super) enum Received<T> {
     Items(Page<Item<T>>),
     /// A page of a metadata-only list.
     Versions(Page<ObjectVersion>),
+    /// The page must be requested again with fewer objects.
+    PageTooLarge,
     /// The normal end of a watch.
     Ended,
     Failed(Failure),
@@ -57,17 +61,15 @@ impl<T: Decode> InFlight<T> {
     pub(super) fn request(client: Client, scope: &Scope, api_version: String, request: &Request) -> Self {
         let target = scope.request(&api_version, request);
         let type_meta = TypeMeta { kind: scope.kind.name, api_version };
-        let seconds = match request {
-            Request::Page { .. } => None,
-            Request::Watch { from, seconds } => Some((from.is_none(), *seconds)),
-        };
+        let request = request.clone();
         InFlight::start(|sender| async move {
-            let end = match seconds {
-                None => page(&client, &target, FULL_OBJECTS)
-                    .await
-                    .and_then(|body| parse::items(&type_meta, &body))
-                    .map(Received::Items),
-                Some((initial, seconds)) => {
+            let end = match request {
+                Request::Page { limit, .. } => {
+                    let parse = |body: &[u8]| parse::items(&type_meta, body).map(Received::Items);
+                    page(&client, &target, FULL_OBJECTS, limit, parse).await
+                }
+                Request::Watch { from, seconds } => {
+                    let initial = from.is_none();
                     let (lasts, [least, most]) = (Duration::from_secs(seconds.into()), WATCH_GRACE);
                     let silence = lasts + (lasts / 6).clamp(least, most);
                     read_watch(&client, &target, &type_meta, initial, silence, &sender).await.map(|()| Received::Ended)
@@ -89,7 +91,7 @@ impl<T: Decode> InFlight<T> {
         let target = scope.page(api_version, limit, continue_token);
         InFlight::start(|sender| async move {
             let end =
-                page(&client, &target, METADATA).await.and_then(|body| parse::versions(&body)).map(Received::Versions);
+                page(&client, &target, METADATA, limit, |body| parse::versions(body).map(Received::Versions)).await;
             let _ = sender.send(end.unwrap_or_else(Received::Failed)).await;
         })
     }
@@ -132,7 +134,7 @@ async fn send(client: &Client, target: &str, accept: &'static str, limit: Durati
     let code = response.status().as_u16();
     let retry_after = response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
     // The status code is enough if the body cannot be read.
-    let body = read_body(response.into_body(), MAX_ERROR_BYTES).await.unwrap_or_default();
+    let body = read_body(response.into_body(), MAX_ERROR_BYTES).await.ok().flatten().unwrap_or_default();
     Err(parse::failure(code, retry_after, &body))
 }
 
@@ -153,20 +155,33 @@ async fn next_chunk(body: &mut Body, limit: Duration) -> Result<Option<Bytes>, F
     }
 }
 
-/// The buffer is zeroed on drop because it may contain Secrets.
-async fn read_body(mut body: Body, longest: usize) -> Result<Zeroizing<Vec<u8>>, Failure> {
+/// Returns `None` if the body is too long. The buffer is zeroed on drop because it may contain Secrets.
+async fn read_body(mut body: Body, longest: usize) -> Result<Option<Zeroizing<Vec<u8>>>, Failure> {
     let mut read = Zeroizing::new(Vec::new());
     while let Some(bytes) = next_chunk(&mut body, IDLE_TIMEOUT).await? {
         if read.len() + bytes.len() > longest {
-            return Err(Failure::new(FailureKind::Broken, format!("response exceeds {longest} bytes")));
+            return Ok(None);
         }
         read.extend_from_slice(&bytes);
     }
-    Ok(read)
+    Ok(Some(read))
 }
 
-async fn page(client: &Client, target: &str, accept: &'static str) -> Result<Zeroizing<Vec<u8>>, Failure> {
-    read_body(send(client, target, accept, HEADER_TIMEOUT).await?.into_body(), MAX_PAGE_BYTES).await
+/// Requests and parses a page of at most `limit` objects.
+async fn page<T>(
+    client: &Client,
+    target: &str,
+    accept: &'static str,
+    limit: u32,
+    parse: impl FnOnce(&[u8]) -> Result<Received<T>, Failure>,
+) -> Result<Received<T>, Failure> {
+    let can_shrink = limit > SMALLEST_PAGE;
+    let longest = if can_shrink { MAX_PAGE_BYTES } else { SMALLEST_PAGE as usize * MAX_EVENT_BYTES };
+    match read_body(send(client, target, accept, HEADER_TIMEOUT).await?.into_body(), longest).await? {
+        Some(body) => parse(&body),
+        None if can_shrink => Ok(Received::PageTooLarge),
+        None => Err(Failure::new(FailureKind::Broken, format!("response exceeds {longest} bytes"))),
+    }
 }
 
 async fn read_watch<T: Decode>(

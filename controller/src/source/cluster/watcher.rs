@@ -7,13 +7,14 @@ use futures_util::future::OptionFuture;
 use tokio::sync::mpsc::UnboundedSender;
 use translate::NamespacedName;
 
+use super::allowance::Allowance;
 use super::failure::{Failure, FailureKind};
 use super::kind_watch::KindWatch;
 use super::parse::Decode;
 use super::reload::Reloader;
 use super::requests::Scope;
 use super::stream::{InFlight, Received};
-use super::types::{Moment, RequestId, State, Timing};
+use super::types::{Moment, Request, RequestId, State, Timing};
 use crate::source::api_server::Connections;
 use crate::source::retention::Retention;
 
@@ -26,7 +27,9 @@ pub(crate) struct Watcher<T: Decode> {
     /// When the latest events arrived.
     pub(super) events_at: Option<Instant>,
     scope: Scope,
+    /// The size of the next page, which shrinks while the objects are large.
     page_size: u32,
+    page_size_max: u32,
     started: Instant,
     request: Option<(RequestId, InFlight<T>)>,
     verification: Option<(RequestId, InFlight<T>)>,
@@ -44,6 +47,7 @@ impl<T: Decode> Watcher<T> {
             events_at: None,
             scope,
             page_size: timing.page,
+            page_size_max: timing.page,
             started,
             request: None,
             verification: None,
@@ -76,7 +80,7 @@ impl<T: Decode> Watcher<T> {
             self.kind.wake_at().map(|ms| tokio::time::sleep_until((self.started + Duration::from_millis(ms)).into()));
         let [request, verification] = [&mut self.request, &mut self.verification]
             .map(|sent| OptionFuture::from(sent.as_mut().map(|(_, in_flight)| in_flight.next())));
-        self.reloader.request(self.kind.cache.large_objects.take_reloads());
+        self.reloader.request(self.kind.cache.allowance.as_mut().map(Allowance::take_reloads).unwrap_or_default());
         let reloaded = self.reloader.next(&self.connections, &self.scope, self.kind.api_version());
         let (response, verifies) = tokio::select! {
             item = reloaded => {
@@ -93,6 +97,9 @@ impl<T: Decode> Watcher<T> {
             Received::Events(_, at) => (self.last_activity, self.events_at) = (*at, Some(*at)),
             _ => self.last_activity = Instant::now(),
         }
+        if matches!(response, Received::Items(_) | Received::Versions(_)) {
+            self.page_size = (self.page_size + self.page_size.div_ceil(4)).min(self.page_size_max);
+        }
         if verifies {
             self.verification = None;
         } else if !matches!(response, Received::Opened | Received::Events(..)) {
@@ -105,6 +112,8 @@ impl<T: Decode> Watcher<T> {
             Received::Items(page) => kind.page(moment, page.objects, page.version, page.continue_token),
             Received::Versions(page) => kind.verification_page(moment, page.objects, page.version, page.continue_token),
             Received::Ended => kind.ended(moment),
+            // The next step sends the request again.
+            Received::PageTooLarge => self.page_size = (self.page_size / 4).max(1),
             Received::Failed(failure) if verifies => kind.verification_failed(moment, &failure),
             Received::Failed(failure) => kind.failed(moment, failure),
         }
@@ -115,7 +124,13 @@ impl<T: Decode> Watcher<T> {
         let (kind, client) = (&self.kind, self.connections.client());
         self.request = kind.request().map(|(id, request)| {
             let sent = self.request.take_if(|(sent, _)| *sent == id);
-            sent.unwrap_or_else(|| (id, InFlight::request(client.clone(), &self.scope, kind.api_version(), request)))
+            sent.unwrap_or_else(|| {
+                let mut request = request.clone();
+                if let Request::Page { limit, .. } = &mut request {
+                    *limit = self.page_size;
+                }
+                (id, InFlight::request(client.clone(), &self.scope, kind.api_version(), &request))
+            })
         });
         self.verification = kind.verification_request().map(|(id, continue_token)| {
             let (sent, limit) = (self.verification.take_if(|(sent, _)| *sent == id), self.page_size.saturating_mul(2));

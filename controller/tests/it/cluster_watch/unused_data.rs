@@ -1,5 +1,7 @@
 //! Tests that what the cache had no room for is read again when it is needed or fits.
 
+use controller::source::cluster::WatchSettings;
+use fake_apiserver::{Effect, Fault, Verb};
 use serde_json::{Value, json};
 
 use super::fixture::{Controller, ingress, now, service, settings, shop};
@@ -37,19 +39,36 @@ async fn dropped_data_is_loaded_before_the_first_catch_up_and_on_a_later_referen
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_object_above_the_limit_is_loaded_once_another_is_deleted() {
-    let mut server = shop();
+async fn an_object_above_the_limit_is_loaded_once_another_is_deleted() {
+    let controller = Controller::start(shop(), &WatchSettings { memory_bytes: None, ..settings() }).await;
+    controller.caught_up().await;
     // Each takes a little less than 1 MiB as decoded.
     let addresses = vec![""; 21_800];
     for number in 0..33 {
         let mut service = service(&format!("large{number:02}"));
         service["spec"]["externalIPs"] = json!(addresses);
-        server.apply(now(), service).unwrap();
+        controller.apply(service);
     }
-    let controller = Controller::start(server, &settings()).await;
-    controller.caught_up().await;
+    controller.apply(service("last"));
+    controller.until_has("Service/shop/last").await;
     let large = controller.objects().await.into_iter().filter(|name| name.contains("large"));
     assert_eq!((large.count(), controller.has("Service/shop/large32").await), (32, false));
     controller.remove("services", "large00");
     controller.until_has("Service/shop/large32").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_that_is_too_large_is_requested_again_with_fewer_objects() {
+    let mut server = shop();
+    (0..10).for_each(|number| server.apply(now(), users(&format!("u{number}"))).unwrap());
+    let api = fake_apiserver::http::Running::start(server).await.unwrap();
+    let no_streaming = Fault { times: Some(1), ..Fault::of("secrets", Effect::Reject(422, None)).verb(Verb::Watch) };
+    api.with(|server| server.faults.add(no_streaming));
+    let mut settings = settings();
+    settings.timing.page = 16;
+    let controller = Controller::over(api, tempfile::tempdir().unwrap(), &settings);
+    controller.ready().await;
+    assert!(controller.has("Secret/shop/u9").await);
+    let lists = controller.api.with(|server| server.counts.of(Verb::List, "secrets"));
+    assert_eq!(lists, 4, "one abandoned page, and then 4, 5 and 1 objects");
 }

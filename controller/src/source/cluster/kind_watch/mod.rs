@@ -480,7 +480,10 @@ impl<T: Watched> KindWatch<T> {
                 verification.page = Some((self.last_id, None));
             }
         } else if self.is_watching() && self.verify_at_ms <= moment.now_ms {
-            self.begin_verification();
+            match self.cache.needs_list() {
+                true => self.list(moment),
+                false => self.begin_verification(),
+            }
         }
         self.serve_tickets(moment);
     }

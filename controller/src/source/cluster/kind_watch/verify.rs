@@ -62,11 +62,12 @@ impl<T: Watched> KindWatch<T> {
     pub fn verification_page(
         &mut self,
         moment: Moment,
-        versions: Vec<ObjectVersion>,
+        mut versions: Vec<ObjectVersion>,
         version: Version,
         continue_token: Option<String>,
     ) {
         let Some(verification) = &mut self.verification else { return };
+        versions.retain(|listed| !self.cache.may_ignore(&listed.key));
         verification.comparison.page(versions, version);
         if continue_token.is_some() {
             self.last_id += 1;
