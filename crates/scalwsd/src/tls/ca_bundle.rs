@@ -1,8 +1,12 @@
 //! Verifies certificate chains against a CA bundle and its CRLs (RFC 5280 section 6).
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::sync::{Arc, Weak};
 
-use config::ParsedCaBundle;
+use config::{ParsedCaBundle, SecretDigest};
+use parking_lot::Mutex;
+use proxy_api::admin::codes;
 use rustls::DistinguishedName;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls_pki_types::pem::PemObject;
@@ -12,6 +16,8 @@ use webpki::{
 };
 use x509_parser::certificate::X509Certificate;
 use x509_parser::x509::X509Version;
+
+use crate::resource::{Fault, Keys};
 
 /// The maximum number of peer-supplied intermediates that are considered.
 const SENT_MAX: usize = 8;
@@ -35,6 +41,29 @@ pub struct CaBundle {
 }
 
 impl CaBundle {
+    /// Returns the bundle with a digest. All hosts and pools share one copy, because its namespace pays for only one.
+    ///
+    /// # Errors
+    /// Returns `key_missing` if the file cannot be read, and `invalid` if it cannot be parsed.
+    pub fn load(digest: &SecretDigest, keys: &Keys, provider: &CryptoProvider) -> Result<Arc<CaBundle>, Fault> {
+        static LOADED: Mutex<BTreeMap<SecretDigest, Weak<CaBundle>>> = Mutex::new(BTreeMap::new());
+        let mut loaded = LOADED.lock();
+        if let Some(bundle) = loaded.get(digest).and_then(Weak::upgrade) {
+            return Ok(bundle);
+        }
+        let fault = |code, why: String| Fault { code, message: format!("failed to load CA bundle {digest}: {why}") };
+        let pem = keys.read(digest).map_err(|why| fault(codes::KEY_MISSING, why))?;
+        let bundle = Arc::new(CaBundle::read(&pem, provider).map_err(|why| fault(codes::INVALID, why))?);
+        loaded.retain(|_, other| other.strong_count() > 0);
+        loaded.insert(digest.clone(), Arc::downgrade(&bundle));
+        Ok(bundle)
+    }
+
+    /// Returns whether a server may present `leaf` without a chain. That would bypass revocation, so a CRL rules it out.
+    pub fn pins(&self, leaf: &CertificateDer<'_>) -> bool {
+        self.revocations.is_empty() && self.roots.iter().chain(&self.intermediates).any(|own| own == leaf)
+    }
+
     /// Parses certificates and CRLs.
     ///
     /// # Errors

@@ -6,7 +6,6 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use config::{BackendTls, Domain, SubjectAltName, TlsVersions, UpstreamProtocol};
-use proxy_api::admin::codes;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
@@ -16,8 +15,7 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
 };
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
+use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use webpki::KeyUsage;
@@ -141,8 +139,7 @@ fn reason(error: &std::io::Error) -> String {
 enum Roots {
     Insecure,
     System(&'static RootCertStore),
-    /// A CA bundle, and those of its certificates that a member may present directly.
-    Custom(Box<CaBundle>, Vec<CertificateDer<'static>>),
+    Custom(Arc<CaBundle>),
 }
 
 impl Roots {
@@ -151,18 +148,7 @@ impl Roots {
             return Ok(Roots::Insecure);
         }
         let Some(digest) = &tls.ca_bundle else { return Ok(Roots::System(&SYSTEM)) };
-        let pem = keys.read(digest).map_err(|why| Fault {
-            code: codes::KEY_MISSING,
-            message: format!("failed to load CA bundle {digest}: {why}"),
-        })?;
-        Roots::custom(&pem).map_err(|why| Fault::invalid(format!("tls.caBundle: {why}")))
-    }
-
-    fn custom(pem: &[u8]) -> Result<Roots, String> {
-        let ca_bundle = Box::new(CaBundle::read(pem, &PROVIDER)?);
-        // Pinning would bypass revocation checks, so a CRL disables it.
-        let revokes = CertificateRevocationListDer::pem_slice_iter(pem).next().is_some();
-        Ok(Roots::Custom(ca_bundle, CertificateDer::pem_slice_iter(pem).flatten().filter(|_| !revokes).collect()))
+        CaBundle::load(digest, keys, &PROVIDER).map(Roots::Custom)
     }
 }
 
@@ -214,9 +200,9 @@ impl ServerCertVerifier for Verifier {
             Roots::System(roots) if roots.is_empty() => {
                 return Err(Error::General("no system CA certificates found; set SSL_CERT_FILE".to_owned()));
             }
-            Roots::Custom(ca_bundle, pinned) => {
+            Roots::Custom(ca_bundle) => {
                 // Self-signed certificates usually have CA:TRUE, which webpki rejects for a leaf.
-                if !(pinned.iter().any(|own| own == leaf) && is_valid_at(leaf, now)) {
+                if !(ca_bundle.pins(leaf) && is_valid_at(leaf, now)) {
                     let chain: Vec<_> = std::iter::once(leaf).chain(intermediates).cloned().collect();
                     let verified = ca_bundle.verify(&chain, KeyUsage::server_auth(), self.depth, now);
                     verified.map_err(|why| CertificateError::Other(OtherError(Arc::new(why))))?;

@@ -2,6 +2,8 @@
 
 use config::{ClientAuth, HostTls, SecretDigest, UnknownName, UpstreamProtocol};
 use proxy_api::admin::codes;
+use scalwsd::resource::Keys;
+use scalwsd::tls::ca_bundle::CaBundle;
 
 use crate::backend::Backend;
 use crate::client::{H2, Tls, send, served, until};
@@ -183,4 +185,16 @@ async fn a_host_with_client_authentication_is_never_reached_without_it() {
     let reply = send(&mut open, "GET / HTTP/1.1\r\nHost: open.example\r\n\r\n").await;
     assert_eq!((reply.status, reply.header("connection")), (421, Some("close")));
     assert_eq!(backend.requests(), 1);
+}
+
+#[test]
+fn a_ca_bundle_is_parsed_once_for_as_long_as_it_is_used() {
+    let pem = pair("ca.test").chain.into_bytes();
+    let digest = SecretDigest(proxy_api::Digest::of(&pem).to_string().into());
+    let load = |keys: &Keys| CaBundle::load(&digest, keys, &rustls::crypto::ring::default_provider());
+    let first = load(&Keys::Memory([(digest.clone(), pem.into())].into())).unwrap();
+    let no_keys = Keys::Memory(Default::default());
+    assert!(std::sync::Arc::ptr_eq(&first, &load(&no_keys).unwrap()));
+    drop(first);
+    assert_eq!(load(&no_keys).unwrap_err().code, codes::KEY_MISSING);
 }

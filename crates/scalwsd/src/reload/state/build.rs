@@ -1,13 +1,11 @@
 //! Builds the runtime form of a decoded resource, or reports why it is not live.
 
-use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use config::{
     Action, Body, HostBody, HostTls, ListenerBody, ListenerProtocol, Loaded, MemberSource, Name, PoolBody, RouteAction,
     Share, TypedName, UnknownName,
 };
-use proxy_api::admin::codes;
 use router::Fragment;
 
 use super::{Batch, State};
@@ -95,9 +93,9 @@ impl Builder {
             (TypedName::Host(name), body) => {
                 let built = match body {
                     Some(Body::Host(body)) if body.gateway_listener => {
-                        self.host(&body, state, batch).map(|handshake| Host::GatewayListener(handshake.map(Box::new)))
+                        self.host(&body, state).map(|handshake| Host::GatewayListener(handshake.map(Box::new)))
                     }
-                    Some(Body::Host(body)) => self.host(&body, state, batch).map(Host::Live),
+                    Some(Body::Host(body)) => self.host(&body, state).map(Host::Live),
                     _ => Ok(Host::NotLive),
                 };
                 let host = built.as_ref().map_or(Host::NotLive, Host::clone);
@@ -138,11 +136,11 @@ impl Builder {
         Ok(Listener { protocol, options: ListenerOptions::build(&body.options).map_err(Fault::invalid)? })
     }
 
-    fn host(&self, body: &HostBody, state: &State, batch: &mut Batch) -> Result<Option<Handshake>, Fault> {
+    fn host(&self, body: &HostBody, state: &State) -> Result<Option<Handshake>, Fault> {
         Ok(Some(match &body.tls {
             None => return Ok(None),
             Some(HostTls::Terminate { certificates: names, fallback, client_auth }) => {
-                let client_auth = client_auth.as_ref().map(|auth| self.client_auth(auth, batch)).transpose()?;
+                let client_auth = client_auth.as_ref().map(|auth| self.client_auth(auth)).transpose()?;
                 // With client authentication, the default certificate never replaces a configured one.
                 let falls_back = *fallback == UnknownName::Default
                     && !body.gateway_listener
@@ -169,18 +167,9 @@ impl Builder {
         }))
     }
 
-    fn client_auth(&self, auth: &config::ClientAuth, batch: &mut Batch) -> Result<Arc<ClientAuth>, Fault> {
-        let digest = &auth.ca_bundle;
-        let fault = |code, why: &str| Fault { code, message: format!("failed to load CA bundle {digest}: {why}") };
-        let ca_bundle = match batch.ca_bundle.entry(digest.clone()) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(place) => {
-                let pem = self.keys.read(digest).map_err(|why| fault(codes::KEY_MISSING, &why))?;
-                let read = CaBundle::read(&pem, self.tls.provider()).map_err(|why| fault(codes::INVALID, &why))?;
-                place.insert(Arc::new(read))
-            }
-        };
-        ClientAuth::build(auth, Arc::clone(ca_bundle)).map(Arc::new).map_err(Fault::invalid)
+    fn client_auth(&self, auth: &config::ClientAuth) -> Result<Arc<ClientAuth>, Fault> {
+        let ca_bundle = CaBundle::load(&auth.ca_bundle, &self.keys, self.tls.provider())?;
+        ClientAuth::build(auth, ca_bundle).map(Arc::new).map_err(Fault::invalid)
     }
 
     fn pool(&self, name: &Name, namespace: &str, body: &PoolBody, state: &State) -> Result<Pool, Fault> {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use config::{CertificateName, EnvelopeError, Kind, Loaded, ResourceId, SecretDigest, TypedName};
+use config::{CertificateName, EnvelopeError, Kind, Loaded, ResourceId, TypedName};
 use rustls::sign::CertifiedKey;
 
 use crate::policy::Policies;
@@ -14,7 +14,6 @@ use crate::resource::{Fault, Faults};
 use crate::snapshot::route::Routes;
 use crate::snapshot::{Host, Listener, Snapshot};
 use crate::telemetry::route_metrics::SeriesIndex;
-use crate::tls::ca_bundle::CaBundle;
 use crate::upstream::{Pool, Pools};
 pub use build::Builder;
 
@@ -105,8 +104,6 @@ enum Checked {
 #[derive(Default)]
 pub(crate) struct Batch {
     pub(crate) router: Vec<router::Change<Routes, Host>>,
-    /// Lets hosts share a parsed CA bundle.
-    pub(crate) ca_bundle: BTreeMap<SecretDigest, Arc<CaBundle>>,
 }
 
 impl State {
