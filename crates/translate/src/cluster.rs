@@ -62,8 +62,8 @@ pub struct ClusterState {
     gateways: BTreeSet<ObjectId>,
     /// The ReferenceGrants, by [`grant_pairs`].
     grants: Table<NamespacedName, SmallSet<ObjectId>>,
-    /// The RoutePolicies, by namespace.
-    route_policies: Table<CompactString, SmallSet<ObjectId>>,
+    /// The RoutePolicies and BackendTLSPolicies, by namespace.
+    policies: Table<CompactString, SmallSet<ObjectId>>,
     /// The number of objects in each namespace that count for [`ClusterState::has_objects_in`].
     object_counts: Table<CompactString, u32>,
 }
@@ -90,7 +90,7 @@ impl ClusterState {
             gateway_classes: BTreeSet::new(),
             gateways: BTreeSet::new(),
             grants: Table::default(),
-            route_policies: Table::default(),
+            policies: Table::default(),
             object_counts: Table::default(),
         }
     }
@@ -157,8 +157,8 @@ impl ClusterState {
             }
             Object::Gateway(class) if class.kind() == GATEWAY_CLASS => drop(self.gateway_classes.insert(object.id())),
             Object::Gateway(gateway) if gateway.kind() == "Gateway" => drop(self.gateways.insert(object.id())),
-            Object::Gateway(policy) if policy.kind() == "RoutePolicy" => {
-                self.route_policies.or_default(&object.key().namespace).insert(object.id(), ());
+            Object::Gateway(policy) if policy.kind().ends_with("Policy") => {
+                self.policies.or_default(&object.key().namespace).insert(object.id(), ());
             }
             Object::Gateway(grant) => {
                 for pair in grant_pairs(grant) {
@@ -179,8 +179,8 @@ impl ClusterState {
         if kind == "Gateway" {
             self.gateways.remove(&ObjectId::new(kind, key.clone()));
         }
-        if kind == "RoutePolicy" {
-            self.route_policies.remove_nested(&key.namespace, &ObjectId::new(kind, key.clone()));
+        if kind.ends_with("Policy") {
+            self.policies.remove_nested(&key.namespace, &ObjectId::new(kind, key.clone()));
         }
         if kind == "ReferenceGrant" {
             let id = ObjectId::new(kind, key.clone());
@@ -325,8 +325,13 @@ impl ClusterState {
 
     /// Returns the RoutePolicies of a namespace, sorted by name.
     pub(crate) fn route_policies(&self, namespace: &str) -> Vec<&Arc<Object>> {
-        let ids = self.route_policies.get(&namespace.into()).into_iter().flat_map(SmallSet::keys);
+        let ids = self.policies(namespace).filter(|id| id.kind() == "RoutePolicy");
         ids.filter_map(|id| self.gateway.get(id)).collect()
+    }
+
+    /// Returns the RoutePolicies and BackendTLSPolicies of a namespace.
+    pub(crate) fn policies(&self, namespace: &str) -> impl Iterator<Item = &ObjectId> {
+        self.policies.get(&namespace.into()).into_iter().flat_map(SmallSet::keys)
     }
 
     pub(crate) fn ingress(&self, key: &NamespacedName) -> Option<&Ingress> {

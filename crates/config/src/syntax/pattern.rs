@@ -203,6 +203,18 @@ impl Pattern {
         self.bytes
     }
 
+    /// Returns an upper bound of [`Pattern::bytes`], or of the work that rejects the regex. It only parses `text`.
+    pub fn estimate(text: &str) -> usize {
+        // Each lookahead is compiled with a copy of the text before it.
+        let copies = 1 + 2 * text.matches("(?!").count();
+        let ast = ParserBuilder::new().nest_limit(NESTING_MAX).build().parse(&text.replace("(?!", "(?:"));
+        let Some(later) = ast.map_or(Some(0), |ast| regex_cost::after_parsing(&ast, text.len())) else {
+            return PATTERN_BYTES_MAX;
+        };
+        let parsing = 2 * regex_cost::AUTOMATON + text.len() * regex_cost::TEXT_BYTE;
+        later.saturating_add(parsing).saturating_mul(copies).min(PATTERN_BYTES_MAX)
+    }
+
     /// Returns whether the regex matches `text`.
     pub fn is_match(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
         Ok(self.required.search(text, &mut [], budget)? && !self.excludes(text, budget)?)

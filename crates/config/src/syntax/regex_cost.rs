@@ -5,7 +5,9 @@
 
 use std::convert::Infallible;
 
-use regex_syntax::ast::{self, Ast, ClassSetBinaryOp, ClassSetItem, Flag, Flags, Visitor};
+use regex_syntax::ast::{
+    self, Ast, ClassSetBinaryOp, ClassSetItem, Flag, Flags, RepetitionKind, RepetitionRange, Visitor,
+};
 use regex_syntax::hir::{Class, Hir, HirKind};
 
 /// The parts of an automaton that do not depend on the regex.
@@ -32,8 +34,8 @@ const UNICODE_RANGE: usize = 96;
 
 /// Returns the cost of translating a syntax tree, which includes case folding and class operations.
 pub(super) fn of_translation(ast: &Ast) -> usize {
-    let Ok(cost) = ast::visit(ast, Translation::default());
-    cost
+    let Ok(translation) = ast::visit(ast, Translation::default());
+    translation.cost
 }
 
 /// A flag counts from where it is first set to the end of the regex, which errs toward a higher cost.
@@ -67,11 +69,11 @@ impl Translation {
 }
 
 impl Visitor for Translation {
-    type Output = usize;
+    type Output = Translation;
     type Err = Infallible;
 
-    fn finish(self) -> Result<usize, Infallible> {
-        Ok(self.cost)
+    fn finish(self) -> Result<Translation, Infallible> {
+        Ok(self)
     }
 
     fn visit_pre(&mut self, ast: &Ast) -> Result<(), Infallible> {
@@ -128,5 +130,34 @@ pub(super) fn of_nfa(hir: &Hir) -> usize {
             let branches = repetition.max.map_or(2, |max| max.saturating_sub(repetition.min)) as usize;
             of_nfa(&repetition.sub).saturating_mul(copies).saturating_add(branches.saturating_mul(STATE))
         }
+    }
+}
+
+/// Returns an upper bound of the cost of all stages after parsing `length` bytes, or `None` with Unicode classes.
+pub(super) fn after_parsing(ast: &Ast, length: usize) -> Option<usize> {
+    let Ok(translation) = ast::visit(ast, Translation::default());
+    // Each branch has a table with an entry for each class of bytes.
+    let branch = STATE + (16 + 2 * length).min(257);
+    (!translation.unicode).then(|| of_states(ast, branch).saturating_add(translation.cost))
+}
+
+/// Like [`of_nfa`], without the simplifications of the translation.
+fn of_states(ast: &Ast, branch: usize) -> usize {
+    let sum = |parts: &[Ast]| parts.iter().map(|part| of_states(part, branch)).fold(0, usize::saturating_add);
+    match ast {
+        Ast::Group(group) => of_states(&group.ast, branch).saturating_add(3 * STATE),
+        Ast::Concat(concat) => sum(&concat.asts),
+        Ast::Alternation(alternation) => sum(&alternation.asts).saturating_add(branch * alternation.asts.len()),
+        Ast::Repetition(repetition) => {
+            let (copies, branches) = match repetition.op.kind {
+                RepetitionKind::Range(RepetitionRange::Exactly(count)) => (count, 0),
+                RepetitionKind::Range(RepetitionRange::AtLeast(min)) => (min, 2),
+                RepetitionKind::Range(RepetitionRange::Bounded(min, max)) => (max, max.saturating_sub(min)),
+                _ => (1, 2),
+            };
+            let states = of_states(&repetition.ast, branch).saturating_mul(copies.max(1) as usize);
+            states.saturating_add(branch.saturating_mul(branches as usize))
+        }
+        _ => STATE + 3 * RANGE * (ast.span().end.offset - ast.span().start.offset),
     }
 }

@@ -97,6 +97,7 @@ fn assert_bounded(anchoring: Anchoring, regex: &str) -> usize {
     let mut pattern = None;
     let compiling = allocation_counter::measure(|| pattern = compiler.compile(anchoring, regex).ok());
     let size = compiler.used();
+    assert!(size <= Pattern::estimate(regex), "{size} bytes, estimated {} for {regex}", Pattern::estimate(regex));
     assert!(size <= PATTERN_BYTES_MAX);
     assert!(compiling.bytes_max < 8 << 20, "{compiling:?} for {regex}");
     assert!(compiling.count_total as usize <= 64 + size / 4, "{compiling:?} for {size} bytes of {regex}");
@@ -117,6 +118,14 @@ proptest! {
     #[test]
     fn matches_and_groups_are_those_of_the_library(regex in ordinary_regex(), texts in prop::collection::vec(text(), 8)) {
         assert_agrees_with_the_library(&regex, &texts);
+    }
+}
+
+proptest! {
+    #[test]
+    fn the_estimate_is_an_upper_bound_that_does_not_overcharge_ordinary_regexes(regex in ordinary_regex()) {
+        let size = assert_bounded(Anchoring::Path, &regex);
+        prop_assert!(regex.contains("(?u") || Pattern::estimate(&regex) <= 8 * size, "{size} bytes");
     }
 }
 

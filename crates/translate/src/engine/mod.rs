@@ -121,6 +121,11 @@ impl Engine {
         self.units_run
     }
 
+    /// Returns what all objects and their data cost against the budgets of their fleets, in bytes.
+    pub fn cost(&self) -> u64 {
+        self.stages.budgets.sorted().into_iter().map(|(_, budget)| budget.used).sum()
+    }
+
     fn rebuild(&mut self) -> Delta {
         let old = self.started.then(|| self.translation());
         let cluster = std::mem::replace(&mut self.cluster, ClusterState::new(Settings::local(80, 443)));

@@ -5,7 +5,7 @@ use gateway_types::ObjectReference;
 use super::grant::{self, GrantView};
 use super::problem::Problem;
 use crate::model::SecretFile;
-use crate::objects::{NamespacedName, ObjectId};
+use crate::objects::{ConfigMap, NamespacedName, ObjectId};
 use crate::references::files;
 
 /// An object with CA certificates.
@@ -29,8 +29,9 @@ impl CaSource {
     fn read(&self, view: &dyn GrantView, from: &ObjectId, field: &str) -> Result<SecretFile, Problem> {
         let (kind, name, found) = match self {
             CaSource::ConfigMap(name) => {
-                let read = |pem: &[u8]| files::ca_bundle(pem, None);
-                ("ConfigMap", name, view.config_map(name).map(|map| map.parse("ca.crt", read)))
+                let parse = |map: &ConfigMap| Box::new(map.parse("ca.crt", |pem| files::ca_bundle(pem, None)));
+                let parsed = view.config_map(name).map(|map| map.ca_bundle.0.get_or_init(|| parse(map)));
+                ("ConfigMap", name, parsed.map(|parsed| Option::clone(parsed)))
             }
             CaSource::Secret(name) => ("Secret", name, view.files(name).map(|files| files.ca_bundle.clone())),
         };
@@ -54,15 +55,29 @@ pub(crate) fn read(
     field: &str,
     invalid_kind: &'static str,
 ) -> (Option<SecretFile>, Vec<Problem>) {
-    let (mut files, mut problems) = (Vec::new(), Vec::new());
+    let mut bundle: Option<SecretFile> = None;
+    let mut problems = Vec::new();
     for (at, reference) in references.iter().enumerate() {
         let field = format!("{field}[{at}]");
         let source = CaSource::of(from, reference)
             .ok_or_else(|| Problem::new(invalid_kind, &field, "must refer to a ConfigMap or Secret of the core group"));
-        match source.and_then(|source| source.read(view, from, &field)) {
-            Ok(file) => files.push(file),
+        let file = source.and_then(|source| source.read(view, from, &field));
+        match file.and_then(|file| join(bundle.as_ref(), file, &field)) {
+            Ok(joined) => bundle = Some(joined),
             Err(problem) => problems.push(problem),
         }
     }
-    ((!files.is_empty()).then(|| SecretFile::concat(&files)), problems)
+    (bundle, problems)
+}
+
+fn join(earlier: Option<&SecretFile>, file: SecretFile, field: &str) -> Result<SecretFile, Problem> {
+    let Some(earlier) = earlier else { return Ok(file) };
+    let parts = [earlier.bytes.as_slice(), file.bytes.as_slice()];
+    if parts[0].len() + parts[1].len() > SecretFile::JOINED_BYTES_MAX {
+        let limit = SecretFile::JOINED_BYTES_MAX >> 10;
+        let message =
+            format!("these and the earlier CAs exceed {limit} KiB; put all of them in one ConfigMap or Secret");
+        return Err(Problem::new("InvalidCACertificateRef", field, message));
+    }
+    Ok(SecretFile::new(parts.concat()))
 }

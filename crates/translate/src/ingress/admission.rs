@@ -6,6 +6,7 @@ use super::annotations::{self, Annotations, Rejection};
 use super::parse::{Parsed, Route};
 use crate::model::{Finding, reasons};
 use crate::objects::{Ingress, IngressSettings, NamespacedName, ObjectId, StringMap};
+use crate::references::subrequest::ServiceHost;
 use crate::tenancy::admission::{Age, Refusal};
 use crate::tenancy::cost::{self, Usage};
 
@@ -42,7 +43,7 @@ pub(crate) fn usage(ingress: &Ingress, parsed: &Parsed) -> Usage {
     let annotation_bytes: usize = ingress.metadata.annotations.iter().map(|(_, value)| value.len()).sum();
     let of_route = |route: &Route| {
         let regex = route.expression.as_ref().filter(|expression| !expression.is_plain && expression.text.is_ok());
-        let regex = regex.map_or(0, |expression| cost::regex(route.written()).max(expression.bytes as u64));
+        let regex = regex.map_or(0, |expression| expression.bytes as u64);
         cost::PATH + cost::text(route.written().len()) + annotation_bytes.min(ACTION_BYTES_MAX) as u64 + regex
     };
     let mut bytes = cost::OBJECT + cost::text(annotation_bytes);
@@ -63,9 +64,13 @@ fn references(parsed: &Parsed) -> impl Iterator<Item = ObjectId> {
         .chain(access.client_certificates.iter().map(|wanted| &wanted.secret))
         .chain(upstream.tls.iter().flat_map(|tls| &tls.secret));
     let config_maps = access.external.iter().flat_map(|external| &external.headers).chain(&routing.custom_headers);
-    let services = parsed.services().map(|name| ObjectId::new("Service", name));
+    let servers = access.external.iter().flat_map(|external| &external.server);
+    let servers = servers.chain(upstream.mirror.iter().map(|mirror| &mirror.server));
+    let subrequests = servers.filter_map(|server| Some(ServiceHost::parse(&server.host)?.service));
+    let services = parsed.services().chain(subrequests).map(|name| ObjectId::new("Service", name));
     services
         .chain(secrets.map(of("Secret")))
         .chain(config_maps.map(of("ConfigMap")))
         .chain(access.policies.iter().map(of("RoutePolicy")))
+        .chain(access.policies.first().map(|_| cost::policy_data(&parsed.key.namespace)))
 }

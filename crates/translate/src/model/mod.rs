@@ -8,11 +8,12 @@ mod infrastructure;
 mod shared;
 mod translation;
 
+pub(crate) use crate::objects::SecretFile;
 pub use acme::{AcmeChallenge, AcmeHost, CertificateRequest};
 pub use draft::{Condition, Draft, GatewayDraft, GatewayStatus, ListenerDraft, ParentDraft, Served};
 pub(crate) use finding::shorten;
 pub use finding::{Finding, Severity, reasons};
 pub(crate) use host::{Claimant, HostClaim, HostKey, HostPorts};
 pub use infrastructure::{GatewayPort, GatewayService, Infrastructure};
-pub(crate) use shared::{SecretFile, ServicePool, SharedResources};
+pub(crate) use shared::{ServicePool, SharedResources};
 pub use translation::{BackendRef, Delta, FleetConfig, FleetDelta, Members, Translation};

@@ -1,34 +1,10 @@
 //! A shared resource exists once per fleet, for as long as any unit refers to it.
 
-use config::{CertificateName, Kind, MemberSetName, Resource, ResourceId, SecretDigest, Template};
+use config::{CertificateName, Kind, MemberSetName, Resource, ResourceId, SecretDigest};
 
 use super::{BackendRef, Members};
 use crate::collections::{SmallMap, SmallSet};
-use crate::objects::SecretBytes;
-
-/// A file that is sent separately from the configuration. Resources refer to it by digest.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SecretFile {
-    pub(crate) digest: SecretDigest,
-    bytes: SecretBytes,
-}
-
-impl SecretFile {
-    pub(crate) fn new(bytes: Vec<u8>) -> SecretFile {
-        let digest = SecretDigest(blake3::hash(&bytes).to_hex().as_str().into());
-        SecretFile { digest, bytes: SecretBytes::new(bytes) }
-    }
-
-    /// Encodes request headers. The error contains no value.
-    pub(crate) fn of_headers(headers: &[(String, Template)]) -> Result<SecretFile, &'static str> {
-        let file = SecretFile::new(serde_json::to_vec(headers).unwrap_or_default());
-        config::read_secret_headers(file.bytes.as_slice()).map(|_| file)
-    }
-
-    pub(crate) fn concat(files: &[SecretFile]) -> SecretFile {
-        SecretFile::new(files.iter().map(|file| file.bytes.as_slice()).collect::<Vec<_>>().concat())
-    }
-}
+use crate::objects::{SecretBytes, SecretFile};
 
 /// The shared resources of one unit. Units that use the same name must agree on the contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -55,8 +55,8 @@ pub use route_policy::{
     PolicyResponseHeader, PolicyResponseHeaders, PolicyRule, PolicySatisfy, PolicyTarget, PolicyTextMatch,
     PolicyUsersFormat, RoutePolicySpec,
 };
-pub(crate) use secret::DATA_DROPPED;
 pub use secret::{ConfigMap, Namespace, Secret, SecretBytes};
+pub(crate) use secret::{DATA_DROPPED, SecretFile};
 pub use service::{
     AddressType, Endpoint, EndpointConditions, EndpointHints, EndpointPort, EndpointSlice, Hint, IntOrString,
     LoadBalancerIngress, LoadBalancerStatus, Service, ServicePort, ServiceSpec, ServiceStatus, TargetRef,
@@ -179,6 +179,7 @@ impl Object {
                     data: Default::default(),
                     headers,
                     bytes: map.bytes,
+                    ca_bundle: Default::default(),
                     dropped_bytes,
                 })
             }

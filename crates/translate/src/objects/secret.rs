@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use config::text;
+use config::{SecretDigest, Template, text};
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
@@ -36,6 +36,41 @@ impl fmt::Debug for SecretBytes {
         write!(f, "({} bytes)", self.0.len())
     }
 }
+
+/// A file that is sent separately from the configuration. Resources refer to it by digest.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SecretFile {
+    pub(crate) digest: SecretDigest,
+    pub(crate) bytes: SecretBytes,
+}
+
+impl SecretFile {
+    /// The size limit of a CA bundle that is joined from several objects. Unlike theirs, its bytes are not shared.
+    pub(crate) const JOINED_BYTES_MAX: usize = 32 << 10;
+
+    pub(crate) fn new(bytes: Vec<u8>) -> SecretFile {
+        let digest = SecretDigest(blake3::hash(&bytes).to_hex().as_str().into());
+        SecretFile { digest, bytes: SecretBytes::new(bytes) }
+    }
+
+    /// Encodes request headers. The error contains no value.
+    pub(crate) fn of_headers(headers: &[(String, Template)]) -> Result<SecretFile, &'static str> {
+        let file = SecretFile::new(serde_json::to_vec(headers).unwrap_or_default());
+        config::read_secret_headers(file.bytes.as_slice()).map(|_| file)
+    }
+}
+
+/// A file that is parsed on first use. It follows from the other fields of its object, so comparisons ignore it.
+#[derive(Clone, Default)]
+pub(crate) struct LazyFile(pub(crate) OnceLock<Box<Option<Result<SecretFile, String>>>>);
+
+impl PartialEq for LazyFile {
+    fn eq(&self, _: &LazyFile) -> bool {
+        true
+    }
+}
+
+impl Eq for LazyFile {}
 
 /// Why a Secret or ConfigMap without its data is invalid.
 pub(crate) const DATA_DROPPED: &str = "its data is not loaded; if this persists, the Secrets and ConfigMaps that its \
@@ -80,6 +115,8 @@ pub struct ConfigMap {
     pub bytes: usize,
     /// Set if all data was dropped, to the size of what was usable.
     pub dropped_bytes: Option<usize>,
+    /// The parsed `ca.crt`, which all listeners and BackendTLSPolicies share.
+    pub(crate) ca_bundle: LazyFile,
 }
 
 impl fmt::Debug for ConfigMap {
@@ -124,7 +161,7 @@ impl From<RawConfigMap> for ConfigMap {
         let bytes = data.iter().map(|(key, value)| key.len() + value.len()).sum();
         let headers = headers(&data, bytes).map_err(String::into_boxed_str);
         let data = data.into_iter().filter(|(key, _)| ConfigMap::VALUES.contains(&key.as_str())).collect();
-        ConfigMap { metadata, data, headers, bytes, dropped_bytes: None }
+        ConfigMap { metadata, data, headers, bytes, dropped_bytes: None, ca_bundle: LazyFile::default() }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::{GatewayObjectSpec, Ingress, Object};
+use super::{GatewayObjectSpec, Ingress, Object, SecretFile};
 
 /// What a string or a small struct in a list takes beside its text.
 const ENTRY_BYTES: usize = 48;
@@ -41,7 +41,10 @@ impl Object {
                 ENTRY_BYTES * (entries + slice.ports.len())
             }
             Object::Gateway(object) => {
+                // No budget covers a policy that no route uses.
+                let joins = matches!(&object.spec, GatewayObjectSpec::BackendTlsPolicy(spec) if spec.validation.ca_certificate_refs.len() > 1);
                 2 * length_of_spec(&object.spec)
+                    + if joins { SecretFile::JOINED_BYTES_MAX } else { 0 }
                     + object.unknown.iter().map(|path| ENTRY_BYTES + path.len()).sum::<usize>()
             }
             _ => self.data_bytes(),

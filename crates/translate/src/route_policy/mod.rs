@@ -23,6 +23,7 @@ use crate::objects::{DecodedRoutePolicy, GatewayObject, GatewayObjectSpec, Names
 use crate::references::grant::{GrantView, Referrer};
 use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
 use crate::references::subrequest::SubrequestTarget;
+use crate::tenancy::cost;
 
 /// The limit for the specs of all policies in a namespace, as compact JSON.
 const NAMESPACE_BYTES_MAX: usize = 1 << 20;
@@ -116,8 +117,9 @@ pub(crate) fn build(
             };
             let compilation = Compilation { object: Arc::clone(object), files, result: result.clone() };
             all.compilations.insert(key.clone(), compilation);
+            // The regexes of an invalid policy may have been compiled too.
+            regex_bytes += result.as_ref().map_or_else(|_| cost::policy_regexes(spec) as usize, |it| it.regex_bytes);
             let compiled = result?;
-            regex_bytes += compiled.regex_bytes;
             check_regexes(regex_bytes).map(|()| compiled)
         });
         let is_plain_text = |url: &str| url.trim_start().starts_with("http://");

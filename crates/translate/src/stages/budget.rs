@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Stages, Unit, View};
+use super::{Key, Stages, Unit, View, gateway_reads};
 use crate::cluster::{ClusterState, FleetName};
 use crate::gateway::parent::Parent;
 use crate::gateway::route::Route;
@@ -15,6 +15,24 @@ use crate::objects::{Budget, NamespacedName, ObjectId};
 use crate::tenancy::admission::{Age, Refusal};
 use crate::tenancy::cost::{self, Usage};
 use crate::tenancy::fleet_budget::BudgetContext;
+
+/// Returns the cost of the data behind a reference.
+fn data(cluster: &ClusterState, id: &ObjectId) -> u64 {
+    let namespace = &id.key().namespace;
+    if id.kind() != cost::POLICY_DATA {
+        return cost::data(cluster, id);
+    }
+    let tls_policies = cluster.policies(namespace).flat_map(|policy| gateway_reads::policy(cluster, policy));
+    let reads = tls_policies.chain(gateway_reads::route_policies(cluster, namespace));
+    let references = reads.filter_map(|key| match key {
+        Key::Files(name) => Some(ObjectId::new("Secret", name)),
+        Key::ConfigMap(name) => Some(ObjectId::new("ConfigMap", name)),
+        Key::Backend(name) => Some(ObjectId::new("Service", name)),
+        _ => None,
+    });
+    let references: BTreeSet<_> = references.filter(|to| to.key().namespace == namespace).collect();
+    references.iter().map(|to| cost::data(cluster, to)).sum()
+}
 
 impl Stages {
     /// Adds an object to the budget of a fleet, or removes it if there is no `usage`.
@@ -37,7 +55,7 @@ impl Stages {
         let default = Budget::default();
         let result = objects.settle(&BudgetContext {
             budget: view.rules(fleet).map_or(&default, |rules| &rules.settings.tenancy.budget),
-            data: &|id| cost::data(cluster, id),
+            data: &|id| data(cluster, id),
             recorded: &|id| cluster.waiting_objects().get(fleet, id),
             is_replay,
         });

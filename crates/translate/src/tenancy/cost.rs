@@ -1,9 +1,12 @@
 //! The cost of an object is an estimate of its memory, in bytes, in the process that needs the most (ADR 0098).
 //!
-//! The constants follow the measurements in `docs/performance.md`.
+//! The constants follow the measurements in `docs/performance.md`, and `tests/it/costliest` searches for objects that
+//! exceed them.
 
 use crate::cluster::ClusterState;
-use crate::objects::{DecodedRoutePolicy, GatewayObjectSpec, NamespacedName, Object, ObjectId, json_len};
+use crate::objects::{
+    DecodedRoutePolicy, GatewayObjectSpec, NamespacedName, Object, ObjectId, RoutePolicySpec, json_len,
+};
 
 /// An object with its status.
 pub(crate) const OBJECT: u64 = 2_560;
@@ -20,6 +23,9 @@ const ENDPOINT: u64 = 192;
 /// What the RoutePolicies of a namespace cost at the limits of `route_policy`, which rejects the rest.
 const POLICIES_MAX: u64 = 24 << 20;
 
+/// The kind of [`policy_data`].
+pub(crate) const POLICY_DATA: &str = "Namespace";
+
 /// Returns the cost of text, which is held once as written and once translated.
 pub(crate) fn text(bytes: usize) -> u64 {
     2 * bytes as u64
@@ -30,11 +36,20 @@ pub(crate) fn json(value: &impl serde::Serialize) -> u64 {
     text(json_len(value))
 }
 
-/// Returns the cost of a regex in a proxy, without compiling it. Counted repetitions and Unicode classes are large.
+/// Returns the cost of a regex in a proxy, without compiling it.
 pub(crate) fn regex(pattern: &str) -> u64 {
-    let is_large = pattern.contains('{') || pattern.contains("(?") && pattern.contains('u');
-    let fixed = if is_large { 128 << 10 } else { 4 << 10 };
-    fixed + 128 * pattern.len() as u64
+    config::Pattern::estimate(pattern) as u64
+}
+
+/// Returns the cost of the regexes of a policy, which is also the most work that compiling them can take.
+pub(crate) fn policy_regexes(spec: &RoutePolicySpec) -> u64 {
+    let mut bytes = 0;
+    for condition in spec.rules.iter().flat_map(|rule| &rule.when) {
+        let of_texts = condition.path.iter().chain(&condition.host).flat_map(|values| &values.regex);
+        let patterns = of_texts.chain(condition.header.iter().flat_map(|header| &header.regex));
+        bytes += patterns.map(|pattern| regex(pattern)).sum::<u64>();
+    }
+    bytes.min(config::limits::POLICY_PATTERN_BYTES_MAX as u64)
 }
 
 /// What one object asks of the budget of its namespace.
@@ -69,25 +84,33 @@ pub(crate) fn attached_policies(namespace: &str) -> ObjectId {
     ObjectId::new("RoutePolicy", NamespacedName::new(namespace, ""))
 }
 
-/// Returns the references whose [`data`] depends on an object.
-pub(crate) fn affected_by(object: &Object) -> impl Iterator<Item = ObjectId> + use<> {
+/// Returns a reference that stands for the Secrets, ConfigMaps and Services that the RoutePolicies and
+/// BackendTLSPolicies of a namespace refer to.
+pub(crate) fn policy_data(namespace: &str) -> ObjectId {
+    ObjectId::new(POLICY_DATA, NamespacedName::new(namespace, ""))
+}
+
+/// Returns the references whose cost depends on an object that has just changed.
+pub(crate) fn affected_by(cluster: &ClusterState, object: &Object) -> impl Iterator<Item = ObjectId> + use<> {
+    let namespace = &object.key().namespace;
     let own = match object {
         Object::EndpointSlice(slice) => slice.service().map(|service| ObjectId::new("Service", service)),
         Object::Service(_) | Object::Secret(_) | Object::ConfigMap(_) => Some(object.id()),
         _ => policy(object).map(|_| object.id()),
     };
-    own.into_iter().chain(policy(object).map(|_| attached_policies(&object.key().namespace)))
+    let may_be_policy_data = own.is_some() && cluster.policies(namespace).next().is_some();
+    let of_policies = (may_be_policy_data || object.kind().ends_with("Policy")).then(|| policy_data(namespace));
+    own.into_iter().chain(of_policies).chain(policy(object).map(|_| attached_policies(namespace)))
 }
 
-/// Returns the cost of the data behind a reference; 0 if the object does not exist.
+/// Returns the cost of the data behind a reference other than [`policy_data`]; 0 if the object does not exist.
 pub(crate) fn data(cluster: &ClusterState, id: &ObjectId) -> u64 {
     if id.kind() == "RoutePolicy" && id.key().name.is_empty() {
         let policies = cluster.route_policies(&id.key().namespace).into_iter().filter_map(|object| policy(object));
-        return policies
-            .filter(|policy| !policy.spec.target_refs.is_empty())
-            .map(of_policy)
-            .sum::<u64>()
-            .min(POLICIES_MAX);
+        let mut costs = policies.filter(|policy| !policy.spec.target_refs.is_empty()).map(of_policy);
+        // Stopping at the limit bounds the text that is parsed.
+        let total = costs.try_fold(0, |sum, cost| Some(sum + cost).filter(|sum| *sum < POLICIES_MAX));
+        return total.unwrap_or(POLICIES_MAX);
     }
     match cluster.object(id).map(|object| &**object) {
         Some(Object::Service(service)) => {
@@ -109,11 +132,5 @@ fn policy(object: &Object) -> Option<&DecodedRoutePolicy> {
 }
 
 fn of_policy(policy: &DecodedRoutePolicy) -> u64 {
-    let mut bytes = 4 * text(policy.bytes.min(DecodedRoutePolicy::BYTES_MAX));
-    for condition in policy.spec.rules.iter().flat_map(|rule| &rule.when) {
-        let of_texts = condition.path.iter().chain(&condition.host).flat_map(|values| &values.regex);
-        let patterns = of_texts.chain(condition.header.iter().flat_map(|header| &header.regex));
-        bytes += patterns.map(|pattern| regex(pattern)).sum::<u64>();
-    }
-    bytes.min(POLICIES_MAX)
+    4 * text(policy.bytes.min(DecodedRoutePolicy::BYTES_MAX)) + policy_regexes(&policy.spec)
 }

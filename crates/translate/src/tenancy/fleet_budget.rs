@@ -42,7 +42,7 @@ pub(crate) struct FleetBudget {
     budget: Budget,
     namespaces: Table<CompactString, Admission>,
     /// The sum of [`Admission::cost`].
-    used: u64,
+    pub(crate) used: u64,
     waiting: BTreeMap<Age, Waiting>,
     /// The cost of the waiting objects that keep their claims.
     waiting_claims: u64,

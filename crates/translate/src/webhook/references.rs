@@ -178,7 +178,14 @@ impl<'a> View<'a> {
             grants: Vec::new(),
             certificate: CertificateState::Invalid(String::new()),
             files: Files::read(&Secret::default()),
-            config_map: ConfigMap { metadata, data: BTreeMap::new(), headers, bytes: 0, dropped_bytes: None },
+            config_map: ConfigMap {
+                metadata,
+                data: BTreeMap::new(),
+                headers,
+                bytes: 0,
+                dropped_bytes: None,
+                ca_bundle: Default::default(),
+            },
             policy: RoutePolicy { key: NamespacedName::default(), compiled: Err(String::new()), targets: Vec::new() },
         }
     }

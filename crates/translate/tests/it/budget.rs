@@ -154,11 +154,91 @@ fn gateways_listener_sets_and_policies_count() {
     assert_eq!(refused(&engine), ["a/large", "a/set"]);
     assert_eq!(get(&engine, "l9.a.io").1.as_deref(), Some("a"));
 
-    let rules = json!([{"when": [{"path": {"regex": ["/a{1,9}"]}}], "respond": {"status": 403}}]);
+    let rules = json!([{"when": [{"path": {"regex": ["/a{1,999}"]}}], "respond": {"status": 403}}]);
     let mut named = ingress("a", "named", 4, 1);
     named["metadata"]["annotations"] = json!({"scalws.io/policy": "p"});
     engine.apply(vec![of("RoutePolicy", "p", 0, json!({"rules": rules})), put(named), put(ingress("a", "z", 5, 1))]);
     assert_eq!(refused(&engine), ["a/large", "a/named", "a/set"]);
+}
+
+#[test]
+fn the_data_behind_subrequests_and_policies_counts_when_it_grows() {
+    let annotated = |name: &str, value: &str| {
+        let mut ingress = ingress("a", "user", 1, 1);
+        ingress["metadata"]["annotations"] = json!({name: value});
+        put(ingress)
+    };
+    let of = |kind, name, spec| put(gateway_api::manifest(kind, "a", name, 0, spec));
+    let named = |spec| vec![annotated("scalws.io/policy", "p"), of("RoutePolicy", "p", spec)];
+    let url = "http://data.a.svc/";
+    let validation =
+        json!({"hostname": "a.io", "caCertificateRefs": [{"group": "", "kind": "Secret", "name": "data"}]});
+    let listeners = json!([{"name": "l", "port": 80, "protocol": "HTTP"}]);
+    let with_tls_policy = vec![
+        of("Gateway", "g", json!({"gatewayClassName": "scalws", "listeners": listeners})),
+        of(
+            "HTTPRoute",
+            "user",
+            json!({"parentRefs": [{"name": "g"}], "rules": [{"backendRefs": [{"name": "s", "port": 80}]}]}),
+        ),
+        of(
+            "BackendTLSPolicy",
+            "p",
+            json!({"targetRefs": [{"group": "", "kind": "Service", "name": "s"}], "validation": validation}),
+        ),
+    ];
+    let endpoints = [slice("a", "data", 300), slice("a", "data", 1)];
+    let file = [secret("a", "data", 40 * KIB), secret("a", "data", KIB)];
+    for (objects, [large, small]) in [
+        (vec![annotated("nginx.ingress.kubernetes.io/auth-url", url)], &endpoints),
+        (vec![annotated("nginx.ingress.kubernetes.io/mirror-target", url)], &endpoints),
+        (named(json!({"externalAuth": {"url": url}})), &endpoints),
+        (named(json!({"basicAuth": {"secretName": "data"}})), &file),
+        (with_tls_policy, &file),
+    ] {
+        let mut engine =
+            start(objects.into_iter().chain([fleet(&json!({"namespaceBytes": 100 * KIB})), service("a", "data")]));
+        assert_eq!(refused(&engine), [""; 0]);
+        engine.apply(vec![large.clone()]);
+        assert_eq!(refused(&engine), ["a/user"]);
+        engine.apply(vec![small.clone()]);
+        assert_eq!(refused(&engine), [""; 0]);
+    }
+}
+
+#[test]
+fn the_regexes_of_invalid_policies_count_against_the_limit_of_their_namespace() {
+    let policy = |number: usize, regexes: Value| {
+        let rules = json!([{"when": [{"path": {"regex": regexes}}], "respond": {"status": 403}}]);
+        put(gateway_api::manifest("RoutePolicy", "a", &format!("p{number}"), number, json!({"rules": rules})))
+    };
+    let is_served = |regexes: Value| {
+        let engine = start((0..5).map(|number| policy(number, regexes.clone())).chain([policy(5, json!(["/a+"]))]));
+        engine.translation().drafts.iter().any(|(id, draft)| id.key().name == "p5" && draft.served == Served::Full)
+    };
+    assert!(is_served(json!(["/a+", "("])));
+    assert!(!is_served(json!(vec!["a{20000}"; 6])));
+}
+
+#[test]
+fn joined_ca_bundles_are_limited_and_a_single_one_is_not() {
+    let (pem, _) = support::certificate(&["a.io"]);
+    let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata("a", "ca", 0), "data": {"ca.crt": pem.repeat(100)}});
+    for count in [1, 2] {
+        let references = vec![json!({"group": "", "kind": "ConfigMap", "name": "ca"}); count];
+        let spec = json!({
+            "targetRefs": [{"group": "", "kind": "Service", "name": "s"}],
+            "validation": {"hostname": "a.io", "caCertificateRefs": references},
+        });
+        let engine = start([
+            put(map.clone()),
+            service("a", "s"),
+            put(gateway_api::manifest("BackendTLSPolicy", "a", "p", 0, spec)),
+        ]);
+        let translation = engine.translation();
+        let mut findings = translation.drafts.values().flat_map(|draft| &draft.findings);
+        assert_eq!(findings.any(|finding| finding.message.contains("exceed 32 KiB")), count == 2);
+    }
 }
 
 #[test]

@@ -17,7 +17,7 @@ impl Engine {
 
     /// Queues the budgets in which the data of a changed object counts.
     pub(super) fn queue_budgets_for(&mut self, object: &Object) {
-        for id in cost::affected_by(object) {
+        for id in cost::affected_by(&self.cluster, object) {
             for fleet in self.stages.fleets_of_namespaces.get(&id.key().namespace).into_iter().flat_map(SmallMap::keys)
             {
                 let Some(budget) = self.stages.budgets.get_mut(fleet) else { continue };

@@ -4,12 +4,14 @@ use super::Parent;
 use crate::gateway::ca_bundle::CaSource;
 use crate::gateway::problem::Problem;
 use crate::model::reasons;
-use crate::objects::ObjectId;
+use crate::objects::{ObjectId, SecretFile};
 use crate::tenancy::admission::{Age, Refusal};
 use crate::tenancy::cost::{self, Usage};
 
 /// A listener has a host and a status of its own.
 const LISTENER: u64 = 2 * cost::HOST;
+/// One of the `certificateRefs` of a listener, even if others name the same Secret.
+const CERTIFICATE: u64 = 256;
 
 impl Parent {
     pub(crate) fn age(&self) -> Age {
@@ -25,14 +27,21 @@ impl Parent {
             CaSource::Secret(name) => ObjectId::new("Secret", name),
         });
         let references = secrets.chain(authorities).chain([cost::attached_policies(namespace)]);
-        Usage::new(namespace, cost::OBJECT + self.listeners.len() as u64 * LISTENER, references)
+        let validations = self.listeners.iter().filter_map(|listener| listener.validation.as_ref());
+        let joined = validations.filter(|(validation, _)| validation.ca_certificate_refs.len() > 1).count();
+        let listeners = self.listeners.len() as u64 * LISTENER + (joined * SecretFile::JOINED_BYTES_MAX) as u64;
+        let certificates: usize = self.listeners.iter().map(|listener| listener.certificates.len()).sum();
+        Usage::new(namespace, cost::OBJECT + listeners + certificates as u64 * CERTIFICATE, references)
     }
 
     /// Closes all listeners. Without a port, a listener claims nothing.
     pub(crate) fn refuse(&mut self, refusal: &Refusal) {
         self.refusal = Some(Problem::new(reasons::BUDGET_EXCEEDED, "spec", refusal.message(self.id())));
         if !refusal.keeps_claims {
-            self.listeners.iter_mut().for_each(|listener| listener.container_port = None);
+            for listener in &mut self.listeners {
+                listener.container_port = None;
+                listener.validation = None;
+            }
         }
     }
 }

@@ -44,7 +44,8 @@ impl Route {
         let namespace = &self.id.key().namespace;
         let services = self.services().into_iter().map(|name| ObjectId::new("Service", name));
         let policies = self.policy_references().into_iter().map(|name| ObjectId::new("RoutePolicy", name));
-        Usage::new(namespace, bytes, services.chain(policies).chain([cost::attached_policies(namespace)]))
+        let of_namespace = [cost::attached_policies(namespace), cost::policy_data(namespace)];
+        Usage::new(namespace, bytes, services.chain(policies).chain(of_namespace))
     }
 
     /// Closes the route in a fleet, or detaches it there if it may not keep its claims.
