@@ -4,6 +4,7 @@
 mod acme;
 mod annotations;
 mod budget;
+mod costliest;
 mod decode;
 mod edits;
 mod equality;

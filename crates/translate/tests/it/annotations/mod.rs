@@ -3,7 +3,7 @@
 mod each;
 mod fixture;
 mod hostile;
-mod values;
+pub(crate) mod values;
 
 use translate::annotations::{TABLE, reference_markdown};
 

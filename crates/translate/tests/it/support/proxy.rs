@@ -84,6 +84,11 @@ impl Proxy {
         Proxy { config, router: Router::default().update(changes), policies, hostnames }
     }
 
+    /// Returns the memory of the regexes of all policies, which this model does not compile.
+    pub(crate) fn policy_regex_bytes(&self) -> usize {
+        self.policies.values().map(|policy| config::check_rules(&policy.rules).unwrap()).sum()
+    }
+
     pub(crate) fn send(&self, request: Request<'_>) -> Response {
         let listener = ListenerName::tcp(if request.tls { 443 } else { 80 });
         let Some(table) = &self.router.find_host(listener, request.host) else {
