@@ -286,6 +286,10 @@ tests:
   input_series:
   - {series: 'scalwsd_overload_refusals_total{fleet="a/b",reason="memory"}', values: 0+60x15 900x9}
   - {series: 'scalwsd_overload_refusals_total{fleet="a/b",reason="idle"}', values: 0 500x24}
+  - {series: 'scalwsd_requests_denied_total{fleet="a/b",reason="basic_busy"}', values: 0+60x15 900x9}
+  - {series: 'scalwsd_requests_denied_total{fleet="a/b",reason="regex_budget"}', values: 0+60x15 900x9}
+  - {series: 'scalwsd_requests_denied_total{fleet="a/b",reason="basic"}', values: 0+60x24}
+  - {series: 'scalwsd_upstream_retries_refused_total{fleet="a/b"}', values: 0+60x15 900x9}
   alert_rule_test:
   - {alertname: ScalwsProxyOverloaded, eval_time: 9m, exp_alerts: []}
   - alertname: ScalwsProxyOverloaded
@@ -294,5 +298,17 @@ tests:
     - exp_labels: {severity: warning, fleet: a/b, reason: memory}
       exp_annotations:
         summary: Fleet a/b refuses work (memory).
+        description: Look for a stuck backend or a heavy client, or add proxies.
+    - exp_labels: {severity: warning, fleet: a/b, reason: basic_busy}
+      exp_annotations:
+        summary: Fleet a/b refuses work (basic_busy).
+        description: Look for a stuck backend or a heavy client, or add proxies.
+    - exp_labels: {severity: warning, fleet: a/b, reason: regex_budget}
+      exp_annotations:
+        summary: Fleet a/b refuses work (regex_budget).
+        description: Look for a stuck backend or a heavy client, or add proxies.
+    - exp_labels: {severity: warning, fleet: a/b, reason: retry_budget}
+      exp_annotations:
+        summary: Fleet a/b refuses work (retry_budget).
         description: Look for a stuck backend or a heavy client, or add proxies.
   - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}

@@ -124,7 +124,12 @@ groups:
       description: It forwards to cluster IPs, without session affinity. Run `scalwsctl check`.
   # A single burst leaves the window before the alert fires.
   - alert: ScalwsProxyOverloaded
-    expr: sum by (fleet, reason) (rate(scalwsd_overload_refusals_total[5m])) > 0
+    expr: |-
+      sum by (fleet, reason) (
+        rate(scalwsd_overload_refusals_total[5m])
+        or rate(scalwsd_requests_denied_total{reason=~"basic_busy|regex_budget"}[5m])
+        or label_replace(rate(scalwsd_upstream_retries_refused_total[5m]), "reason", "retry_budget", "", "")
+      ) > 0
     for: 10m
     labels: {severity: warning}
     annotations:

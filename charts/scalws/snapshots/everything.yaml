@@ -1480,7 +1480,12 @@ spec:
       annotations:
         description: Look for a stuck backend or a heavy client, or add proxies.
         summary: Fleet {{ $labels.fleet }} refuses work ({{ $labels.reason }}).
-      expr: sum by (fleet, reason) (rate(scalwsd_overload_refusals_total[5m])) > 0
+      expr: |-
+        sum by (fleet, reason) (
+          rate(scalwsd_overload_refusals_total[5m])
+          or rate(scalwsd_requests_denied_total{reason=~"basic_busy|regex_budget"}[5m])
+          or label_replace(rate(scalwsd_upstream_retries_refused_total[5m]), "reason", "retry_budget", "", "")
+        ) > 0
       for: 10m
       labels:
         severity: warning

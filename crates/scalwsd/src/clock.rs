@@ -22,6 +22,13 @@ pub fn now_ns() -> u64 {
     u64::try_from(START.elapsed().as_nanos()).unwrap_or(u64::MAX)
 }
 
+/// Returns nanoseconds of a monotonic clock that is much cheaper to read, but advances only every few milliseconds. Its
+/// origin is not that of [`now_ns`].
+pub fn coarse_ns() -> u64 {
+    let now = rustix::time::clock_gettime(rustix::time::ClockId::MonotonicCoarse);
+    now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
+}
+
 /// Converts a [`now_ms`] value to an instant.
 pub fn instant_of(ms: u64) -> tokio::time::Instant {
     tokio::time::Instant::from_std(*START + Duration::from_millis(ms))

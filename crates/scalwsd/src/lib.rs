@@ -13,7 +13,7 @@
 //! - [`upstream`] selects a member, connects, and applies timeouts and retries.
 //!
 //! Building blocks: [`peer`] (client connection state), [`tls`], [`protocol`] (HTTP validation, headers and bodies),
-//! [`budget`] (memory and file descriptors), [`resource`] (secret files and build errors) and [`clock`].
+//! [`budget`] (memory, file descriptors and CPU time), [`resource`] (secret files and build errors) and [`clock`].
 
 pub mod admin;
 pub mod app;

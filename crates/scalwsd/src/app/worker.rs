@@ -40,7 +40,7 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Creates a proxy with an empty configuration.
+    /// Creates a proxy with an empty configuration. It needs a Tokio runtime.
     ///
     /// # Errors
     /// Fails if TLS cannot be initialized.
@@ -55,6 +55,7 @@ impl Worker {
     ) -> anyhow::Result<Worker> {
         let members = Arc::new(Members::default());
         let proxy = Proxy::new(telemetry, Arc::clone(&buffers.budget), drain_timeout);
+        tokio::spawn(Arc::clone(&proxy.budget).monitor());
         let builder = Builder {
             tls: Arc::new(Tls::new().context("failed to initialize TLS")?),
             members: Arc::clone(&members),

@@ -3,9 +3,9 @@
 use std::future::poll_fn;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::task::{Context, Poll, Waker};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use futures_util::task::AtomicWaker;
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use super::eviction::{Activity, BackendId, Usage};
 use super::limits::{Cost, Resource};
-use super::{Budget, Overload, QuotaShare, REGISTRIES, client_key};
+use super::{Budget, Overload, QuotaShare, REGISTRIES, ReceiveBuffer, client_key};
 use crate::clock;
 
 /// A part of the budget, released on drop. Its owner must drop it promptly once it is evicted.
@@ -34,9 +34,13 @@ pub struct Reservation {
 /// The memory of a response encoder.
 #[derive(Debug)]
 pub struct EncoderPermit {
-    _share: QuotaShare<Option<IpAddr>>,
+    _of_client: QuotaShare<Option<IpAddr>>,
+    _of_namespace: QuotaShare<u64>,
     _memory: Reservation,
 }
+
+/// Spawns the task whose CPU time counts for the client and the namespace of a [`Charge`].
+pub(crate) struct Spawner(Arc<Holder>);
 
 /// The part of a charge that the budget reads during an eviction.
 pub(super) struct Holder {
@@ -44,6 +48,8 @@ pub(super) struct Holder {
     cost: Cost,
     /// The bytes of all reservations.
     reserved: AtomicU64,
+    /// The namespace of the last request with a backend, or 0.
+    namespace: AtomicU64,
     state: Mutex<State>,
     is_evicted: AtomicBool,
     owner: AtomicWaker,
@@ -63,6 +69,14 @@ struct State {
     client: Option<IpAddr>,
     /// What the eviction has added to `Budget::releasing`.
     releasing: Cost,
+}
+
+impl State {
+    /// Starts an activity. Within one tick of the clock, charges keep their order.
+    fn begin(&mut self, activity: Activity) {
+        self.activity = activity;
+        self.since_ns = clock::coarse_ns().max(self.since_ns + 1);
+    }
 }
 
 /// A set of charges with constant-time insertion and removal.
@@ -95,7 +109,8 @@ impl Registry {
 impl Holder {
     /// Returns what an eviction would free. The connection to a backend has its own charge, but ends with the request.
     fn frees(&self, activity: Activity) -> Cost {
-        let backend = if matches!(activity, Activity::Request(Some(_))) { Cost::DESCRIPTOR } else { Cost::default() };
+        let has_backend = matches!(activity, Activity::Request(Some(_)) | Activity::Responding(_));
+        let backend = if has_backend { Cost::DESCRIPTOR } else { Cost::default() };
         Cost {
             bytes: self.cost.bytes + backend.bytes + self.reserved.load(Ordering::Relaxed),
             descriptors: self.cost.descriptors + backend.descriptors,
@@ -128,9 +143,11 @@ impl Holder {
 
 impl Charge {
     pub(super) fn new(budget: &Arc<Budget>, cost: Cost, activity: Activity, client: Option<IpAddr>) -> Charge {
-        let registry = budget.next_registry.fetch_add(1, Ordering::Relaxed) % REGISTRIES;
-        let state = State { activity, since_ns: clock::now_ns(), client, releasing: Cost::default() };
-        Charge::register(budget, registry, cost, state)
+        let number = budget.next_charge.fetch_add(1, Ordering::Relaxed);
+        // The number orders the charges of one tick of the clock.
+        let since_ns = clock::coarse_ns() + number as u64 % 1_000_000;
+        let state = State { activity, since_ns, client, releasing: Cost::default() };
+        Charge::register(budget, number % REGISTRIES, cost, state)
     }
 
     fn register(budget: &Arc<Budget>, registry: usize, cost: Cost, state: State) -> Charge {
@@ -138,6 +155,7 @@ impl Charge {
             budget: Arc::clone(budget),
             cost,
             reserved: AtomicU64::new(0),
+            namespace: AtomicU64::new(0),
             state: Mutex::new(state),
             is_evicted: AtomicBool::new(false),
             owner: AtomicWaker::new(),
@@ -155,6 +173,11 @@ impl Charge {
         Charge::register(&self.holder.budget, self.registry, Cost::HTTP2_STREAM, state)
     }
 
+    /// Returns the budget that this is a part of.
+    pub(crate) fn budget(&self) -> Arc<Budget> {
+        Arc::clone(&self.holder.budget)
+    }
+
     /// Attributes the charge to another client.
     pub(crate) fn set_client(&self, client: IpAddr) {
         self.holder.state.lock().client = Some(client_key(client));
@@ -163,21 +186,37 @@ impl Charge {
     /// Records the start of a request or TCP stream. Behind a trusted proxy, `client` is the forwarded address.
     pub(crate) fn begin_request(&self, client: IpAddr) {
         let mut state = self.holder.state.lock();
-        state.activity = Activity::Request(None);
-        state.since_ns = clock::now_ns();
+        state.begin(Activity::Request(None));
         state.client = Some(client_key(client));
     }
 
     /// Attributes the request to a backend and its namespace.
     pub(crate) fn set_backend(&self, backend: BackendId) {
         self.holder.state.lock().activity = Activity::Request(Some(backend));
+        self.set_namespace(backend);
+    }
+
+    /// Attributes CPU time and encoders to the namespace of `backend`.
+    pub(crate) fn set_namespace(&self, backend: BackendId) {
+        self.holder.namespace.store(backend.namespace, Ordering::Relaxed);
+    }
+
+    /// Attributes the CPU time of this HTTP/2 connection to the namespace of one of its streams.
+    pub(crate) fn copy_namespace(&self, stream: &Charge) {
+        self.holder.namespace.store(stream.holder.namespace.load(Ordering::Relaxed), Ordering::Relaxed);
+    }
+
+    /// Records that the backend has begun a response that may take long.
+    pub(crate) fn set_responding(&self) {
+        let mut state = self.holder.state.lock();
+        if let Activity::Request(Some(backend)) = state.activity {
+            state.activity = Activity::Responding(backend);
+        }
     }
 
     /// Records that the connection has no request.
     pub(crate) fn set_idle(&self) {
-        let mut state = self.holder.state.lock();
-        state.activity = Activity::Idle;
-        state.since_ns = clock::now_ns();
+        self.holder.state.lock().begin(Activity::Idle);
     }
 
     /// Records that the HTTP/2 connection has open streams.
@@ -202,18 +241,29 @@ impl Charge {
         (bytes > Cost::ORDINARY_HEAD_BYTES).then(|| self.reserve(bytes))
     }
 
-    /// Reserves the memory of an encoder, unless the client has its share of encoders or the budget has no room.
+    /// Has the budget measure `buffer` until it is dropped.
+    pub(crate) fn watch(&self, buffer: Weak<dyn ReceiveBuffer>) {
+        self.holder.budget.receive_buffers.add(buffer);
+    }
+
+    /// Returns the spawner for the task that serves this connection.
+    pub(crate) fn spawner(&self) -> Spawner {
+        Spawner(Arc::clone(&self.holder))
+    }
+
+    /// Reserves the memory of an encoder, unless the client or the namespace has its share, or the budget has no room.
     pub(crate) fn reserve_encoder(&self, bytes: u64) -> Option<EncoderPermit> {
         let budget = &self.holder.budget;
         let client = self.holder.state.lock().client;
-        let mut share = budget.encoders.share(&client);
+        let mut of_client = budget.client_encoders.share(&client);
+        let mut of_namespace = budget.namespace_encoders.share(&self.holder.namespace.load(Ordering::Relaxed));
         let has_room = budget.metrics.used(Resource::Memory) + bytes <= budget.limits.total.bytes;
-        let is_granted = has_room && share.grow_to(bytes);
+        let is_granted = has_room && of_client.grow_to(bytes) && of_namespace.grow_to(bytes);
         if !is_granted {
             budget.count(Overload::Compression);
             return None;
         }
-        Some(EncoderPermit { _share: share, _memory: self.reserve(bytes) })
+        Some(EncoderPermit { _of_client: of_client, _of_namespace: of_namespace, _memory: self.reserve(bytes) })
     }
 
     /// Returns whether the owner must release the charge.
@@ -256,6 +306,31 @@ impl Charge {
     }
 }
 
+impl Spawner {
+    /// Spawns `future`. While the threads are overloaded, it waits for a turn before each poll.
+    pub(crate) fn spawn(self, future: impl Future<Output = ()> + Send + 'static) {
+        let mut future = Box::pin(future);
+        tokio::spawn(async move {
+            let Holder { budget, state, namespace, is_evicted, .. } = &*self.0;
+            let mut waiting = None;
+            poll_fn(|cx| {
+                if !budget.scheduler.is_overloaded() || is_evicted.load(Ordering::Relaxed) {
+                    waiting = None;
+                    return future.as_mut().poll(cx);
+                }
+                let turn = waiting.get_or_insert_with(|| {
+                    let client = state.lock().client;
+                    Box::pin(budget.scheduler.turn(client, namespace.load(Ordering::Relaxed), &budget.metrics))
+                });
+                let turn = ready!(turn.as_mut().poll(cx));
+                waiting = None;
+                turn.run(|| future.as_mut().poll(cx))
+            })
+            .await;
+        });
+    }
+}
+
 impl Drop for Charge {
     fn drop(&mut self) {
         let Holder { budget, cost, state, .. } = &*self.holder;
@@ -292,6 +367,11 @@ impl Reservation {
     pub(crate) fn move_to(&mut self, data: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         let _reservation = Reservation { holder: Arc::clone(&self.holder), bytes: std::mem::take(&mut self.bytes) };
         Bytes::from_owner(ReservedData { data, _reservation })
+    }
+
+    /// Returns the reserved memory.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     /// Sets the reserved memory. Growth may evict any charge, including its own.

@@ -3,6 +3,9 @@
 //! A charge has up to three users: a client, a namespace and a backend. Charges are compared by the usage of their
 //! heaviest user, then of the second and the third. A user that has all the traffic, such as a load balancer or the
 //! only namespace, is common to all charges and so decides nothing. Among equals, the oldest goes first.
+//!
+//! A response or tunnel in progress weighs less for its namespace and backend than for its client. A site with many
+//! WebSockets therefore outlasts a smaller attack by one client, or the waiting requests of a stuck backend.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -14,12 +17,15 @@ use std::sync::LazyLock;
 /// new connection before reading from it.
 const IDLE_GRACE_NS: u64 = 1_000_000_000;
 /// An HTTP/2 connection that holds this many bytes, beside its streams, has stopped reading or has an incomplete head.
+/// A response that does is blocked or compressed.
 const STALLED_BYTES: u64 = 256 << 10;
+/// A response in progress counts with this fraction. It is not zero, because an attack can consist of such responses.
+const RESPONDING_DIVISOR: u64 = 4;
 
 /// Identifies a Service and its namespace by keyed hashes, which a request can copy without a shared write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BackendId {
-    namespace: u64,
+    pub(super) namespace: u64,
     service: u64,
 }
 
@@ -38,6 +44,8 @@ pub(super) enum Activity {
     Idle,
     /// A request, tunnel or TCP stream, with its backend once that is known.
     Request(Option<BackendId>),
+    /// A request whose backend has begun to respond, or a tunnel or TCP stream that is connected.
+    Responding(BackendId),
     /// An HTTP/2 connection with open streams, which have their own charges.
     Multiplexing,
     /// Not evictable.
@@ -70,10 +78,16 @@ impl Usage {
         self.activity == Activity::Idle && !is_new
     }
 
+    /// Returns the amount that counts for `user`, in fractions of [`RESPONDING_DIVISOR`].
+    fn weight(&self, user: User) -> u64 {
+        let is_in_progress = matches!(self.activity, Activity::Responding(_)) && self.amount < STALLED_BYTES;
+        if is_in_progress && !matches!(user, User::Client(_)) { self.amount } else { self.amount * RESPONDING_DIVISOR }
+    }
+
     fn users(&self) -> [Option<User>; 3] {
         let client = self.client.map(User::Client);
         match self.activity {
-            Activity::Request(Some(id)) => {
+            Activity::Request(Some(id)) | Activity::Responding(id) => {
                 [client, Some(User::Namespace(id.namespace)), Some(User::Service(id.service))]
             }
             Activity::Request(None) | Activity::Idle => [client, Some(User::Unrouted), None],
@@ -91,7 +105,7 @@ pub(super) fn order(usages: &[Usage], now_ns: u64) -> Vec<usize> {
     let mut totals = HashMap::<User, u64>::new();
     for at in &busy {
         for user in usages[*at].users().into_iter().flatten() {
-            *totals.entry(user).or_default() += usages[*at].amount;
+            *totals.entry(user).or_default() += usages[*at].weight(user);
         }
     }
     busy.sort_by_cached_key(|at| {
@@ -139,6 +153,30 @@ mod tests {
         let stalled = |client| Usage { amount: STALLED_BYTES, ..usage(client, Activity::Multiplexing, 0) };
         let usages = [Usage { amount: 2 * STALLED_BYTES, ..request(0, "a", "a") }, stalled(1), stalled(2), stalled(3)];
         assert_eq!(order(&usages, NOW), [1, 2, 3, 0]);
+    }
+
+    #[test]
+    fn responses_in_progress_outlast_smaller_attacks_but_not_ordinary_traffic() {
+        fn responding(client: u32) -> Usage {
+            usage(client, Activity::Responding(BackendId::new("a", "a")), 0)
+        }
+        type Group = (u32, fn(u32) -> Usage);
+        let cases: [(&str, Group, Group); 6] = [
+            ("one client", (30, |_| request(0, "b", "b")), (70, |n| responding(n + 1))),
+            ("the tunnels of one client", (30, |_| responding(0)), (70, |n| responding(n + 1))),
+            ("a stuck backend", (30, |n| request(n + 100, "b", "b")), (70, responding)),
+            ("a stuck backend behind a load balancer", (30, |_| request(0, "a", "b")), (70, |_| responding(0))),
+            ("a flood of tunnels", (85, responding), (15, |n| request(n + 100, "b", "b"))),
+            (
+                "blocked responses",
+                (60, |n| Usage { amount: STALLED_BYTES, ..responding(n) }),
+                (40, |n| Usage { amount: STALLED_BYTES, ..request(n + 100, "b", "b") }),
+            ),
+        ];
+        for (name, (count, first), (others, last)) in cases {
+            let usages: Vec<_> = (0..others).map(last).chain((0..count).map(first)).collect();
+            assert!(order(&usages, NOW)[..count as usize].iter().all(|at| *at >= others as usize), "{name}");
+        }
     }
 
     #[test]

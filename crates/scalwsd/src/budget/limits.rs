@@ -13,7 +13,7 @@ pub(super) enum Resource {
     Descriptors,
 }
 
-/// An amount of memory and file descriptors. It excludes the kernel's socket buffers.
+/// An amount of memory and file descriptors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cost {
     /// Memory in bytes.

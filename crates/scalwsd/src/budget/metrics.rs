@@ -26,10 +26,12 @@ pub enum Overload {
     Compression,
     /// A request got 503, because its body could not be buffered.
     RequestBuffer,
+    /// A connection waited long for its turn on a thread.
+    Cpu,
 }
 
 /// The labels of [`Overload`], in variant order.
-const REASONS: [&str; 6] = ["idle", "memory", "descriptors", "http2_flood", "compression", "request_buffer"];
+const REASONS: [&str; 7] = ["idle", "memory", "descriptors", "http2_flood", "compression", "request_buffer", "cpu"];
 
 /// The usage, limits and refusals of a budget. The default is not exported.
 #[derive(Debug, Default)]

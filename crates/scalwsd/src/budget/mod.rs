@@ -5,12 +5,15 @@
 //! 503. Usage per client, namespace and backend is computed only then, so a request pays for none of it.
 //!
 //! Work that can be done without the resource, such as buffering and compression, draws on a [`Quota`] instead.
+//! CPU time is shared by the `scheduler`, which delays tasks and evicts none.
 
 mod charge;
 mod eviction;
 mod limits;
 mod metrics;
 mod quota;
+mod scheduler;
+mod unread;
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -28,6 +31,10 @@ use limits::Resource;
 pub use limits::{Cost, Limits};
 pub use metrics::{BudgetMetrics, Overload};
 pub(crate) use quota::{Quota, QuotaShare};
+use scheduler::Scheduler;
+pub(crate) use scheduler::poll_turn;
+pub(crate) use unread::ReceiveBuffer;
+use unread::ReceiveBuffers;
 
 /// The reason in the access log for a request or stream that was evicted.
 pub(crate) const EVICTED: &str = "the proxy is overloaded, and this client, namespace or backend uses the most";
@@ -45,10 +52,13 @@ pub struct Budget {
     /// What evicted charges are about to free, by [`Resource`].
     releasing: [AtomicU64; 2],
     registries: [Mutex<Registry>; REGISTRIES],
-    next_registry: AtomicUsize,
+    next_charge: AtomicUsize,
     /// Held during an eviction. Threads that would exceed the limit further wait for it.
     evicting: Mutex<()>,
-    encoders: Arc<Quota<Option<IpAddr>>>,
+    client_encoders: Arc<Quota<Option<IpAddr>>>,
+    namespace_encoders: Arc<Quota<u64>>,
+    scheduler: Scheduler,
+    receive_buffers: ReceiveBuffers,
 }
 
 /// Returns what counts as one client: an IPv4 address, or an IPv6 /64, within which a host chooses freely (RFC 8981).
@@ -68,10 +78,19 @@ impl Budget {
             metrics,
             releasing: Default::default(),
             registries: std::array::from_fn(|_| Mutex::default()),
-            next_registry: AtomicUsize::new(0),
+            next_charge: AtomicUsize::new(0),
             evicting: Mutex::new(()),
-            encoders: Quota::new(limits.total.bytes / 2),
+            client_encoders: Quota::new(limits.total.bytes / 2),
+            // Larger, so that a client with its full share leaves room for the other clients of its namespace.
+            namespace_encoders: Quota::new(limits.total.bytes / 3 * 2),
+            scheduler: Scheduler::default(),
+            receive_buffers: ReceiveBuffers::default(),
         })
+    }
+
+    /// Measures the load of the threads and the kernel's receive buffers. Never returns.
+    pub(crate) async fn monitor(self: Arc<Self>) {
+        tokio::join!(self.scheduler.monitor(), self.receive_buffers.monitor());
     }
 
     /// Returns the limits.
@@ -122,7 +141,7 @@ impl Budget {
         }
         let usages: Vec<_> = holders.iter().map(|holder| holder.usage(resource)).collect();
         let mut needed = used - limit + limit / BATCH_DIVISOR;
-        for index in eviction::order(&usages, clock::now_ns()) {
+        for index in eviction::order(&usages, clock::coarse_ns()) {
             let usage = &usages[index];
             if !holders[index].evict(usage) {
                 continue;

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::in_flight::{InFlight, is_request_sent};
 use super::local_response;
+use crate::budget::Charge;
 use crate::policy::Admission;
 use crate::protocol::body::ResponseBody;
 use crate::protocol::headers::{Changes, for_client, remove_all_spellings};
@@ -106,6 +107,7 @@ impl ErrorPages {
         upstream: UpstreamResponse,
         request: Request<Bytes>,
         mut record: Box<RequestRecord>,
+        charge: &Charge,
     ) -> Response<ResponseBody> {
         let UpstreamResponse { response, lease, .. } = upstream;
         let status = response.status();
@@ -116,7 +118,7 @@ impl ErrorPages {
                 .discard(self.pool.budget());
         }
         record.set_reason(format!("upstream status {} was replaced with an error page", status.as_u16()));
-        let mut response = self.page(status, request, record).await;
+        let mut response = self.page(status, request, record, charge).await;
         // Clients need the challenge to authenticate (RFC 9110 section 11.6.1).
         for challenge in challenges {
             response.headers_mut().append(WWW_AUTHENTICATE, challenge);
@@ -130,10 +132,13 @@ impl ErrorPages {
         status: StatusCode,
         mut request: Request<Bytes>,
         mut record: Box<RequestRecord>,
+        charge: &Charge,
     ) -> Response<ResponseBody> {
         request.headers_mut().insert(CODE, status.as_u16().into());
         match self.pool.send_head(request, deadline()).await {
-            Ok(UpstreamResponse { response, lease, .. }) if !response.status().is_informational() => {
+            Ok(mut upstream) if !upstream.response.status().is_informational() => {
+                upstream.charge_to(charge);
+                let UpstreamResponse { response, lease, .. } = upstream;
                 record.set_status(response.status());
                 for_client(ResponseBody::upstream(response, TIMEOUT_MS, None, Box::new(InFlight { record, lease })))
             }

@@ -107,10 +107,10 @@ impl<'a> ForwardContext<'a> {
         let page = if self.charge.is_evicted() { None } else { plan.page.take() };
         let pages = self.forward.options().error_pages.as_ref().zip(page);
         let error = match result {
-            Ok(upstream) => {
-                upstream.response.body().charge_to(self.charge);
+            Ok(mut upstream) => {
+                upstream.charge_to(self.charge);
                 return match pages.filter(|(pages, _)| pages.intercepts(upstream.response.status())) {
-                    Some((pages, request)) => Box::pin(pages.replace(upstream, *request, record)).await,
+                    Some((pages, request)) => Box::pin(pages.replace(upstream, *request, record, self.charge)).await,
                     None => self.respond(upstream, plan, record),
                 };
             }
@@ -119,7 +119,7 @@ impl<'a> ForwardContext<'a> {
         record.set_reason(error.to_string());
         let status = plan.destination.status_of(&error);
         let mut response = match pages.filter(|(pages, _)| pages.has(status)) {
-            Some((pages, request)) => Box::pin(pages.page(status, *request, record)).await,
+            Some((pages, request)) => Box::pin(pages.page(status, *request, record, self.charge)).await,
             None => local_response(record, status),
         };
         // The client may stop sending (RFC 9110 sections 15.5.9 and 15.5.14).

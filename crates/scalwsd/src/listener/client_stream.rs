@@ -10,18 +10,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use config::ClientLimits;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use rustix::event::{PollFd, PollFlags, Timespec};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
-use super::http2_flood::FloodDetector;
 use crate::budget::{Charge, Reservation};
-use crate::protocol::socket::Socket;
+use crate::protocol::http2_flood::FloodDetector;
+use crate::protocol::socket::{Socket, UNSENT_BYTES};
 
 /// h2 queues every frame that it can read, so reading pauses after this many bytes to let the streams take theirs.
 const HTTP2_READ_BURST: usize = 32 << 10;
-/// What waits for a client that accepts no data: one frame of the response, and the TLS send buffer.
-const BLOCKED_BYTES: usize = 128 << 10;
+/// What waits for a client that accepts no data: one frame of the response, the TLS send buffer, and the kernel's.
+const BLOCKED_BYTES: usize = 192 << 10;
 /// Input is charged in whole multiples of this size, so that ordinary requests cause no update.
 const INPUT_UNIT: usize = 4 << 10;
 /// The memory of a decoded HTTP/2 head with tiny fields, as a multiple of its size limit.
@@ -29,7 +30,7 @@ const HEAD_EXPANSION: usize = 5;
 
 /// The stream of an HTTP client.
 #[derive(Debug)]
-pub(super) struct ClientStream<S> {
+pub(super) struct ClientStream<S: Socket> {
     /// Bytes that were read, but not yet returned.
     pending: Bytes,
     socket: S,
@@ -40,6 +41,8 @@ pub(super) struct ClientStream<S> {
     last_read: usize,
     /// The input that may still be in memory: the last read before the last write, and all reads since.
     input: usize,
+    /// The bytes that were written since the kernel last had little to send.
+    unchecked: usize,
     buffers: Reservation,
 }
 
@@ -72,13 +75,15 @@ impl<S: Socket> ClientStream<S> {
             head_bytes: limits.head_bytes as usize,
             last_read: 0,
             input: 0,
+            unchecked: 0,
             buffers: charge.reserve(0),
         }
     }
 
     /// Makes reads pause until `burst` is reset, and fail once `detector` finds a flood.
-    pub(super) fn with_http2(self, burst: ReadBurst, detector: FloodDetector) -> ClientStream<S> {
-        ClientStream { http2: Some(Box::new(Http2Input { burst, detector })), ..self }
+    pub(super) fn with_http2(mut self, burst: ReadBurst, detector: FloodDetector) -> ClientStream<S> {
+        self.http2 = Some(Box::new(Http2Input { burst, detector }));
+        self
     }
 
     fn update_buffers(&mut self) {
@@ -91,6 +96,32 @@ impl<S: Socket> ClientStream<S> {
         };
         let output = if self.write_timer.is_some() { BLOCKED_BYTES } else { 0 };
         self.buffers.resize((input + output) as u64);
+    }
+
+    /// Waits until the kernel has sent nearly all data, so that a connection that is idle or closed holds little of it.
+    fn poll_sent(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let tcp = self.socket.tcp();
+        // A socket is writable while less than half of the limit is unsent.
+        while self.unchecked >= UNSENT_BYTES as usize / 2 {
+            ready!(tcp.poll_write_ready(cx))?;
+            let writable = tcp.try_io(Interest::WRITABLE, || {
+                match rustix::event::poll(&mut [PollFd::new(tcp, PollFlags::OUT)], Some(&Timespec::default()))? {
+                    0 => Err(io::ErrorKind::WouldBlock.into()),
+                    _ => Ok(()),
+                }
+            });
+            if writable.is_ok() {
+                self.unchecked = 0;
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    fn wrote(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        if let Poll::Ready(Ok(bytes)) = written {
+            self.unchecked += bytes;
+        }
+        self.limit(cx, written)
     }
 
     /// Applies the send timeout to a write. Without it, a stalled client would occupy an upstream connection forever.
@@ -106,6 +137,15 @@ impl<S: Socket> ClientStream<S> {
         self.update_buffers();
         ready!(expired);
         Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "timed out writing to the client")))
+    }
+}
+
+impl<S: Socket> Drop for ClientStream<S> {
+    fn drop(&mut self) {
+        // Without a reset, the kernel would keep the data of a blocked connection for minutes.
+        if self.write_timer.is_some() {
+            let _closed = rustix::net::sockopt::set_socket_linger(self.socket.tcp(), Some(Duration::ZERO));
+        }
     }
 }
 
@@ -144,7 +184,7 @@ impl<S: Socket> AsyncRead for ClientStream<S> {
 impl<S: Socket> AsyncWrite for ClientStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write(cx, bytes);
-        self.limit(cx, written)
+        self.wrote(cx, written)
     }
 
     fn poll_write_vectored(
@@ -153,7 +193,7 @@ impl<S: Socket> AsyncWrite for ClientStream<S> {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write_vectored(cx, slices);
-        self.limit(cx, written)
+        self.wrote(cx, written)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -161,7 +201,10 @@ impl<S: Socket> AsyncWrite for ClientStream<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let flushed = Pin::new(&mut self.socket).poll_flush(cx);
+        let flushed = match Pin::new(&mut self.socket).poll_flush(cx) {
+            Poll::Ready(Ok(())) => self.poll_sent(cx),
+            other => other,
+        };
         self.limit(cx, flushed)
     }
 

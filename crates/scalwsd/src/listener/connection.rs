@@ -10,12 +10,12 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{Notify, watch};
 
 use super::client_stream::{ClientStream, ReadBurst};
-use super::http2_flood::{Allowance, FloodDetector};
 use super::{http1, http2};
 use crate::budget::Charge;
 use crate::handler::{Handler, Proxy};
 use crate::peer::{ConnectionGuard, Peer};
 use crate::protocol::http1::Connection;
+use crate::protocol::http2_flood::{Allowance, FloodDetector};
 use crate::protocol::socket::Socket;
 use crate::snapshot::Listener;
 use crate::tls::client_auth::PresentedChain;
@@ -125,7 +125,9 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
     });
     let (handler, stopped) = (Handler { proxy, accepted_by, draining: stop.clone() }, stopped(&mut stop));
     let result = match version {
-        Version::Http1 => http1::serve(Connection::new(stream), &handler, &peer, &charge, limits, stopped).await,
+        Version::Http1 => {
+            http1::serve(Connection::new(stream, &charge), &handler, &peer, &charge, limits, stopped).await
+        }
         Version::Http2 => {
             let allowance = Arc::<Allowance>::default();
             let burst = ReadBurst::default();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use http::StatusCode;
 use rustls::ServerConfig;
 use rustls::server::ClientHello;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio_rustls::server::{StartHandshake, TlsStream};
 
@@ -17,6 +17,7 @@ use super::stream::Stream;
 use crate::budget::Cost;
 use crate::handler::{Proxy, is_unrouted_stream};
 use crate::protocol::headers::subrequest::ALPN_MARK;
+use crate::protocol::http1::Connection;
 use crate::snapshot::{Handshake, Protocol};
 use crate::tls::client_auth::{ClientAuth, PresentedChain};
 use crate::upstream::SendError;
@@ -104,10 +105,11 @@ pub(super) async fn serve(proxy: Arc<Proxy>, socket: TcpStream, accepted: Accept
             };
             serve_tls(proxy, socket, Accepted { client_auth, server_name, ..accepted }, version).await;
         }
-        Ok(Ok(Established::Terminated(stream, socket))) => Box::pin(stream.relay(&proxy, socket, true, accepted)).await,
+        Ok(Ok(Established::Terminated(stream, socket))) => {
+            Box::pin(stream.relay(&proxy, Connection::new(socket, &accepted.charge), true, accepted)).await;
+        }
         Ok(Ok(Established::Passthrough(stream, socket, taken))) => {
-            let (rest, to_client) = socket.into_split();
-            let client = tokio::io::join(io::Cursor::new(taken).chain(rest), to_client);
+            let client = Connection::new(socket, &accepted.charge).with_input(taken.into());
             Box::pin(stream.relay(&proxy, client, false, accepted)).await;
         }
         Ok(Err(error)) => {

@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
@@ -19,14 +19,15 @@ use tokio::task::coop::has_budget_remaining;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::client_stream::ReadBurst;
-use super::http2_flood::Allowance;
-use crate::budget::{Charge, Cost};
+use crate::budget::{Charge, Cost, poll_turn};
 use crate::clock;
 use crate::handler::Handler;
 use crate::peer::Peer;
 use crate::protocol::body::ReceivedBody;
 use crate::protocol::headers::{excess_memory, remove_hop_by_hop};
+use crate::protocol::http1::Connection;
 use crate::protocol::http2::{CONNECTION_WINDOW, MAX_STREAMS, SEND_BUFFER, STREAM_WINDOW, enable_keepalive, send_body};
+use crate::protocol::http2_flood::Allowance;
 use crate::protocol::socket::Socket;
 
 /// Smaller data is within the fixed cost of a connection.
@@ -45,7 +46,7 @@ pub(super) struct ConnectionContext<'a> {
 impl ConnectionContext<'_> {
     /// Charges the connection until h2 has sent or dropped the data, which may be long after its stream ends.
     fn account_for_data(&self, bytes: Bytes) -> Bytes {
-        self.allowance.add_response_frame(bytes.len());
+        self.allowance.add_frame(bytes.len());
         if bytes.len() <= UNCHARGED_BYTES {
             return bytes;
         }
@@ -54,7 +55,7 @@ impl ConnectionContext<'_> {
 
     /// Ties the memory of a large head to its `Date`, which h2 drops with it.
     fn account_for_head(&self, headers: &mut HeaderMap) {
-        self.allowance.add_response_frame(0);
+        self.allowance.add_frame(0);
         let memory @ 1.. = excess_memory(headers) else { return };
         let Some(date) = headers.get_mut(DATE) else { return };
         let unsent = self.charge.reserve(memory).move_to(date.as_bytes().to_vec());
@@ -75,6 +76,7 @@ pub(super) async fn serve(
     let ConnectionContext { peer, charge, limits, .. } = context;
     let _buffers = charge.reserve(Cost::HTTP2_BYTES);
     enable_keepalive(stream.tcp(), Duration::from_secs(30))?;
+    let stream = Connection::new(stream, charge);
     let mut builder = h2::server::Builder::new();
     builder
         .max_concurrent_streams(MAX_STREAMS)
@@ -97,9 +99,12 @@ pub(super) async fn serve(
     let (mut streams, mut timer) = (FuturesUnordered::new(), pin!(sleep(limits.keep_alive_timeout())));
     let (mut is_idle, mut is_closing) = (true, false);
     let mut is_multiplexing = false;
+    let mut have_streams_run = true;
     poll_fn(|cx| {
         // Every `poll_accept` reads, so without a limit this loop would decode all heads before any is handled.
-        context.burst.reset();
+        if have_streams_run {
+            context.burst.reset();
+        }
         while let Poll::Ready(accepted) = connection.poll_accept(cx) {
             let Some((request, respond)) = accepted.transpose()? else { return Poll::Ready(Ok(())) };
             if !is_multiplexing {
@@ -110,6 +115,7 @@ pub(super) async fn serve(
             is_idle = false;
         }
         while let Poll::Ready(Some(())) = streams.poll_next_unpin(cx) {}
+        have_streams_run = poll_turn(cx).is_ready();
         if !is_idle && streams.is_empty() {
             is_idle = true;
             let idle_timeout = if is_closing { limits.send_timeout() } else { limits.keep_alive_timeout() };
@@ -155,6 +161,7 @@ async fn serve_stream(request: Request<RecvStream>, mut respond: SendResponse<By
         })
         .await
     };
+    context.charge.copy_namespace(&charge);
     let Some(response) = response else { return };
     let (mut head, body) = response.into_parts();
     remove_hop_by_hop(&mut head.headers);
@@ -179,11 +186,13 @@ async fn serve_stream(request: Request<RecvStream>, mut respond: SendResponse<By
     }
 }
 
-/// Polls a stream's future. If a sibling has used up Tokio's budget, this queues the stream ahead of that sibling.
+/// Polls a stream's future. If a sibling has used up Tokio's budget or the task's turn, this queues the stream ahead of
+/// that sibling.
 fn in_turn<F: Future>(future: Pin<&mut F>, cx: &mut Context<'_>) -> Poll<F::Output> {
     if !has_budget_remaining() {
         cx.waker().wake_by_ref();
         return Poll::Pending;
     }
+    ready!(poll_turn(cx));
     future.poll(cx)
 }

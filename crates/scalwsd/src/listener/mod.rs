@@ -6,7 +6,6 @@ mod connection;
 mod handshake;
 mod http1;
 mod http2;
-mod http2_flood;
 mod proxy_protocol;
 mod stream;
 mod udp;
@@ -25,6 +24,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::handler::Proxy;
+use crate::protocol::socket;
 use crate::resource::{Fault, Faults};
 use crate::snapshot::{Protocol, Snapshot};
 use connection::Accepted;
@@ -174,7 +174,7 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
         match result {
             Ok((stream, client)) => {
                 backoff = BACKOFF_MIN;
-                if stream.set_nodelay(true).is_err() {
+                if socket::configure(&stream).is_err() {
                     // The client has already disconnected.
                     continue;
                 }
@@ -212,11 +212,12 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
 }
 
 fn serve(proxy: Arc<Proxy>, stream: TcpStream, accepted: Accepted) {
+    let spawner = accepted.charge.spawner();
     match accepted.accepted_by.protocol {
-        Protocol::Http => tokio::spawn(connection::serve_plain(proxy, stream, accepted)),
-        Protocol::Tls(..) => tokio::spawn(handshake::serve(proxy, stream, accepted)),
-        Protocol::Raw => tokio::spawn(async move { stream::serve_raw(&proxy, stream, accepted).await }),
-    };
+        Protocol::Http => spawner.spawn(connection::serve_plain(proxy, stream, accepted)),
+        Protocol::Tls(..) => spawner.spawn(handshake::serve(proxy, stream, accepted)),
+        Protocol::Raw => spawner.spawn(async move { stream::serve_raw(&proxy, stream, accepted).await }),
+    }
 }
 
 /// Serves a connection that must start with a PROXY protocol header.

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use config::{AccessLogFormat, Transport};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::io::{InspectReader, InspectWriter};
@@ -12,6 +11,7 @@ use super::connection::Accepted;
 use crate::budget::{Cost, EVICTED};
 use crate::handler::Proxy;
 use crate::protocol::headers::subrequest::Subrequest;
+use crate::protocol::http1::Connection;
 use crate::protocol::http2::enable_keepalive;
 use crate::protocol::pipe::pipe;
 use crate::snapshot::Snapshot;
@@ -40,7 +40,7 @@ pub(super) async fn serve_raw(proxy: &Proxy, socket: TcpStream, accepted: Accept
     if let Some(mut stream) = stream
         && stream.prepare(&socket).await
     {
-        stream.relay(proxy, socket, true, accepted).await;
+        stream.relay(proxy, Connection::new(socket, &accepted.charge), true, accepted).await;
     }
 }
 
@@ -96,13 +96,7 @@ impl Stream {
     /// Connects to a member and relays until both sides close. `is_plaintext` enables the pool's TLS settings.
     ///
     /// A stream has no graceful shutdown, so a drain waits for it.
-    pub(super) async fn relay(
-        mut self,
-        proxy: &Proxy,
-        client: impl AsyncRead + AsyncWrite,
-        is_plaintext: bool,
-        accepted: Accepted,
-    ) {
+    pub(super) async fn relay(mut self, proxy: &Proxy, client: Connection, is_plaintext: bool, accepted: Accepted) {
         let charge = &accepted.charge;
         charge.begin_request(accepted.client.ip());
         charge.set_backend(self.backend.pool.id);
@@ -112,7 +106,7 @@ impl Stream {
         proxy.budget.pace().await;
         let is_own = |address| proxy.snapshot.load().is_own_listener(Transport::Tcp, address);
         // Boxed, so that the memory is freed after the handshake.
-        let connecting = Box::pin(self.backend.pool.stream(CONNECT_MS, is_plaintext, is_own, &mut self.record));
+        let connecting = Box::pin(self.backend.pool.stream(CONNECT_MS, is_plaintext, charge, is_own, &mut self.record));
         let connected = charge.unless_evicted(connecting).await;
         let (member, _load) = match connected {
             Some(Ok(connected)) => connected,
@@ -120,6 +114,7 @@ impl Stream {
             None => return self.fail(&Refusal::unavailable(EVICTED).into()),
         };
         self.record.set_forwarded();
+        charge.set_responding();
         let member = InspectReader::new(member, |bytes| self.record.count_sent(bytes.len()));
         let member = InspectWriter::new(member, |bytes| self.record.count_received(bytes.len()));
         let idle_ms = accepted.accepted_by.options.stream_idle_ms.unwrap_or(IDLE_MS);

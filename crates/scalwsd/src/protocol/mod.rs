@@ -5,6 +5,7 @@ pub(crate) mod compression;
 pub mod headers;
 pub mod http1;
 pub(crate) mod http2;
+pub(crate) mod http2_flood;
 pub(crate) mod pipe;
 pub(crate) mod socket;
 pub mod validate;

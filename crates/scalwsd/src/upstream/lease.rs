@@ -24,6 +24,8 @@ pub struct Lease {
     pub(super) key: ConnectionKey,
     pub(super) sender: Sender,
     pub(super) sharing: Sharing,
+    /// The connection, if its unread data counts for the request.
+    pub(super) charged: Option<Connection>,
 }
 
 impl Lease {
@@ -39,6 +41,9 @@ impl Lease {
 
     /// Returns the connection for reuse. The request and the response must be complete.
     pub fn release(self) {
+        if let Some(connection) = &self.charged {
+            connection.charge_to(&self.sender.charge);
+        }
         if self.sender.allows_reuse() {
             self.sharing.keep(self.load.member(), self.key, self.sender);
         }
@@ -84,6 +89,7 @@ impl Pool {
         cost.bytes += if self.tls.is_some() { Cost::TLS_BYTES } else { 0 };
         cost.bytes += if key.http2 { Cost::HTTP2_BYTES } else { 0 };
         let charge = budget.pin(cost);
+        charge.set_namespace(self.id);
         budget.pace().await;
         let stream = self.connect_tcp(load, connect_ms).await?;
         charge.wake_on_eviction(&Waker::from(Arc::new(Sweeper(Arc::downgrade(load.member())))));

@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 use super::connections::Connections;
 use super::health::Health;
 use crate::clock;
+use crate::protocol::socket;
 
 /// The initial and maximum time that a member is skipped after a connection failure.
 const BACKOFF_MS: (u64, u64) = (500, 10_000);
@@ -186,7 +187,7 @@ impl Member {
             },
         };
         let stream = result.map_err(|e| self.refused(&e.to_string()))?;
-        stream.set_nodelay(true).map_err(|e| self.refused(&e.to_string()))?;
+        socket::configure(&stream).map_err(|e| self.refused(&e.to_string()))?;
         Ok(stream)
     }
 

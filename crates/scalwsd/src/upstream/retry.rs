@@ -70,6 +70,22 @@ pub struct UpstreamResponse {
     pub deadline: Option<Instant>,
 }
 
+impl UpstreamResponse {
+    /// Makes the data that waits for the client count for `charge`, until the lease is released.
+    pub(crate) fn charge_to(&mut self, charge: &Charge) {
+        let body = self.response.body();
+        body.charge_to(charge);
+        if body.is_received() && self.response.status() != StatusCode::SWITCHING_PROTOCOLS {
+            return;
+        }
+        charge.set_responding();
+        self.lease.charged = self.lease.http1_connection();
+        if let Some(connection) = &self.lease.charged {
+            connection.charge_to(charge);
+        }
+    }
+}
+
 /// Receives the events of [`Attempts::run`] for metrics and the access log. `()` ignores them.
 pub trait AttemptObserver {
     /// Called before each attempt.
@@ -296,7 +312,7 @@ impl Attempts<'_> {
                 }
                 let decision = Decision::RetryOtherMember
                     .only_if(replayable && self.retry.on_status.contains(&response.status().as_u16()));
-                let lease = Lease { load, key, sender, sharing };
+                let lease = Lease { load, key, sender, sharing, charged: None };
                 return (Ok(UpstreamResponse { response, lease, deadline }), decision);
             }
             Ok(Err(SendFailure { error, is_unsent: false, is_unreachable: true, .. })) => {

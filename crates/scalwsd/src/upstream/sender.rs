@@ -3,12 +3,14 @@
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{FutureExt, poll_immediate};
 use http::{Request, Response};
+use http_body_util::BodyExt;
 use hyper::body::Body;
 use tokio::sync::oneshot;
 use tokio::time::{Sleep, timeout};
@@ -20,6 +22,7 @@ use crate::protocol::body::{BodyError, ReceivedBody, RequestBody};
 use crate::protocol::http1::head::{ResponseHead, parse_response};
 use crate::protocol::http1::{Connection, Framing, WriteError, encode};
 use crate::protocol::http2::{CONNECTION_WINDOW, SEND_BUFFER, STREAM_WINDOW, send_body};
+use crate::protocol::http2_flood::{Allowance, MemberInput};
 use crate::protocol::socket::Socket;
 
 /// How long to wait for a connection to finish its previous request. A member may respond without reading the body.
@@ -59,6 +62,7 @@ enum Protocol {
         sender: Box<h2::client::SendRequest<Bytes>>,
         /// The task that drives the connection holds the receiver.
         open: oneshot::Sender<()>,
+        allowance: Arc<Allowance>,
     },
 }
 
@@ -110,8 +114,8 @@ impl Sender {
     ) -> Sent {
         let (connection, head_bytes, keep_alive) = match &mut self.protocol {
             Protocol::Http1 { connection, head_bytes, keep_alive } => (connection, *head_bytes, keep_alive),
-            Protocol::Http2 { sender, .. } => {
-                return Box::pin(send_http2(sender, &mut self.upload, request, copy)).await;
+            Protocol::Http2 { sender, allowance, .. } => {
+                return Box::pin(send_http2(sender, allowance, &mut self.upload, request, copy)).await;
             }
         };
         let body = copy.unwrap_or_else(|| std::mem::take(request.body_mut()));
@@ -193,6 +197,7 @@ fn spawn(upload: impl Future<Output = bool> + Send + 'static) -> AbortOnDropHand
 
 async fn send_http2(
     sender: &mut h2::client::SendRequest<Bytes>,
+    allowance: &Arc<Allowance>,
     upload: &mut Option<AbortOnDropHandle<bool>>,
     request: &mut Request<RequestBody>,
     copy: Option<RequestBody>,
@@ -205,8 +210,14 @@ async fn send_http2(
         if copy.is_some() { request.headers().clone() } else { std::mem::take(request.headers_mut()) };
     let body = copy.unwrap_or_else(|| std::mem::take(request.body_mut()));
     let is_empty = body.is_end_stream();
+    allowance.add_request();
     let (response, stream) = sender.send_request(head, is_empty)?;
     if !is_empty {
+        let allowance = Arc::clone(allowance);
+        let body = body.map_frame(move |frame| {
+            allowance.add_frame(frame.data_ref().map_or(0, Bytes::len));
+            frame
+        });
         // The caller applies the route's timeouts.
         let mut sending = Box::pin(send_body(stream, body, Duration::MAX));
         // A short body has often arrived already, and needs no task.
@@ -219,14 +230,19 @@ async fn send_http2(
 
 pub(super) async fn handshake(socket: impl Socket, key: ConnectionKey, charge: Charge) -> Result<Sender, BodyError> {
     let protocol = if key.http2 {
-        handshake_http2(socket, key.head_bytes).await?
+        handshake_http2(socket, key.head_bytes, &charge).await?
     } else {
-        Protocol::Http1 { connection: Connection::new(socket), head_bytes: key.head_bytes, keep_alive: true }
+        Protocol::Http1 { connection: Connection::new(socket, &charge), head_bytes: key.head_bytes, keep_alive: true }
     };
     Ok(Sender { protocol, upload: None, opened_ms: clock::now_ms(), timer: None, charge })
 }
 
-async fn handshake_http2(socket: impl Socket, head_bytes: u32) -> Result<Protocol, BodyError> {
+async fn handshake_http2(socket: impl Socket, head_bytes: u32, charge: &Charge) -> Result<Protocol, BodyError> {
+    // The budget does not measure this buffer. Only a member that ignores the window could use a larger one.
+    rustix::net::sockopt::set_socket_recv_buffer_size(socket.tcp(), STREAM_WINDOW as usize).map_err(BodyError::http)?;
+    let allowance = Arc::<Allowance>::default();
+    let (reader, writer) = tokio::io::split(socket);
+    let socket = tokio::io::join(MemberInput::new(reader, charge.budget(), Arc::clone(&allowance)), writer);
     let (sender, connection) = h2::client::Builder::new()
         .enable_push(false)
         .initial_window_size(STREAM_WINDOW)
@@ -239,7 +255,7 @@ async fn handshake_http2(socket: impl Socket, head_bytes: u32) -> Result<Protoco
     let (open, dropped) = oneshot::channel();
     // The connection would wait forever for a member that stops reading, holding the client's body and connection.
     let abandoned = dropped.then(|_| tokio::time::sleep(FINISH_TIMEOUT));
-    tokio::spawn(async move {
+    charge.spawner().spawn(async move {
         tokio::select! {
             biased;
             ended = connection => {
@@ -250,5 +266,5 @@ async fn handshake_http2(socket: impl Socket, head_bytes: u32) -> Result<Protoco
             () = abandoned => {}
         }
     });
-    Ok(Protocol::Http2 { sender: Box::new(sender), open })
+    Ok(Protocol::Http2 { sender: Box::new(sender), open, allowance })
 }

@@ -3,28 +3,27 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use tokio_rustls::client::TlsStream;
-use tokio_util::either::Either;
-
 use super::member::{ConnectError, Load};
 use super::member_stream::MemberStream;
 use super::retry::DEFAULT_RETRIES;
 use super::{AttemptObserver, Pool, SendError, Strategy};
+use crate::budget::Charge;
+use crate::protocol::http1::Connection;
 use crate::protocol::http2::enable_keepalive;
 
 /// The idle time before TCP keepalive probes. They detect a lost peer, and keep the entries of NAT gateways and load
 /// balancers from expiring.
 pub(crate) const STREAM_KEEPALIVE: Duration = Duration::from_secs(60);
 
-type Connection = Either<MemberStream, Box<TlsStream<MemberStream>>>;
-
 impl Pool {
     /// Connects to a member, and to another if that fails. `connect_ms` applies to each attempt. The pool's TLS
-    /// settings apply only `with_tls`. A member that `is_own_listener` counts as failed.
+    /// settings apply only `with_tls`. A member that `is_own_listener` counts as failed. Unread data counts for
+    /// `charge`.
     pub(crate) async fn stream(
         &self,
         connect_ms: u64,
         with_tls: bool,
+        charge: &Charge,
         is_own_listener: impl Fn(SocketAddr) -> bool,
         observer: &mut impl AttemptObserver,
     ) -> Result<(Connection, Load), SendError> {
@@ -35,7 +34,7 @@ impl Pool {
             observer.on_attempt(address);
             let connected = match is_own_listener(address) {
                 true => Err(ConnectError::Refused { address, why: "it is a listener of this proxy".to_owned() }),
-                false => self.connect_stream(&mut load, with_tls, connect_ms).await,
+                false => self.connect_stream(&mut load, with_tls, connect_ms, charge).await,
             };
             match connected {
                 Ok(connection) => {
@@ -68,6 +67,7 @@ impl Pool {
         load: &mut Load,
         with_tls: bool,
         connect_ms: u64,
+        charge: &Charge,
     ) -> Result<Connection, ConnectError> {
         let stream = self.connect_tcp(load, connect_ms).await?;
         let address = load.member().address;
@@ -76,8 +76,8 @@ impl Pool {
             .map_err(|error| ConnectError::Refused { address, why: error.to_string() })?;
         let stream = MemberStream::new(stream, load.member().connections().removal());
         Ok(match self.tls.as_deref().filter(|_| with_tls) {
-            None => Either::Left(stream),
-            Some(tls) => Either::Right(Box::new(tls.connect(stream, address, connect_ms).await?)),
+            None => Connection::new(stream, charge),
+            Some(tls) => Connection::new(tls.connect(stream, address, connect_ms).await?, charge),
         })
     }
 }

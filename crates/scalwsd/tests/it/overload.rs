@@ -1,5 +1,7 @@
 //! Tests that the resource budget refuses the heaviest user, and only when a limit is reached.
 
+use std::time::Duration;
+
 use config::{Action, ForwardAction, Mirror, PoolName, Share, UpstreamProtocol};
 use http::Request;
 use serde_json::json;
@@ -284,10 +286,134 @@ async fn memory_that_a_client_fills_is_taken_back_from_that_client() {
             let _evicted = within(heavy.last_mut().unwrap().write_all(&bytes)).await;
         }
         let is_back_within_limit = async || evictions(&fixture) > 0 && fixture.metric(MEMORY) <= 2 * MIB;
-        testkit::until_async(std::time::Duration::from_secs(20), name, is_back_within_limit).await;
+        testkit::until_async(Duration::from_secs(20), name, is_back_within_limit).await;
         backend.gate.add_permits(1);
         assert_eq!(read_reply(&mut light).await.status, 200, "{name}");
     }
+}
+
+/// Returns the bytes in the kernel's queues of the proxy's connections from its `listener` and to a `backend`.
+fn queued_bytes(listener: u16, backend: &str) -> u64 {
+    let backend: std::net::SocketAddr = backend.parse().unwrap();
+    let tables = ["tcp", "tcp6"].map(|name| std::fs::read_to_string(format!("/proc/net/{name}")).unwrap_or_default());
+    let has_port = |address: &str, port: u16| address.ends_with(&format!(":{port:04X}"));
+    let mut bytes = 0;
+    for line in tables.concat().lines() {
+        let [_, local, remote, _, queues, ..] = line.split_whitespace().collect::<Vec<_>>()[..] else { continue };
+        if has_port(local, listener) || has_port(remote, backend.port()) {
+            bytes += queues.split(':').map(|queue| u64::from_str_radix(queue, 16).unwrap()).sum::<u64>();
+        }
+    }
+    bytes
+}
+
+/// Reads fast, which makes the kernel enlarge the buffers on the way, and then stops. The other end writes until it
+/// is blocked.
+async fn stall(receiver: &mut TcpStream, sender: &mut TcpStream) {
+    let data = vec![b'x'; MIB as usize];
+    let (mut first, mut sink) = (receiver.take(16 * MIB), tokio::io::sink());
+    tokio::select! {
+        read = within(tokio::io::copy(&mut first, &mut sink)) => assert_eq!(read.unwrap(), 16 * MIB),
+        () = async { while sender.write_all(&data).await.is_ok() {} } => panic!("the connection was closed"),
+    }
+    while let Ok(written) = tokio::time::timeout(Duration::from_millis(200), sender.write(&data)).await {
+        written.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn what_the_kernel_holds_for_a_stalled_transfer_is_counted_and_freed_by_an_eviction() {
+    let upload = "POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 1000000000\r\n\r\n";
+    let upgrade = "GET / HTTP/1.1\r\nHost: a.example\r\nConnection: upgrade\r\nUpgrade: tcp\r\n\r\n";
+    let switched = "HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: tcp\r\n\r\n";
+    for (name, head, response, is_download) in [
+        ("a download", request("a.example", "/").as_str(), "HTTP/1.1 200 OK\r\n\r\n", true),
+        ("an upload", upload, "", false),
+        ("a tunnel to the client", upgrade, switched, true),
+        ("a tunnel to the backend", upgrade, switched, false),
+    ] {
+        let mut fixture = Fixture::with_limits(1024 * MIB, 1_000).await;
+        let backend = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = backend.local_addr().unwrap().to_string();
+        fixture
+            .serve("a.example", &[&address], |forward| {
+                forward.options.stream_request = true;
+                forward.options.body_bytes = Some(0);
+            })
+            .await;
+        let mut client = connect(fixture.http).await;
+        client.write_all(head.as_bytes()).await.unwrap();
+        let (mut member, _) = within(backend.accept()).await.unwrap();
+        within(read_head(&mut member)).await;
+        if !response.is_empty() {
+            member.write_all(response.as_bytes()).await.unwrap();
+            within(read_head(&mut client)).await;
+        }
+        if is_download {
+            stall(&mut client, &mut member).await;
+        } else {
+            stall(&mut member, &mut client).await;
+        }
+        let is_counted = async || fixture.metric(MEMORY) >= queued_bytes(fixture.http, &address);
+        testkit::until_async(Duration::from_secs(20), name, is_counted).await;
+        if is_download {
+            // The memory of a charge that is gone cannot be evicted, so the transfer is.
+            let mut memory = fixture.worker.proxy.budget.accept([192, 0, 2, 1].into()).reserve(0);
+            memory.resize(512 * MIB);
+            until(|| queued_bytes(fixture.http, &address) == 0).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_backend_that_floods_its_http_2_connection_is_disconnected() {
+    let interim = [&[8, 3][..], b"103"].concat();
+    for (name, flood) in [
+        ("PING", frame(PING, 0, 0, &[0; 8]).repeat(2_000)),
+        ("SETTINGS", frame(SETTINGS, 0, 0, &[]).repeat(2_000)),
+        ("an unknown type", frame(0xee, 0, 0, &[]).repeat(2_000)),
+        ("interim responses", frame(HEADERS, END_HEADERS, 1, &interim).repeat(20)),
+    ] {
+        let mut fixture = Fixture::new().await;
+        let (address, _) = scripted(move |_, mut stream| {
+            let flood = flood.clone();
+            async move {
+                stream.read_exact(&mut [0; 24]).await.unwrap();
+                stream.write_all(&frame(SETTINGS, 0, 0, &[])).await.unwrap();
+                while read_frame(&mut stream).await != HEADERS {}
+                let _closed = stream.write_all(&flood).await;
+                until_closed(&mut stream).await;
+            }
+        })
+        .await;
+        fixture.serve("a.example", &[&address], |_| {}).await;
+        fixture.commit([pool("a.example", UpstreamProtocol::H2)]).await;
+        assert_eq!(get(fixture.http, "a.example", "/").await.status, 502, "{name}");
+        assert!(refusals(&fixture, "http2_flood") > 0, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_backend_may_send_a_ping_and_an_interim_response_for_every_request() {
+    let mut fixture = Fixture::new().await;
+    let (address, connections) = scripted(|_, mut stream| async move {
+        stream.read_exact(&mut [0; 24]).await.unwrap();
+        stream.write_all(&frame(SETTINGS, 0, 0, &[])).await.unwrap();
+        for id in (1..).step_by(2) {
+            while read_frame(&mut stream).await != HEADERS {}
+            let interim = frame(HEADERS, END_HEADERS, id, &[&[8, 3][..], b"103"].concat());
+            let ok = frame(HEADERS, END_STREAM | END_HEADERS, id, &[0x88]);
+            stream.write_all(&[frame(PING, 0, 0, &[0; 8]).repeat(4), interim, ok].concat()).await.unwrap();
+        }
+    })
+    .await;
+    fixture.serve("a.example", &[&address], |_| {}).await;
+    fixture.commit([pool("a.example", UpstreamProtocol::H2)]).await;
+    let mut client = connect(fixture.http).await;
+    for _ in 0..500 {
+        assert_eq!(send(&mut client, &request("a.example", "/")).await.status, 200);
+    }
+    assert_eq!(connections.load(std::sync::atomic::Ordering::SeqCst), 1);
 }
 
 #[tokio::test]
@@ -337,24 +463,30 @@ async fn a_ping_for_every_response_is_no_flood() {
 }
 
 #[tokio::test]
-async fn a_client_that_holds_encoders_leaves_compression_to_others() {
-    let mut fixture = Fixture::with_limits(64 * MIB, 1_000).await;
+async fn a_client_or_namespace_that_holds_encoders_leaves_compression_to_others() {
     let (address, _) = scripted(|_, mut stream| async move {
         read_head(&mut stream).await;
         let _closed = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n\r\nthe start").await;
         let _closed = stream.read_u8().await;
     })
     .await;
-    fixture.serve("a.example", &[&address], |_| {}).await;
-    fixture.listen_with(json!({"compression": {"encodings": ["gzip"], "types": ["*"], "minBytes": 1}})).await;
-    let (mut open, mut compressed) = (Vec::new(), Vec::new());
-    for client in [2; 70].into_iter().chain([1]) {
-        let mut stream = connect_from(client, fixture.http).await;
-        stream.write_all(b"GET / HTTP/1.1\r\nHost: a.example\r\nAccept-Encoding: gzip\r\n\r\n").await.unwrap();
-        compressed.push(within(read_head(&mut stream)).await.to_lowercase().contains("content-encoding: gzip"));
-        open.push(stream);
+    type Heavy = fn(u8) -> u8;
+    let cases: [(Heavy, &str); 2] = [(|_| 2, "a.example"), (|number| number + 2, "other.example")];
+    for (heavy, light_host) in cases {
+        let (mut fixture, _backend) = three_hosts(64 * MIB, 1_000).await;
+        fixture.members("a.example", &[&address]);
+        fixture.members("other", &[&address]);
+        fixture.listen_with(json!({"compression": {"encodings": ["gzip"], "types": ["*"], "minBytes": 1}})).await;
+        let (mut open, mut compressed) = (Vec::new(), Vec::new());
+        for (client, host) in (0..70).map(|number| (heavy(number), "a.example")).chain([(1, light_host)]) {
+            let mut stream = connect_from(client, fixture.http).await;
+            let head = format!("GET / HTTP/1.1\r\nHost: {host}\r\nAccept-Encoding: gzip\r\n\r\n");
+            stream.write_all(head.as_bytes()).await.unwrap();
+            compressed.push(within(read_head(&mut stream)).await.to_lowercase().contains("content-encoding: gzip"));
+            open.push(stream);
+        }
+        assert_eq!([compressed[0], compressed[69], compressed[70]], [true, false, true], "{light_host}");
+        assert_eq!(refusals(&fixture, "compression"), compressed.iter().filter(|is| !**is).count() as u64);
+        assert_eq!(evictions(&fixture), 0);
     }
-    assert_eq!([compressed[0], compressed[69], compressed[70]], [true, false, true]);
-    assert_eq!(refusals(&fixture, "compression"), compressed.iter().filter(|is| !**is).count() as u64);
-    assert_eq!(evictions(&fixture), 0);
 }

@@ -86,6 +86,15 @@ impl ReceivedBody {
         ReceivedBody(Kind::Http2(Box::new(Http2Body { inbox, flow_control, remaining, _receiver })))
     }
 
+    /// Returns whether the peer has sent all of the body.
+    pub(crate) fn is_received(&self) -> bool {
+        match &self.0 {
+            Kind::Empty | Kind::Stored(_) => true,
+            Kind::Http1(body) => body.is_received(),
+            Kind::Http2(body) => body.inbox.lock().is_closed,
+        }
+    }
+
     /// Counts the data that has arrived for `charge`, until it is passed on. An HTTP/1 body is not read ahead.
     pub(crate) fn charge_to(&self, charge: &Charge) {
         if let Kind::Http2(body) = &self.0 {

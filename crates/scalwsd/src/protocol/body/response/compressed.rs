@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use config::ContentEncoding;
@@ -10,7 +10,7 @@ use http::HeaderMap;
 use hyper::body::{Body, Frame};
 
 use super::ResponseBody;
-use crate::budget::EncoderPermit;
+use crate::budget::{EncoderPermit, poll_turn};
 use crate::protocol::body::{BodyError, Polled};
 
 /// The base-2 logarithm of the window for brotli and zstd. It determines the memory of an encoder.
@@ -90,8 +90,10 @@ impl ResponseBody {
 
 impl Compressed {
     pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Polled {
-        // An error returns early and drops the encoder, so a truncated body never gets a valid end.
-        while let Some((mut encoder, permit)) = self.encoder.take() {
+        loop {
+            ready!(poll_turn(cx));
+            // An error returns early and drops the encoder, so a truncated body never gets a valid end.
+            let Some((mut encoder, permit)) = self.encoder.take() else { break };
             let frame = if self.source.is_end_stream() {
                 Poll::Ready(None)
             } else {

@@ -1,21 +1,27 @@
-//! Detects HTTP/2 clients that send control frames out of proportion to what they request (RFC 9113 section 10.5).
+//! Detects HTTP/2 peers that send control frames out of proportion to what they receive (RFC 9113 section 10.5).
 //!
 //! h2 handles these frames internally, so they are counted by following the frame headers in the input.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll, ready};
 
-use crate::budget::{Budget, Overload};
+use tokio::io::{AsyncRead, ReadBuf};
+
+use crate::budget::{Budget, Overload, poll_turn};
 use crate::clock;
 
 /// The control frames that a connection may send at first, and for each second of its age.
 const INITIAL_FRAMES: u64 = 1_000;
 const FRAMES_PER_SECOND: u64 = 10;
-/// For each response head and each part of a body. A gRPC client may follow one with a PING, a WINDOW_UPDATE for the
-/// stream and the connection, and a RST_STREAM.
-const FRAMES_PER_RESPONSE_FRAME: u64 = 4;
-/// One more for this many bytes of a body, for clients with a small window.
+/// For each head and each part of a body. A gRPC peer may follow one with a PING, a WINDOW_UPDATE for the stream and the
+/// connection, and a RST_STREAM.
+const FRAMES_PER_SENT_FRAME: u64 = 4;
+/// One more for this many bytes of a body, for peers with a small window.
 const BYTES_PER_FRAME: u64 = 128;
+/// The HEADERS frames of one response. h2 queues any number of interim responses.
+const HEADS_PER_RESPONSE: u64 = 16;
 
 // RFC 9113 sections 3.4, 4.1 and 6.
 const PREFACE_BYTES: usize = 24;
@@ -25,22 +31,33 @@ const HEADERS: u8 = 0x1;
 const CONTINUATION: u8 = 0x9;
 const END_HEADERS: u8 = 0x4;
 
-/// The control frames that the responses of a connection justify.
+/// The frames that the proxy's messages on a connection justify.
 #[derive(Debug, Default)]
-pub(super) struct Allowance(AtomicU64);
+pub(crate) struct Allowance {
+    control_frames: AtomicU64,
+    /// The HEADERS frames that a member has sent since the last request.
+    used_heads: AtomicU64,
+}
 
 impl Allowance {
     /// Accounts for a response head, or for `bytes` of a body.
-    pub(super) fn add_response_frame(&self, bytes: usize) {
-        self.0.fetch_add(FRAMES_PER_RESPONSE_FRAME + bytes as u64 / BYTES_PER_FRAME, Ordering::Relaxed);
+    pub(crate) fn add_frame(&self, bytes: usize) {
+        self.control_frames.fetch_add(FRAMES_PER_SENT_FRAME + bytes as u64 / BYTES_PER_FRAME, Ordering::Relaxed);
+    }
+
+    /// Accounts for a request head. A connection to a member carries one request at a time.
+    pub(crate) fn add_request(&self) {
+        self.add_frame(0);
+        self.used_heads.store(0, Ordering::Relaxed);
     }
 }
 
-/// Follows the frames that a client sends.
+/// Follows the frames that a peer sends.
 #[derive(Debug)]
-pub(super) struct FloodDetector {
+pub(crate) struct FloodDetector {
     budget: Arc<Budget>,
     allowance: Arc<Allowance>,
+    is_member: bool,
     opened_ms: u64,
     control_frames: u64,
     /// The bytes before the next frame header.
@@ -51,10 +68,12 @@ pub(super) struct FloodDetector {
 }
 
 impl FloodDetector {
-    pub(super) fn new(budget: Arc<Budget>, allowance: Arc<Allowance>) -> FloodDetector {
+    /// Creates a detector for a client.
+    pub(crate) fn new(budget: Arc<Budget>, allowance: Arc<Allowance>) -> FloodDetector {
         FloodDetector {
             budget,
             allowance,
+            is_member: false,
             opened_ms: clock::now_ms(),
             control_frames: 0,
             skip: PREFACE_BYTES,
@@ -65,15 +84,15 @@ impl FloodDetector {
     }
 
     /// Returns whether h2 may hold the decoded fields of a head whose last frame has not arrived.
-    pub(super) fn is_in_field_block(&self) -> bool {
+    pub(crate) fn is_in_field_block(&self) -> bool {
         self.is_in_field_block
     }
 
     /// Takes the next bytes of the connection.
     ///
     /// # Errors
-    /// Fails if the client has exceeded its allowance.
-    pub(super) fn inspect(&mut self, mut input: &[u8]) -> std::io::Result<()> {
+    /// Fails if the peer has exceeded its allowance.
+    pub(crate) fn inspect(&mut self, mut input: &[u8]) -> std::io::Result<()> {
         loop {
             let skipped = self.skip.min(input.len());
             self.skip -= skipped;
@@ -89,14 +108,47 @@ impl FloodDetector {
                 self.skip = u32::from_be_bytes([0, high, middle, low]) as usize;
                 // h2 limits empty DATA frames, CONTINUATION frames and refused streams.
                 self.control_frames += u64::from(!matches!(kind, DATA | HEADERS | CONTINUATION));
+                if self.is_member && kind == HEADERS {
+                    self.allowance.used_heads.fetch_add(1, Ordering::Relaxed);
+                }
             }
         }
-        let excess = self.control_frames.saturating_sub(INITIAL_FRAMES + self.allowance.0.load(Ordering::Relaxed));
-        if excess > 0 && excess > (clock::now_ms() - self.opened_ms) / 1_000 * FRAMES_PER_SECOND {
+        let allowed = INITIAL_FRAMES + self.allowance.control_frames.load(Ordering::Relaxed);
+        let excess = self.control_frames.saturating_sub(allowed);
+        let is_flood = excess > 0 && excess > (clock::now_ms() - self.opened_ms) / 1_000 * FRAMES_PER_SECOND;
+        if is_flood || self.allowance.used_heads.load(Ordering::Relaxed) > HEADS_PER_RESPONSE {
             self.budget.count(Overload::Http2Flood);
-            return Err(std::io::Error::other("the client sent too many HTTP/2 control frames"));
+            return Err(std::io::Error::other("the peer sent too many HTTP/2 control frames or interim responses"));
         }
         Ok(())
+    }
+}
+
+/// The input from a member, which fails during a flood.
+pub(crate) struct MemberInput<R> {
+    reader: R,
+    detector: FloodDetector,
+}
+
+impl<R> MemberInput<R> {
+    pub(crate) fn new(reader: R, budget: Arc<Budget>, allowance: Arc<Allowance>) -> MemberInput<R> {
+        MemberInput {
+            reader,
+            detector: FloodDetector { is_member: true, skip: 0, ..FloodDetector::new(budget, allowance) },
+        }
+    }
+}
+
+impl<R: AsyncRead + Unpin> AsyncRead for MemberInput<R> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<std::io::Result<()>> {
+        ready!(poll_turn(cx));
+        let before = buffer.filled().len();
+        ready!(Pin::new(&mut self.reader).poll_read(cx, buffer))?;
+        Poll::Ready(self.detector.inspect(&buffer.filled()[before..]))
     }
 }
 

@@ -1,0 +1,199 @@
+//! Shares the serving threads between clients and namespaces while they are overloaded.
+//!
+//! Tokio runs tasks in the order in which they become ready, so a user's share grows with its connections. During an
+//! overload, each user may have only a few tasks in Tokio's queue, which makes that queue a round robin among users.
+//! The other tasks wait for their turn here. No thread is idle while a task waits.
+
+use std::cell::Cell;
+use std::hash::{BuildHasher, RandomState};
+use std::net::IpAddr;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::metrics::{BudgetMetrics, Overload};
+use crate::clock;
+
+/// How long a task may run in one turn, and a thread without polling its sockets.
+const TURN_NS: u64 = 1_000_000;
+/// A task that waits longer for a thread is late.
+const LATE_NS: u64 = 10_000_000;
+/// A longer wait for a turn is counted in the metrics.
+const REPORTED_NS: u64 = 100_000_000;
+/// The threads are overloaded while tasks were late in this many of the last 32 samples.
+const LATE_SAMPLES: u32 = 3;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
+/// Users of one kind are hashed into this many queues, as in stochastic fair queuing.
+const QUEUES: usize = 4_096;
+const TURNS_PER_THREAD: usize = 2;
+
+tokio::task_local! {
+    static TURN_END_NS: u64;
+}
+
+thread_local! {
+    static NEXT_YIELD_NS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// The queues of all users.
+#[derive(Debug, Default)]
+pub(super) struct Scheduler {
+    is_overloaded: AtomicBool,
+    /// Whether a turn began late since the last sample.
+    was_late: AtomicBool,
+    hasher: RandomState,
+    queues: LazyLock<Queues>,
+}
+
+/// For a client within a namespace, for a client, and for a namespace.
+#[derive(Debug)]
+struct Queues([Vec<Semaphore>; 3]);
+
+impl Default for Queues {
+    fn default() -> Queues {
+        let turns = TURNS_PER_THREAD * Handle::current().metrics().num_workers();
+        Queues(std::array::from_fn(|_| (0..QUEUES).map(|_| Semaphore::new(turns)).collect()))
+    }
+}
+
+/// The right to poll a task once.
+pub(super) struct Turn<'a> {
+    _permits: [Option<SemaphorePermit<'a>>; 3],
+}
+
+impl Turn<'_> {
+    pub(super) fn run<T>(self, poll: impl FnOnce() -> T) -> T {
+        TURN_END_NS.sync_scope(clock::now_ns() + TURN_NS, poll)
+    }
+}
+
+/// Yields if the current task has used up its turn. Call this in loops whose steps can be expensive.
+pub(crate) fn poll_turn(cx: &Context<'_>) -> Poll<()> {
+    if TURN_END_NS.try_with(|end_ns| clock::now_ns() > *end_ns).unwrap_or(false) {
+        cx.waker().wake_by_ref();
+        return Poll::Pending;
+    }
+    Poll::Ready(())
+}
+
+impl Scheduler {
+    pub(super) fn is_overloaded(&self) -> bool {
+        self.is_overloaded.load(Ordering::Relaxed)
+    }
+
+    /// Detects the start and the end of overloads. Never returns.
+    pub(super) async fn monitor(&self) {
+        let mut samples = 0_u32;
+        loop {
+            let due = tokio::time::Instant::now() + SAMPLE_INTERVAL;
+            tokio::time::sleep_until(due).await;
+            // Turns keep Tokio's queue short, so this task alone would see no overload while they are in use.
+            let was_turn_late = self.was_late.swap(false, Ordering::Relaxed);
+            let is_late = was_turn_late || due.elapsed() > Duration::from_nanos(LATE_NS);
+            samples = (samples << 1) | u32::from(is_late);
+            self.is_overloaded.store(samples.count_ones() >= LATE_SAMPLES, Ordering::Relaxed);
+        }
+    }
+
+    /// Waits for a turn. The queue of the pair comes first, so that a flood fills neither the queue of a load balancer
+    /// nor that of a namespace with other clients.
+    pub(super) async fn turn(&self, client: Option<IpAddr>, namespace: u64, metrics: &BudgetMetrics) -> Turn<'_> {
+        let began_ns = clock::now_ns();
+        let client = self.hasher.hash_one(client);
+        let mut permits = [None, None, None];
+        for (level, user) in [client ^ namespace, client, namespace].into_iter().enumerate() {
+            permits[level] = self.queues.0[level][user as usize % QUEUES].acquire().await.ok();
+        }
+        let now_ns = clock::now_ns();
+        if now_ns - began_ns > LATE_NS {
+            self.was_late.store(true, Ordering::Relaxed);
+        }
+        if now_ns - began_ns > REPORTED_NS {
+            metrics.count(Overload::Cpu);
+        }
+        if now_ns > NEXT_YIELD_NS.get() {
+            // Tokio now runs its other tasks, which find these permits taken, and polls the sockets.
+            tokio::task::yield_now().await;
+            NEXT_YIELD_NS.set(clock::now_ns() + TURN_NS);
+        }
+        Turn { _permits: permits }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+    use std::net::Ipv4Addr;
+    use std::sync::Arc;
+    use std::sync::atomic::AtomicU64;
+
+    use super::*;
+    use crate::budget::{BackendId, Budget, Limits};
+
+    /// Starts a task that is always ready, and counts its polls.
+    fn spin(budget: &Arc<Budget>, (client, namespace): (u32, u32), polls: &Arc<AtomicU64>) {
+        let charge = budget.accept(Ipv4Addr::from_bits(client).into());
+        charge.set_backend(BackendId::new(&namespace.to_string(), ""));
+        let polls = Arc::clone(polls);
+        charge.spawner().spawn(poll_fn(move |cx| {
+            polls.fetch_add(1, Ordering::Relaxed);
+            cx.waker().wake_by_ref();
+            Poll::Pending
+        }));
+    }
+
+    #[test]
+    fn a_user_with_many_tasks_gets_no_more_of_an_overloaded_thread_than_one_with_few() {
+        type Users = fn(u32) -> (u32, u32);
+        let cases: [(&str, Users, Users); 5] = [
+            ("a client", |_| (1, 1), |n| (n + 2, n + 2)),
+            ("a client of the only namespace", |_| (1, 1), |n| (n + 2, 1)),
+            ("a client of many namespaces", |n| (1, n), |n| (n + 2, n + 2)),
+            ("a namespace behind a load balancer", |_| (1, 1), |n| (1, n + 2)),
+            ("a namespace with many clients", |n| (n + 10, 1), |n| (n + 2, n + 2)),
+        ];
+        for (name, heavy, light) in cases {
+            tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+                let budget = Budget::new(Limits::new(1 << 30, 10_000), Arc::default());
+                budget.scheduler.is_overloaded.store(true, Ordering::Relaxed);
+                let [of_heavy, of_light] = [(); 2].map(|()| Arc::new(AtomicU64::new(0)));
+                (0..500).for_each(|number| spin(&budget, heavy(number), &of_heavy));
+                // Several, because one may share a queue with the flood.
+                (0..4).for_each(|number| spin(&budget, light(number), &of_light));
+                while of_heavy.load(Ordering::Relaxed) < 10_000 {
+                    tokio::task::yield_now().await;
+                }
+                // Without turns, it would be 80.
+                assert!(of_light.load(Ordering::Relaxed) > 1_000, "{name}: {of_light:?}");
+            });
+        }
+    }
+
+    #[tokio::test]
+    async fn a_task_that_never_waits_starts_an_overload_and_then_has_to_yield() {
+        let budget = Budget::new(Limits::new(1 << 30, 100), Arc::default());
+        tokio::spawn(Arc::clone(&budget).monitor());
+        let (interrupted, was_interrupted) = tokio::sync::oneshot::channel();
+        let working = poll_fn(|cx| {
+            // Tokio polls its timers after 61 tasks.
+            let end_ns = clock::now_ns() + 2 * TURN_NS;
+            while clock::now_ns() < end_ns {
+                if poll_turn(cx).is_pending() {
+                    return Poll::Ready(());
+                }
+            }
+            cx.waker().wake_by_ref();
+            Poll::Pending
+        });
+        budget.accept([192, 0, 2, 1].into()).spawner().spawn(async {
+            working.await;
+            interrupted.send(()).unwrap();
+        });
+        tokio::time::timeout(Duration::from_secs(60), was_interrupted).await.unwrap().unwrap();
+        assert!(budget.scheduler.is_overloaded());
+    }
+}
