@@ -305,6 +305,26 @@ mod tests {
     }
 
     #[test]
+    fn an_endpoint_slice_whose_update_is_refused_loses_its_old_addresses() {
+        let kind = KINDS.iter().find(|kind| kind.name == "EndpointSlice").unwrap();
+        let mut watch = KindWatch::new(kind, Timing::default(), Moment::default());
+        watch.cache.allowance = Some(Allowance { limit: 8 * OBJECT_BYTES, ..Allowance::new(kind.name, None) });
+        let with_endpoints = |count: u64| {
+            let mut value = ordinary(kind.name);
+            value["endpoints"] =
+                (0..count).map(|n| json!({"addresses": [format!("10.0.{}.{}", n / 256, n % 256)]})).collect();
+            let object = Arc::new(Object::from_value(value).unwrap());
+            let key = object.key().clone();
+            let version = Version::Number(count);
+            Event::Put(Item { key, uid: Uid::from("u"), version, written: None, object: Ok(object), stored: None })
+        };
+        watch.events(Moment::default(), vec![with_endpoints(1), END]);
+        assert_eq!(watch.cache.objects().count(), 1);
+        watch.events(Moment::default(), vec![with_endpoints(1_000)]);
+        assert_eq!(watch.cache.objects().count(), 0);
+    }
+
+    #[test]
     fn a_restart_holds_the_oldest_objects_and_a_later_list_displaces_none() {
         let mut watch = watch();
         list(&mut watch, 5..600);

@@ -351,7 +351,10 @@ impl<T: Watched> Cache<T> {
             // A recreated object does not inherit its predecessor's last valid version.
             Err(why) => {
                 let last = old.filter(|cached| cached.uid == uid).and_then(|cached| cached.object.clone());
-                (last, Some(why.into_boxed_str()))
+                // The addresses of an old EndpointSlice pass to the pods of other namespaces.
+                let is_slice =
+                    |last: &Arc<T>| T::translation_input(last).is_some_and(|it| it.kind() == "EndpointSlice");
+                (last.filter(|last| !is_slice(last)), Some(why.into_boxed_str()))
             }
         };
         if let Some(stored) = stored.as_mut().filter(|_| error.is_none()) {
