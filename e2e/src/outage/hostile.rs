@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use testkit::scaled;
 
 use crate::http2_frames::{END_HEADERS, END_STREAM, HEADERS, PING, SETTINGS, frame, preface};
 
@@ -86,7 +87,7 @@ pub(super) fn objects(addresses: &Addresses) -> Vec<Value> {
     });
     objects.extend(with_policy("loop", &looping));
 
-    for number in 0..100 {
+    for number in 0..scaled(40, 100) {
         let data = json!({ "data": { "ca.crt": format!("{number:04}").repeat(250_000) } });
         objects.push(object("v1", "ConfigMap", &format!("unused-{number}"), data));
     }
@@ -130,7 +131,7 @@ pub(super) fn floods() -> Vec<Flood> {
         flood("idle connections", 2_000, Vec::new()),
         flood("incomplete heads", 9_000, format!("GET / HTTP/1.1\r\nX: {}", "x".repeat(60_000)).into_bytes()),
         flood("requests for a silent backend", 2_000, request(STUCK, "/", "")),
-        flood("unread HTTP/2 responses", 30, unread_responses()),
+        flood("unread HTTP/2 responses", scaled(10, 30), unread_responses()),
         flood("PING frames", 10, control_frames(frame(PING, 0, 0, &[0; 8]))),
         flood("SETTINGS frames", 10, control_frames(frame(SETTINGS, 0, 0, &[]))),
         flood("wrong passwords", 64, request("login", "/", "Authorization: Basic dXNlcjp3cm9uZw==\r\n")),

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 
 use super::eviction::{Activity, BackendId, Usage};
 use super::limits::{Cost, Resource};
+use super::scheduler::Estimate;
 use super::{Budget, Overload, QuotaShare, REGISTRIES, ReceiveBuffer, client_key};
 use crate::clock;
 
@@ -313,6 +314,7 @@ impl Spawner {
         tokio::spawn(async move {
             let Holder { budget, state, namespace, is_evicted, .. } = &*self.0;
             let mut waiting = None;
+            let mut estimate = Estimate::NEW_TASK;
             poll_fn(|cx| {
                 if !budget.scheduler.is_overloaded() || is_evicted.load(Ordering::Relaxed) {
                     waiting = None;
@@ -320,11 +322,16 @@ impl Spawner {
                 }
                 let turn = waiting.get_or_insert_with(|| {
                     let client = state.lock().client;
-                    Box::pin(budget.scheduler.turn(client, namespace.load(Ordering::Relaxed), &budget.metrics))
+                    Box::pin(budget.scheduler.turn(
+                        client,
+                        namespace.load(Ordering::Relaxed),
+                        estimate,
+                        &budget.metrics,
+                    ))
                 });
                 let turn = ready!(turn.as_mut().poll(cx));
                 waiting = None;
-                turn.run(|| future.as_mut().poll(cx))
+                turn.run(&mut estimate, || future.as_mut().poll(cx))
             })
             .await;
         });

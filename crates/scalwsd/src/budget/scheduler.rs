@@ -1,8 +1,8 @@
 //! Shares the serving threads between clients and namespaces while they are overloaded.
 //!
 //! Tokio runs tasks in the order in which they become ready, so a user's share grows with its connections. During an
-//! overload, each user may have only a few tasks in Tokio's queue, which makes that queue a round robin among users.
-//! The other tasks wait for their turn here. No thread is idle while a task waits.
+//! overload, each user may have only about 2 ms of work per thread in Tokio's queue, which makes that queue a round robin
+//! among users. The other tasks wait for their turn here. No thread is idle while a task waits.
 
 use std::cell::Cell;
 use std::hash::{BuildHasher, RandomState};
@@ -30,6 +30,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 /// Users of one kind are hashed into this many queues, as in stochastic fair queuing.
 const QUEUES: usize = 4_096;
 const TURNS_PER_THREAD: usize = 2;
+/// A task takes one permit for each such part of a turn that it is expected to use.
+const PERMITS_PER_TURN: u32 = 16;
 
 tokio::task_local! {
     static TURN_END_NS: u64;
@@ -55,9 +57,17 @@ struct Queues([Vec<Semaphore>; 3]);
 
 impl Default for Queues {
     fn default() -> Queues {
-        let turns = TURNS_PER_THREAD * Handle::current().metrics().num_workers();
-        Queues(std::array::from_fn(|_| (0..QUEUES).map(|_| Semaphore::new(turns)).collect()))
+        let permits = PERMITS_PER_TURN as usize * TURNS_PER_THREAD * Handle::current().metrics().num_workers();
+        Queues(std::array::from_fn(|_| (0..QUEUES).map(|_| Semaphore::new(permits)).collect()))
     }
+}
+
+/// The expected duration of a task's next poll, in permits.
+#[derive(Clone, Copy)]
+pub(super) struct Estimate(u32);
+
+impl Estimate {
+    pub(super) const NEW_TASK: Estimate = Estimate(PERMITS_PER_TURN / 4);
 }
 
 /// The right to poll a task once.
@@ -66,8 +76,13 @@ pub(super) struct Turn<'a> {
 }
 
 impl Turn<'_> {
-    pub(super) fn run<T>(self, poll: impl FnOnce() -> T) -> T {
-        TURN_END_NS.sync_scope(clock::now_ns() + TURN_NS, poll)
+    /// Calls `poll` and updates `estimate`, which falls slowly so that one short poll does not hide long ones.
+    pub(super) fn run<T>(self, estimate: &mut Estimate, poll: impl FnOnce() -> T) -> T {
+        let began_ns = clock::now_ns();
+        let output = TURN_END_NS.sync_scope(began_ns + TURN_NS, poll);
+        let used = (clock::now_ns() - began_ns).min(TURN_NS) * u64::from(PERMITS_PER_TURN) / TURN_NS;
+        estimate.0 = (used as u32).max(estimate.0 / 2).max(1);
+        output
     }
 }
 
@@ -101,12 +116,18 @@ impl Scheduler {
 
     /// Waits for a turn. The queue of the pair comes first, so that a flood fills neither the queue of a load balancer
     /// nor that of a namespace with other clients.
-    pub(super) async fn turn(&self, client: Option<IpAddr>, namespace: u64, metrics: &BudgetMetrics) -> Turn<'_> {
+    pub(super) async fn turn(
+        &self,
+        client: Option<IpAddr>,
+        namespace: u64,
+        estimate: Estimate,
+        metrics: &BudgetMetrics,
+    ) -> Turn<'_> {
         let began_ns = clock::now_ns();
         let client = self.hasher.hash_one(client);
         let mut permits = [None, None, None];
         for (level, user) in [client ^ namespace, client, namespace].into_iter().enumerate() {
-            permits[level] = self.queues.0[level][user as usize % QUEUES].acquire().await.ok();
+            permits[level] = self.queues.0[level][user as usize % QUEUES].acquire_many(estimate.0).await.ok();
         }
         let now_ns = clock::now_ns();
         if now_ns - began_ns > LATE_NS {
@@ -134,13 +155,14 @@ mod tests {
     use super::*;
     use crate::budget::{BackendId, Budget, Limits};
 
-    /// Starts a task that is always ready, and counts its polls.
-    fn spin(budget: &Arc<Budget>, (client, namespace): (u32, u32), polls: &Arc<AtomicU64>) {
+    /// Starts a task that is always ready, and counts its polls. A task that `is_slow` uses its whole turn.
+    fn spin(budget: &Arc<Budget>, (client, namespace): (u32, u32), is_slow: bool, polls: &Arc<AtomicU64>) {
         let charge = budget.accept(Ipv4Addr::from_bits(client).into());
         charge.set_backend(BackendId::new(&namespace.to_string(), ""));
         let polls = Arc::clone(polls);
         charge.spawner().spawn(poll_fn(move |cx| {
             polls.fetch_add(1, Ordering::Relaxed);
+            while is_slow && poll_turn(cx).is_ready() {}
             cx.waker().wake_by_ref();
             Poll::Pending
         }));
@@ -161,16 +183,34 @@ mod tests {
                 let budget = Budget::new(Limits::new(1 << 30, 10_000), Arc::default());
                 budget.scheduler.is_overloaded.store(true, Ordering::Relaxed);
                 let [of_heavy, of_light] = [(); 2].map(|()| Arc::new(AtomicU64::new(0)));
-                (0..500).for_each(|number| spin(&budget, heavy(number), &of_heavy));
+                (0..500).for_each(|number| spin(&budget, heavy(number), false, &of_heavy));
                 // Several, because one may share a queue with the flood.
-                (0..4).for_each(|number| spin(&budget, light(number), &of_light));
+                (0..4).for_each(|number| spin(&budget, light(number), false, &of_light));
                 while of_heavy.load(Ordering::Relaxed) < 10_000 {
                     tokio::task::yield_now().await;
                 }
-                // Without turns, it would be 80.
-                assert!(of_light.load(Ordering::Relaxed) > 1_000, "{name}: {of_light:?}");
+                // The flood has 32 short polls in each round. Without turns, it would have 500, and this would be 80.
+                assert!(of_light.load(Ordering::Relaxed) > 600, "{name}: {of_light:?}");
             });
         }
+    }
+
+    #[tokio::test]
+    async fn users_share_time_and_not_polls() {
+        let budget = Budget::new(Limits::new(1 << 30, 10_000), Arc::default());
+        budget.scheduler.is_overloaded.store(true, Ordering::Relaxed);
+        let [of_slow, of_fast] = [(); 2].map(|()| Arc::new(AtomicU64::new(0)));
+        for _ in 0..20 {
+            spin(&budget, (1, 1), true, &of_slow);
+            // Two users, because one may share a queue with the slow one.
+            spin(&budget, (2, 2), false, &of_fast);
+            spin(&budget, (3, 3), false, &of_fast);
+        }
+        while of_slow.load(Ordering::Relaxed) < 200 {
+            tokio::task::yield_now().await;
+        }
+        // With equal numbers of polls, it would be 400.
+        assert!(of_fast.load(Ordering::Relaxed) > 1_000, "{of_fast:?}");
     }
 
     #[tokio::test]

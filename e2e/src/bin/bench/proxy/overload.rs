@@ -16,7 +16,7 @@ use crate::stats::{median_of, ms};
 /// With these processes beside it, a proxy gets a tenth of its CPU.
 const COMPETITORS: usize = 9;
 /// Requests per second of the quiet namespace.
-const QUIET_RATE: u32 = 100;
+const QUIET_RATE: u32 = 40;
 /// The flood has 128 streams on each, which is the limit of both proxies.
 const CONNECTIONS: u32 = 64;
 
@@ -27,7 +27,7 @@ const COLUMNS: [&str; 8] =
 #[command(after_help = "\
 Each proxy shares CPU 0 with nine busy processes, so that one other CPU can offer ten times its capacity. Its capacity is the rate
 at which it serves 64 concurrent HTTP/2 requests. h2load then offers a multiple of that to one namespace, with at most 8,192 requests
-in flight. Meanwhile another namespace gets 100 requests per second, half of them on new connections, with a timeout of 5 s.
+in flight. Meanwhile another namespace gets 40 requests per second, half of them on new connections, with a timeout of 5 s.
 Failed requests are not part of the latencies. All clients have the same address. Each measurement starts a new proxy.
 
 Requires the Debian packages nginx-light, libnginx-mod-http-echo and nghttp2-client.")]
