@@ -147,7 +147,8 @@ impl PatternCompiler {
     fn charge(&mut self, text: &str, cost: usize) -> Result<(), String> {
         let used = self.used.saturating_add(cost);
         if used > self.pattern_limit {
-            return Err(format!("regex {text:?} is too large to compile; use smaller counts and no Unicode classes"));
+            let fix = "use `+` instead of large counts such as `{1000}`, and no Unicode classes";
+            return Err(format!("regex {text:?} is too large to compile; {fix}"));
         }
         self.is_full |= used > self.limit;
         if self.is_full {
@@ -204,6 +205,7 @@ impl Pattern {
     }
 
     /// Returns an upper bound of [`Pattern::bytes`], or of the work that rejects the regex. It only parses `text`.
+    #[expect(clippy::disallowed_methods, reason = "parsing takes linear time, and nothing is compiled")]
     pub fn estimate(text: &str) -> usize {
         // Each lookahead is compiled with a copy of the text before it.
         let copies = 1 + 2 * text.matches("(?!").count();

@@ -60,7 +60,7 @@ impl Refusal {
         let cause = match self.limit {
             Limit::Objects(limit) => format!(
                 "this {kind} costs {cost}, which puts namespace {namespace} {over} its budget of {}, and older \
-                 objects take precedence; remove some, or",
+                 objects take precedence; make it smaller, delete other Ingresses or routes, or",
                 size(limit)
             ),
             Limit::Data(limit) => format!(
