@@ -202,9 +202,11 @@ impl Charge {
         self.holder.namespace.store(backend.namespace, Ordering::Relaxed);
     }
 
-    /// Attributes the CPU time of this HTTP/2 connection to the namespace of one of its streams.
+    /// Attributes the CPU time of this HTTP/2 connection to the namespace of one of its streams, if that has a backend.
     pub(crate) fn copy_namespace(&self, stream: &Charge) {
-        self.holder.namespace.store(stream.holder.namespace.load(Ordering::Relaxed), Ordering::Relaxed);
+        if let namespace @ 1.. = stream.holder.namespace.load(Ordering::Relaxed) {
+            self.holder.namespace.store(namespace, Ordering::Relaxed);
+        }
     }
 
     /// Records that the backend has begun a response that may take long.

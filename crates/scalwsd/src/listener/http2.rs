@@ -157,11 +157,15 @@ async fn serve_stream(request: Request<RecvStream>, mut respond: SendResponse<By
         let mut handling = pin!(charge.unless_evicted(handling));
         poll_fn(|cx| match respond.poll_reset(cx) {
             Poll::Ready(_) => Poll::Ready(None),
-            Poll::Pending => in_turn(handling.as_mut(), cx),
+            Poll::Pending => {
+                let response = in_turn(handling.as_mut(), cx);
+                // Not only after the response: a flood that gets none would share the turns of all new connections.
+                context.charge.copy_namespace(&charge);
+                response
+            }
         })
         .await
     };
-    context.charge.copy_namespace(&charge);
     let Some(response) = response else { return };
     let (mut head, body) = response.into_parts();
     remove_hop_by_hop(&mut head.headers);

@@ -111,7 +111,9 @@ pub(super) struct Counts {
 /// Sends HTTP/2 requests over TLS for `seconds`, whatever the responses. `arguments` select the concurrency and the rate.
 pub(super) fn flood(server: &Server, arguments: &[&str], seconds: u32) -> Result<Counts> {
     let mut h2load = Command::new(installed("h2load", "nghttp2-client")?);
-    h2load.args(arguments).args([format!("--duration={seconds}"), format!("--connect-to=127.0.0.1:{}", server.https)]);
+    // With `--duration`, h2load 1.52 sometimes never exits from an overloaded server.
+    h2load.args(arguments).args(["--requests=100000000", &format!("--connection-active-timeout={seconds}")]);
+    h2load.arg(format!("--connect-to=127.0.0.1:{}", server.https));
     let text = output(h2load.arg(format!("https://{TLS_HOST}/")))?;
     let line = text.lines().find_map(|line| line.strip_prefix("status codes: ")).unwrap_or_default();
     let numbers: Vec<u32> = line.split(' ').flat_map(str::parse).collect();
