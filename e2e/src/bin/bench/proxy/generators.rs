@@ -110,13 +110,16 @@ pub(super) struct Counts {
 
 /// Sends HTTP/2 requests over TLS for `seconds`, whatever the responses. `arguments` select the concurrency and the rate.
 pub(super) fn flood(server: &Server, arguments: &[&str], seconds: u32) -> Result<Counts> {
-    let mut h2load = Command::new(installed("h2load", "nghttp2-client")?);
+    let log = tempfile::NamedTempFile::new()?;
     // With `--duration`, h2load 1.52 sometimes never exits from an overloaded server.
-    h2load.args(arguments).args(["--requests=100000000", &format!("--connection-active-timeout={seconds}")]);
-    h2load.arg(format!("--connect-to=127.0.0.1:{}", server.https));
-    let text = output(h2load.arg(format!("https://{TLS_HOST}/")))?;
-    let line = text.lines().find_map(|line| line.strip_prefix("status codes: ")).unwrap_or_default();
-    let numbers: Vec<u32> = line.split(' ').flat_map(str::parse).collect();
-    let [succeeded, _, _, refused] = numbers[..] else { anyhow::bail!("h2load reported no status codes:\n{text}") };
-    Ok(Counts { succeeded, refused })
+    let mut h2load = Command::new("timeout");
+    h2load.arg(seconds.to_string()).arg(installed("h2load", "nghttp2-client")?).args(arguments);
+    h2load.args(["--duration=1h", &format!("--connect-to=127.0.0.1:{}", server.https), "--log-file"]).arg(log.path());
+    let output = h2load.arg(format!("https://{TLS_HOST}/")).output()?;
+    // This is the exit code of timeout(1) for a command that it has ended.
+    ensure!(output.status.code() == Some(124), "h2load ended early: {output:?}");
+    let log = fs::read_to_string(log.path())?;
+    let statuses = || log.lines().filter_map(|line| line.split('\t').nth(1));
+    let count = |class: char| u32::try_from(statuses().filter(|status| status.starts_with(class)).count());
+    Ok(Counts { succeeded: count('2')?, refused: count('5')? })
 }
