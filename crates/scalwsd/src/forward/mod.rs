@@ -236,8 +236,8 @@ impl<'a> ForwardContext<'a> {
             .map_err(|status| SendError::new(status, "the selected backend is unavailable or has a fixed status"))?;
         self.charge.set_backend(pool.id);
         let options = self.forward.options();
-        // The route may have enlarged the head. A step of the budget expands a template by at most one byte.
-        let copies = 1 + options.mirrors.len() as u64 + u64::from(plan.page.is_some());
+        // The route may have enlarged the head, which is also held encoded. A step of the budget is one expanded byte.
+        let copies = 2 + options.mirrors.len() as u64 + u64::from(plan.page.is_some());
         let head = copies * headers::request_memory(request.uri(), request.headers());
         let _memory = self.charge.reserve_head(head + self.admission.memory() + self.budget.used() as u64);
         let progress = record.progress.clone();

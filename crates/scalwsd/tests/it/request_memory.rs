@@ -86,7 +86,8 @@ async fn the_headers_of_a_policy_are_charged_while_the_request_waits() {
             _ => json!({"responseHeaders": response, "external": external}),
         };
         serve_with_policy(&mut fixture, &stalling("").await, &stalling("").await, &body).await;
-        expect_charge(&fixture, name, 300_000).await;
+        // A request head is also held encoded.
+        expect_charge(&fixture, name, if name.contains("response") { 300_000 } else { 500_000 }).await;
     }
 }
 
