@@ -286,10 +286,6 @@ tests:
   input_series:
   - {series: 'scalwsd_overload_refusals_total{fleet="a/b",reason="memory"}', values: 0+60x15 900x9}
   - {series: 'scalwsd_overload_refusals_total{fleet="a/b",reason="idle"}', values: 0 500x24}
-  - {series: 'scalwsd_requests_denied_total{fleet="a/b",reason="basic_busy"}', values: 0+60x15 900x9}
-  - {series: 'scalwsd_requests_denied_total{fleet="a/b",reason="regex_budget"}', values: 0+60x15 900x9}
-  - {series: 'scalwsd_requests_denied_total{fleet="a/b",reason="basic"}', values: 0+60x24}
-  - {series: 'scalwsd_upstream_retries_refused_total{fleet="a/b"}', values: 0+60x15 900x9}
   alert_rule_test:
   - {alertname: ScalwsProxyOverloaded, eval_time: 9m, exp_alerts: []}
   - alertname: ScalwsProxyOverloaded
@@ -299,14 +295,45 @@ tests:
       exp_annotations:
         summary: Fleet a/b refuses work (memory).
         description: Look for a stuck backend or a heavy client, or add proxies.
+  - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}
+- name: refusals for basic_busy
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_requests_denied_total{fleet="a/b",reason="basic_busy"}', values: 0+60x15 900x9}
+  - {series: 'scalwsd_requests_denied_total{fleet="a/b",reason="basic"}', values: 0+60x24}
+  alert_rule_test:
+  - {alertname: ScalwsProxyOverloaded, eval_time: 9m, exp_alerts: []}
+  - alertname: ScalwsProxyOverloaded
+    eval_time: 12m
+    exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, reason: basic_busy}
       exp_annotations:
         summary: Fleet a/b refuses work (basic_busy).
         description: Look for a stuck backend or a heavy client, or add proxies.
+  - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}
+- name: refusals for regex_budget
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_requests_denied_total{fleet="a/b",reason="regex_budget"}', values: 0+60x15 900x9}
+  alert_rule_test:
+  - {alertname: ScalwsProxyOverloaded, eval_time: 9m, exp_alerts: []}
+  - alertname: ScalwsProxyOverloaded
+    eval_time: 12m
+    exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, reason: regex_budget}
       exp_annotations:
         summary: Fleet a/b refuses work (regex_budget).
         description: Look for a stuck backend or a heavy client, or add proxies.
+  - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}
+- name: refusals for retry_budget
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_upstream_retries_refused_total{fleet="a/b"}', values: 0+60x15 900x9}
+  alert_rule_test:
+  - {alertname: ScalwsProxyOverloaded, eval_time: 9m, exp_alerts: []}
+  - alertname: ScalwsProxyOverloaded
+    eval_time: 12m
+    exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, reason: retry_budget}
       exp_annotations:
         summary: Fleet a/b refuses work (retry_budget).
