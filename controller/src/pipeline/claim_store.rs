@@ -14,7 +14,7 @@ use push::server_session::Role;
 use tokio::sync::watch;
 use translate::{ClaimDates, ClaimRecord};
 
-use super::worker::WorkerHandle;
+use super::handle::WorkerHandle;
 use crate::source::api_server::{Connections, Named};
 
 const DATES_KEY: &str = "dates";

@@ -1,8 +1,11 @@
-//! Turns source changes into the fleets' desired state: `worker` reads, `translator` translates and `publisher`
-//! publishes. `claim_store` keeps the claims for hosts across restarts. `quarantine` replaces the objects that crash
-//! translation, which `step_file` and `watchdog` help to find, and `shared_quarantine` tells the other replicas.
+//! Turns source changes into the fleets' desired state: `worker` reads and takes commands from `handle`, `fair_queue`
+//! orders, `translator` translates and `publisher` publishes. `claim_store` keeps the claims for hosts across restarts.
+//! `quarantine` replaces the objects that crash translation, which `step_file` and `watchdog` help to find, and
+//! `shared_quarantine` tells the other replicas.
 
 mod claim_store;
+mod fair_queue;
+mod handle;
 mod publisher;
 mod quarantine;
 mod shared_quarantine;
@@ -13,7 +16,8 @@ mod worker;
 
 pub use claim_store::ClaimStore;
 pub(crate) use claim_store::warn_without_store;
+pub use handle::{DebugView, Scan, Stopped, WorkerHandle};
 pub use publisher::Publisher;
 pub(crate) use quarantine::Quarantine;
 pub use translator::{Outcome, Translator};
-pub use worker::{DebugView, Scan, Stopped, Worker, WorkerHandle};
+pub use worker::Worker;

@@ -33,8 +33,8 @@ pub struct Translator {
     engine: Engine,
     has_started: bool,
     is_cluster: bool,
-    /// The objects in the next changes whose previous version could not be decoded.
-    pub(super) repaired: BTreeSet<ObjectId>,
+    /// The objects in the next changes whose previous version could not be decoded, or had to wait.
+    pub(super) edited: BTreeSet<ObjectId>,
     pub(super) quarantine: Quarantine,
     step_file: StepFile,
     /// When this process started, if the previous one died during a step.
@@ -52,7 +52,7 @@ impl Translator {
             engine: Engine::new(settings),
             has_started: false,
             is_cluster: false,
-            repaired: BTreeSet::new(),
+            edited: BTreeSet::new(),
             quarantine: Quarantine::default(),
             step_file: StepFile::default(),
             restarted: None,
@@ -157,7 +157,7 @@ impl Translator {
             #[cfg(all(feature = "poison", debug_assertions))]
             crate::poison::trigger(&changes);
             if self.is_cluster {
-                self.engine.apply_and_date_claims(changes, &self.repaired, Timestamp::now().as_second())
+                self.engine.apply_and_date_claims(changes, &self.edited, Timestamp::now().as_second())
             } else {
                 self.engine.apply(changes)
             }

@@ -1,149 +1,37 @@
 //! Runs the thread that reads the source, owns the cluster state and publishes changes.
 //!
-//! There is no debounce timer. Changes that arrive during one batch form the next, so batching grows with load.
+//! There is no debounce timer. Changes that arrive during one step wait in the [`FairQueue`], so batching grows with
+//! load. The initial sync and a scan of a directory bypass it.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::os::fd::{AsFd, OwnedFd};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
+use std::sync::mpsc::{self, Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
+use manifests::FileFinding;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use serde_json::{Value, json};
-use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use translate::objects::NO_TIME;
-use translate::webhook::{Lookup, References};
 use translate::{Change, ClaimDates, ClaimRecord, ClusterState, FleetName, NamespacedName, Object, ObjectId, Settings};
 
+use super::fair_queue::{FairQueue, Step};
+use super::handle::{Command, DebugView, Scan, WorkerHandle};
 use super::publisher::Publisher;
 use super::quarantine::Quarantine;
 use super::translator::Translator;
 use super::watchdog::Watchdog;
 use crate::deletion_guard::{DeletionGuard, SavedCounts};
-use crate::fleets::Target;
 use crate::fleets::declared::Declared;
 use crate::report::Report;
-use crate::source::cluster::Stored;
+use crate::source::cluster::{Stored, finding_object};
 use crate::source::{Batch, Seen, Source};
 
 /// The maximum number of objects updated per acquisition of the report lock.
 const CHUNK: usize = 256;
-
-/// The result of a rescan.
-#[derive(Clone, Debug)]
-pub enum Scan {
-    /// These versions include everything that the scan found.
-    Published(Vec<Target>),
-    /// The mass-deletion guard paused updates for this reason.
-    Paused(String),
-}
-
-/// A debug endpoint that the pipeline thread serves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DebugView {
-    /// The active objects and the ignored kinds.
-    Objects,
-    /// The published resources of each fleet.
-    Config,
-}
-
-/// A request to the pipeline thread. See the methods of [`WorkerHandle`].
-#[derive(Debug)]
-enum Command {
-    Rescan(oneshot::Sender<Scan>),
-    CatchUp(oneshot::Sender<Result<(), String>>),
-    Confirm(oneshot::Sender<Scan>),
-    Debug(DebugView, oneshot::Sender<Value>),
-    Apply(Change),
-    RestoreClaimDates(ClaimDates, oneshot::Sender<()>),
-    Claims(oneshot::Sender<(Arc<ClaimDates>, ClaimRecord)>),
-    LookUp(Box<References>, OwnedSemaphorePermit, oneshot::Sender<Option<Lookup>>),
-}
-
-/// The pipeline thread has exited because the process is shutting down.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the controller is stopping")]
-pub struct Stopped;
-
-/// Sends commands to the pipeline thread.
-#[derive(Clone, Debug)]
-pub struct WorkerHandle {
-    commands: Sender<Command>,
-    wake: Arc<OwnedFd>,
-    claim_dates: watch::Receiver<Option<Arc<ClaimDates>>>,
-}
-
-impl WorkerHandle {
-    async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Result<T, Stopped> {
-        let (reply, receiver) = oneshot::channel();
-        self.send(command(reply))?;
-        receiver.await.map_err(|_| Stopped)
-    }
-
-    fn send(&self, command: Command) -> Result<(), Stopped> {
-        self.commands.send(command).map_err(|_| Stopped)?;
-        rustix::io::write(&self.wake, &1u64.to_ne_bytes()).map(drop).map_err(|_| Stopped)
-    }
-
-    /// Publishes a change to an object that is not from the source.
-    pub(crate) fn apply(&self, change: Change) -> Result<(), Stopped> {
-        self.send(Command::Apply(change))
-    }
-
-    /// Adds the dates that another replica has stored, and publishes the result.
-    pub(crate) async fn restore_claim_dates(&self, dates: ClaimDates) -> Result<(), Stopped> {
-        self.request(|reply| Command::RestoreClaimDates(dates, reply)).await
-    }
-
-    /// Returns the dates and the record of claims, from the same step.
-    pub(crate) async fn claims(&self) -> Result<(Arc<ClaimDates>, ClaimRecord), Stopped> {
-        self.request(Command::Claims).await
-    }
-
-    /// Returns the dates of claims, which are `None` before the first publication. A change of the record also notifies.
-    pub(crate) fn claim_dates(&self) -> watch::Receiver<Option<Arc<ClaimDates>>> {
-        self.claim_dates.clone()
-    }
-
-    /// Looks up the references of an Ingress between two batches. `permit` is held while the command is queued.
-    pub(crate) async fn look_up(&self, references: References, permit: OwnedSemaphorePermit) -> Option<Lookup> {
-        self.request(|reply| Command::LookUp(Box::new(references), permit, reply)).await.ok()?
-    }
-
-    /// Rereads the whole source and publishes the result.
-    ///
-    /// # Errors
-    /// Fails during shutdown.
-    pub async fn rescan(&self) -> Result<Scan, Stopped> {
-        self.request(Command::Rescan).await
-    }
-
-    /// Waits until the source's current state is published, except for paused deletions.
-    ///
-    /// # Errors
-    /// Fails with the reason if the initial sync is paused, or during shutdown.
-    pub async fn catch_up(&self) -> Result<(), String> {
-        self.request(Command::CatchUp).await.map_err(|error| error.to_string())?
-    }
-
-    /// Approves and publishes paused deletions.
-    ///
-    /// # Errors
-    /// Fails during shutdown.
-    pub async fn confirm(&self) -> Result<Scan, Stopped> {
-        self.request(Command::Confirm).await
-    }
-
-    /// Returns a debug view as JSON.
-    ///
-    /// # Errors
-    /// Fails during shutdown.
-    pub async fn debug(&self, view: DebugView) -> Result<Value, Stopped> {
-        self.request(|reply| Command::Debug(view, reply)).await
-    }
-}
 
 /// A caller that waits for the source's current state to be published.
 #[derive(Debug)]
@@ -166,6 +54,11 @@ pub struct Worker {
     waiting: Vec<Waiter>,
     /// Callers whose rescan has started, with its ticket.
     started: Vec<(u64, Waiter)>,
+    /// Callers whose rescan is complete, with the position in `backlog` that they wait for.
+    scanned: Vec<(u64, Waiter)>,
+    backlog: FairQueue,
+    /// The findings to clear once no change of their object is waiting.
+    resolved: BTreeSet<PathBuf>,
     /// Changes that are not from the source, for the next publication.
     queued: Vec<Change>,
     claim_dates: watch::Sender<Option<Arc<ClaimDates>>>,
@@ -217,6 +110,9 @@ impl Worker {
             wake: Arc::clone(&wake),
             waiting: Vec::new(),
             started: Vec::new(),
+            scanned: Vec::new(),
+            backlog: FairQueue::default(),
+            resolved: BTreeSet::new(),
             queued: Vec::new(),
             claim_dates: watch::Sender::new(None),
             announced_record: 0,
@@ -275,6 +171,7 @@ impl Worker {
             let batches = self.source.step(woke);
             self.guard.set_excluded(self.source.excluded());
             self.process(batches, woke);
+            self.run_step();
             loop {
                 match self.commands.try_recv() {
                     Ok(command) => self.handle(command),
@@ -306,10 +203,13 @@ impl Worker {
         ticket
     }
 
-    /// Replies to the callers whose rescan is complete.
+    /// Replies to the callers whose rescan is complete and published.
     fn reply(&mut self) {
         let seen = self.source.synced_ticket();
-        for (_, waiting) in self.started.extract_if(.., |(ticket, _)| *ticket <= seen).collect::<Vec<_>>() {
+        let complete = self.started.extract_if(.., |(ticket, _)| *ticket <= seen);
+        self.scanned.extend(complete.map(|(_, waiting)| (self.backlog.position(), waiting)));
+        let published = self.scanned.extract_if(.., |(position, _)| self.backlog.has_passed(*position));
+        for (_, waiting) in published.collect::<Vec<_>>() {
             // The caller may have timed out.
             match waiting {
                 Waiter::Scan(reply) => drop(reply.send(self.outcome())),
@@ -324,8 +224,9 @@ impl Worker {
     fn wait(&self) -> std::io::Result<()> {
         let now = Instant::now();
         let list_again = self.guard.list_again_at().map(|ms| self.created + Duration::from_millis(ms));
-        let at = [self.source.wake_at(), list_again, self.translator.quarantine.retry_at()].into_iter().flatten().min();
-        let timeout = at.map(|at| {
+        let next_step = (!self.backlog.is_idle()).then_some(now);
+        let times = [self.source.wake_at(), list_again, self.translator.quarantine.retry_at(), next_step];
+        let timeout = times.into_iter().flatten().min().map(|at| {
             let left = at.saturating_duration_since(now);
             Timespec { tv_sec: left.as_secs().cast_signed(), tv_nsec: left.subsec_nanos().into() }
         });
@@ -362,8 +263,10 @@ impl Worker {
             }
             Command::Confirm(reply) => {
                 let passed = self.guard.confirm();
-                self.publish(passed, Seen::at(Instant::now()));
-                let _ = reply.send(self.outcome());
+                let seen = Seen::at(Instant::now());
+                let immediate = self.enqueue(passed, seen, true);
+                self.publish(immediate, seen);
+                self.scanned.push((self.backlog.position(), Waiter::Scan(reply)));
             }
             Command::Debug(view, reply) => {
                 let _ = reply.send(match view {
@@ -378,7 +281,7 @@ impl Worker {
         u64::try_from(self.created.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Passes batches through the mass-deletion guard and publishes them together.
+    /// Passes batches through the mass-deletion guard, and queues them or publishes them together.
     fn process(&mut self, batches: impl IntoIterator<Item = Batch>, started: Instant) {
         let now = self.now_ms();
         let (mut passed, mut versions) = (Vec::new(), Vec::new());
@@ -386,25 +289,67 @@ impl Worker {
         for Batch { part, observed, listed, findings, stored, seen } in batches {
             versions.extend(stored);
             let before = passed.len();
-            passed.extend(self.guard.observed(part, observed));
-            passed.extend(listed.map(|listing| self.guard.listed(now, part, listing)).unwrap_or_default());
+            let observed = self.guard.observed(part, observed);
+            let listed = listed.map(|listing| self.guard.listed(now, part, listing)).unwrap_or_default();
+            for (changes, is_listed) in [(observed, false), (listed, true)] {
+                passed.extend(self.enqueue(changes, seen.unwrap_or(Seen::at(started)), is_listed));
+            }
             if let Some(seen) = seen.filter(|_| passed.len() > before) {
                 oldest = oldest.with(seen);
             }
-            // A source clears the finding of an object after it has sent the repaired version.
-            self.translator.repaired.extend(self.publisher.report.read(|report| report.undecodable(&passed[before..])));
-            if !findings.is_empty() {
-                self.publisher.report.update(|report| report.files(findings));
-            }
+            self.report_findings(findings);
         }
         self.publish(passed, oldest);
-        self.translator.repaired.clear();
         let state = self.translator.cluster();
         for part in versions.chunks(CHUNK) {
             self.publisher
                 .report
                 .update(|report| part.iter().for_each(|(object, new)| report.set_stored(object, new.clone(), state)));
         }
+    }
+
+    /// Adds changes to the backlog, or returns them if they must be published in one step.
+    fn enqueue(&mut self, changes: Vec<Change>, seen: Seen, is_listed: bool) -> Vec<Change> {
+        if !self.published || matches!(self.source, Source::Directory(..)) {
+            return changes;
+        }
+        changes.into_iter().for_each(|change| self.backlog.push(change, seen, is_listed));
+        Vec::new()
+    }
+
+    /// Reports findings, but keeps that of a repaired object until its new version is published.
+    fn report_findings(&mut self, mut findings: Vec<(PathBuf, Vec<FileFinding>)>) {
+        findings.retain(|(path, findings)| {
+            let must_wait = findings.is_empty() && finding_object(path).is_some_and(|id| self.backlog.contains(&id));
+            if must_wait {
+                self.resolved.insert(path.clone());
+            } else {
+                self.resolved.remove(path);
+            }
+            !must_wait
+        });
+        if !findings.is_empty() {
+            self.publisher.report.update(|report| report.files(findings));
+        }
+    }
+
+    /// Publishes the next step of the backlog.
+    fn run_step(&mut self) {
+        let started = Instant::now();
+        let state = self.translator.cluster();
+        let Step { changes, mut edited, seen } = self.backlog.take(|change| {
+            // Removing the previous version is work too.
+            let old = change.object_id().and_then(|id| state.object(&id));
+            let new = if let Change::Put(new) = change { Some(new) } else { None };
+            old.into_iter().chain(new).map(|object| translate::estimate_work(object)).max().unwrap_or(0)
+        });
+        let Some(seen) = seen else { return };
+        edited.extend(self.publisher.report.read(|report| report.undecodable(&changes)));
+        self.translator.edited = edited;
+        self.publish(changes, seen);
+        self.translator.edited.clear();
+        self.backlog.charge(started.elapsed());
+        self.report_findings(self.resolved.iter().map(|path| (path.clone(), Vec::new())).collect());
     }
 
     /// Translates and publishes changes. The initial state is published even if it is empty.

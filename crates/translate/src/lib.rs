@@ -19,6 +19,7 @@
 //! - `stages`: the units of work, their order and their declared reads.
 //! - `engine` and `full`: run the changed units, or all of them.
 //! - [`webhook`]: reviews one object for the validating webhook.
+//! - `work`: estimates the work of translating an object.
 
 mod claim_dates;
 mod claim_record;
@@ -40,6 +41,7 @@ mod stages;
 mod tenancy;
 mod waiting_objects;
 pub mod webhook;
+mod work;
 
 pub use claim_dates::ClaimDates;
 pub use claim_record::ClaimRecord;
@@ -65,3 +67,4 @@ pub use references::pool::set_name;
 pub use references::route_policy::route_policy_resources;
 pub use references::subrequest::ServiceHost;
 pub use waiting_objects::WaitingObjects;
+pub use work::estimate_work;

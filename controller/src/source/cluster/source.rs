@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::future::OptionFuture;
 use manifests::FileFinding;
 use rustix::event::{EventfdFlags, eventfd};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_util::task::AbortOnDropHandle;
-use translate::{NamespacedName, ObjectId};
+use translate::{Change, NamespacedName, ObjectId};
 
 use super::allowance::Allowance;
 use super::cache::reference;
@@ -32,8 +32,10 @@ use crate::source::retention::Retention;
 use crate::source::{Batch, Listing};
 use crate::tasks::Tasks;
 
-/// Watches block when this many updates are queued.
-const QUEUE_CAPACITY: usize = 64;
+/// Watches block when this many updates or bytes are queued. A watch is shared by all namespaces, so the limits are above
+/// what an API server sends during a step of the pipeline.
+const QUEUE_CAPACITY: usize = 4_096;
+const QUEUE_BYTES: u32 = 32 << 20;
 /// The finding reason for objects that fail to parse.
 pub const UNREADABLE: &str = "ObjectUnreadable";
 
@@ -153,6 +155,7 @@ impl Cluster {
         let wake = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
         let (sender, updates) = mpsc::channel(QUEUE_CAPACITY);
         states.set_queue(&sender);
+        let room = Arc::new(Semaphore::new(QUEUE_BYTES as usize));
         let mut watches = Vec::new();
         let retention = Arc::default();
         let mut reloaders = BTreeMap::new();
@@ -179,6 +182,7 @@ impl Cluster {
                 reloaders.insert(place.clone(), watcher.retain_with(&retention));
             }
             let (sender, wake, states) = (sender.clone(), Arc::clone(&wake), Arc::clone(states));
+            let room = Arc::clone(&room);
             states.set(&place, &watcher.kind, watcher.last_activity);
             let task = tasks.spawn("watch", async move {
                 let (mut control, mut forbidden) = (Control::default(), None);
@@ -205,7 +209,8 @@ impl Cluster {
                     };
                     // Sent separately, because the outputs may wait at the policy gate.
                     if forbidden != reported {
-                        let update = Update { scope: number, outputs: Vec::new(), seen: Seen::at(at), forbidden };
+                        let update =
+                            Update { scope: number, outputs: Vec::new(), seen: Seen::at(at), forbidden, _room: None };
                         if sender.send(update).await.is_err() {
                             return;
                         }
@@ -219,7 +224,9 @@ impl Cluster {
                     if !outputs.is_empty() {
                         let written = watcher.kind.cache.take_written();
                         let seen = Seen::written(at, SystemTime::now() - at.elapsed(), written);
-                        if sender.send(Update { scope: number, outputs, seen, forbidden }).await.is_err() {
+                        let bytes = outputs.iter().map(event_bytes).sum::<usize>().min(QUEUE_BYTES as usize);
+                        let _room = Arc::clone(&room).acquire_many_owned(bytes as u32).await.ok();
+                        if sender.send(Update { scope: number, outputs, seen, forbidden, _room }).await.is_err() {
                             return;
                         }
                         wake_pipeline();
@@ -265,7 +272,7 @@ impl Cluster {
         // The eventfd is empty if something else woke the pipeline.
         let _ = rustix::io::read(&self.wake, &mut count);
         let mut batches = Vec::new();
-        while let Ok(Update { scope, outputs, seen, forbidden }) = self.updates.try_recv() {
+        while let Ok(Update { scope, outputs, seen, forbidden, .. }) = self.updates.try_recv() {
             self.namespaces.set_forbidden(scope, forbidden);
             for out in outputs {
                 let Some(out) = self.namespaces.pass(scope, out) else { continue };
@@ -354,9 +361,27 @@ impl Cluster {
     }
 }
 
+/// Returns the size of the versions in an output, which only the queue holds once newer ones arrive.
+fn event_bytes(output: &Output) -> usize {
+    match output {
+        Output::Observed(changes) => {
+            changes.iter().map(|change| if let Change::Put(object) = change { object.size() } else { 0 }).sum()
+        }
+        Output::Stored(stored) => stored.iter().flat_map(|(_, stored)| stored).map(|stored| stored.status.len()).sum(),
+        _ => 0,
+    }
+}
+
 /// Reports a parse error as if the object were a file.
 fn finding(kind: &'static str, key: &NamespacedName, why: Option<String>) -> (PathBuf, Vec<FileFinding>) {
     let object = Some(reference(kind, key));
     let findings = why.map(|message| FileFinding { document: 0, line: 0, object, reason: UNREADABLE, message });
     (PathBuf::from(format!("{kind}/{key}")), findings.into_iter().collect())
+}
+
+/// Returns the object that the path of a [`finding`] stands for.
+pub(crate) fn finding_object(path: &Path) -> Option<ObjectId> {
+    let (kind, key) = path.to_str()?.split_once('/')?;
+    let (namespace, name) = key.split_once('/')?;
+    Some(ObjectId::from(&reference(kind, &NamespacedName::new(namespace, name))))
 }

@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use std::time::Instant;
 
 use parking_lot::Mutex;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::{Sender, WeakSender};
 
 use super::kind_watch::KindWatch;
@@ -25,6 +26,8 @@ pub(super) struct Update {
     pub(super) seen: Seen,
     /// While the watch fails with 403, the latest ticket that was requested before a failure.
     pub(super) forbidden: Option<u64>,
+    /// The share of the outputs in the size limit of the queue.
+    pub(super) _room: Option<OwnedSemaphorePermit>,
 }
 
 /// The status of one watch.

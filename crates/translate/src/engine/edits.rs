@@ -20,19 +20,19 @@ use crate::tenancy::port_claims::Claim;
 impl Engine {
     /// Like [`Engine::apply`], but an edit cannot take a host from another namespace: the claims that it adds get
     /// [dates](crate::ClusterState::claim_dates). An edit replaces an object that has the same UID and creation time,
-    /// or one of `repaired`, whose previous version in the API server could not be decoded.
+    /// or one of `edited`, whose previous version in the API server the engine may not have seen.
     ///
     /// Any other claim that arrives, as in the first step, is dated after the [recorded claims](Engine::claim_record)
     /// that it would displace, unless its object was created in the minute before `now`, in Unix seconds.
-    pub fn apply_and_date_claims(&mut self, changes: Vec<Change>, repaired: &BTreeSet<ObjectId>, now: i64) -> Delta {
+    pub fn apply_and_date_claims(&mut self, changes: Vec<Change>, edited: &BTreeSet<ObjectId>, now: i64) -> Delta {
         self.now = now;
         let (mut edits, dates) = (Edits::default(), self.cluster.claim_dates());
         let mut prunes = !self.started && !dates.is_empty();
         for change in changes.iter().filter(|_| self.started) {
             let Some(id) = change.object_id() else { continue };
-            let is_repair =
-                matches!(change, Change::Put(new) if repaired.contains(&id) && !new.metadata().uid.is_empty());
-            let is_edit = is_repair
+            let is_known_edit =
+                matches!(change, Change::Put(new) if edited.contains(&id) && !new.metadata().uid.is_empty());
+            let is_edit = is_known_edit
                 || matches!((change, self.cluster.object(&id)), (Change::Put(new), Some(old)) if {
                     let (old, new) = (old.metadata(), new.metadata());
                     let created = new.creation_timestamp;

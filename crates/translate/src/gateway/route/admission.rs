@@ -7,11 +7,11 @@ use gateway_types::ValueMatch;
 
 use super::Route;
 use super::fragment::ROUTE_BYTES_MAX;
-use super::spec::{MatchSpec, RuleSpec};
+use super::spec::{MatchSpec, RouteSpec, RuleSpec};
 use crate::cluster::FleetName;
 use crate::gateway::problem::Problem;
 use crate::model::reasons;
-use crate::objects::ObjectId;
+use crate::objects::{GatewayObject, ObjectId};
 use crate::tenancy::admission::{Age, Refusal};
 use crate::tenancy::cost::{self, Usage};
 
@@ -61,6 +61,12 @@ impl Route {
             }
         }
     }
+}
+
+/// Returns the cost of a route if each of its parents had one listener, or 0 for another kind.
+pub(crate) fn estimate_work(route: &GatewayObject) -> u64 {
+    let fragments = route.parents().map_or(0, <[_]>::len) * route.hostnames().map_or(1, |names| names.len().max(1));
+    fragments as u64 * (cost::HOST + RouteSpec(route).rules().iter().map(of_rule).sum::<u64>())
 }
 
 /// Returns the cost of a rule in one fragment, where each match has its own copy of the action.

@@ -3,7 +3,7 @@
 //! [`output`] later builds its [`fragment`]s from the [`matches`] and the [`rule`]s, with their [`filters`],
 //! [`policies`] and [`backend`]s. A [`stream`] route has only backends.
 
-mod admission;
+pub(crate) mod admission;
 pub(crate) mod backend;
 mod filters;
 mod fragment;

@@ -1,0 +1,315 @@
+//! Divides the changes from a cluster into steps, so that the namespaces share the translation time (ADR 0098).
+//!
+//! This is start-time fair queuing: the queues that have used the least time go first, and the time of a step is
+//! charged afterwards. It does no I/O and reads no clock.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
+
+use translate::{Change, ObjectId};
+
+use crate::source::Seen;
+
+/// The limit of a step, in the unit of [`translate::estimate_work`]. It holds over a hundred ordinary objects.
+const STEP_WORK_MAX: u64 = 1 << 20;
+/// Queues whose used time differs by at most this share a step.
+const TOLERANCE: Duration = Duration::from_millis(10);
+/// The limit for the versions in a queue that have a newer one behind them. Above it, a new version takes the place of
+/// the last. That changes the order between objects, which an owner may rely on to protect a route or to move a host.
+const SUPERSEDED_BYTES_MAX: usize = 4 << 20;
+/// What an entry takes beside [`translate::Object::size`].
+const ENTRY_BYTES: usize = 1 << 10;
+
+/// A namespace, which is empty for cluster-scoped objects, and whether the queue is that of its EndpointSlices. They do
+/// not wait for other kinds, because the addresses of an old slice pass to the pods of other namespaces.
+type QueueKey = (String, bool);
+
+fn queue_key(id: Option<&ObjectId>) -> QueueKey {
+    id.map(|id| (id.key().namespace.to_string(), id.kind() == "EndpointSlice")).unwrap_or_default()
+}
+
+#[derive(Debug)]
+struct Entry {
+    change: Change,
+    seen: Seen,
+    is_listed: bool,
+    /// Whether an earlier version with the same UID was waiting when this one arrived.
+    is_edit: bool,
+    /// What the entry adds to [`Queue::superseded_bytes`].
+    superseded_bytes: usize,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    /// By sequence number.
+    entries: BTreeMap<u64, Entry>,
+    /// The sequence number of the newest entry of each object.
+    newest: HashMap<ObjectId, u64>,
+    superseded_bytes: usize,
+    /// The virtual time at which its next step starts.
+    used: Duration,
+}
+
+/// Changes to translate and publish together.
+#[derive(Debug, Default)]
+pub(super) struct Step {
+    pub(super) changes: Vec<Change>,
+    /// Objects that were edited, even if translation has not seen an earlier version. Otherwise a namespace could keep
+    /// a new object waiting, and add a host to it that another namespace has claimed since.
+    pub(super) edited: BTreeSet<ObjectId>,
+    /// The oldest observation; `None` if the step is empty.
+    pub(super) seen: Option<Seen>,
+}
+
+/// The changes that wait for translation, in the order of arrival within each namespace.
+#[derive(Debug, Default)]
+pub(super) struct FairQueue {
+    queues: BTreeMap<QueueKey, Queue>,
+    next_sequence: u64,
+    /// The virtual time at which the last step started.
+    now: Duration,
+    /// The queues in the last step, with their estimated work.
+    served: Vec<(QueueKey, u64)>,
+}
+
+impl FairQueue {
+    /// Adds a change. Consecutive changes of a queue that are `is_listed` stay in one step, because a list does not
+    /// tell in which order they were made.
+    pub(super) fn push(&mut self, change: Change, seen: Seen, is_listed: bool) {
+        let id = change.object_id();
+        let queue = self.queues.entry(queue_key(id.as_ref())).or_default();
+        queue.used = queue.used.max(self.now);
+        let mut is_edit = false;
+        if let Some(previous) = id.as_ref().and_then(|id| queue.entries.get_mut(queue.newest.get(id)?)) {
+            let mut bytes = ENTRY_BYTES;
+            if let Change::Put(old) = &previous.change {
+                bytes += old.size();
+                is_edit = matches!(&change, Change::Put(new) if new.metadata().uid == old.metadata().uid);
+            }
+            if queue.superseded_bytes + bytes > SUPERSEDED_BYTES_MAX {
+                previous.change = change;
+                previous.is_edit = is_edit;
+                return;
+            }
+            previous.superseded_bytes = bytes;
+            queue.superseded_bytes += bytes;
+        }
+        queue.newest.extend(id.map(|id| (id, self.next_sequence)));
+        queue.entries.insert(self.next_sequence, Entry { change, seen, is_listed, is_edit, superseded_bytes: 0 });
+        self.next_sequence += 1;
+    }
+
+    /// Removes the changes of the next step. `work` estimates one change. Call [`FairQueue::charge`] afterwards.
+    pub(super) fn take(&mut self, work: impl Fn(&Change) -> u64) -> Step {
+        let mut step = Step::default();
+        let waiting = self.queues.iter_mut().filter(|(_, queue)| !queue.entries.is_empty());
+        let mut waiting: Vec<_> = waiting.collect();
+        waiting.sort_by_cached_key(|(_, queue)| (queue.used, queue.entries.keys().next().copied()));
+        let Some((_, first)) = waiting.first() else {
+            // The time that a namespace has used counts only until the pipeline is idle.
+            self.queues.clear();
+            return step;
+        };
+        self.now = first.used;
+        let mut total = 0;
+        for (key, queue) in waiting.into_iter().take_while(|(_, queue)| queue.used <= self.now + TOLERANCE) {
+            let before = total;
+            let mut is_in_list = false;
+            while let Some(next) = queue.entries.first_entry() {
+                let added = work(&next.get().change).max(1);
+                if total > 0 && total + added > STEP_WORK_MAX && !(is_in_list && next.get().is_listed) {
+                    break;
+                }
+                total += added;
+                let (sequence, Entry { change, seen, is_listed, is_edit, superseded_bytes }) = next.remove_entry();
+                is_in_list = is_listed;
+                queue.superseded_bytes -= superseded_bytes;
+                if let Some(id) = change.object_id() {
+                    if queue.newest.get(&id) == Some(&sequence) {
+                        queue.newest.remove(&id);
+                    }
+                    step.edited.extend(is_edit.then_some(id));
+                }
+                step.seen = Some(step.seen.map_or(seen, |oldest| oldest.with(seen)));
+                step.changes.push(change);
+            }
+            self.served.push((key.clone(), total - before));
+            if !queue.entries.is_empty() {
+                break;
+            }
+        }
+        step
+    }
+
+    /// Divides the time that the last step took among its queues, by their estimated work.
+    pub(super) fn charge(&mut self, time: Duration) {
+        let total: u64 = self.served.iter().map(|(_, work)| work).sum();
+        for (key, work) in self.served.drain(..) {
+            self.queues.entry(key).or_default().used += time.mul_f64(work as f64 / total as f64);
+        }
+        self.queues.retain(|_, queue| !queue.entries.is_empty() || queue.used > self.now);
+    }
+
+    /// Returns whether [`FairQueue::take`] has nothing to do until the next change.
+    pub(super) fn is_idle(&self) -> bool {
+        self.queues.is_empty()
+    }
+
+    /// Returns whether a change of an object is waiting.
+    pub(super) fn contains(&self, id: &ObjectId) -> bool {
+        self.queues.get(&queue_key(Some(id))).is_some_and(|queue| queue.newest.contains_key(id))
+    }
+
+    /// Returns the current position, for [`FairQueue::has_passed`].
+    pub(super) fn position(&self) -> u64 {
+        self.next_sequence
+    }
+
+    /// Returns whether all changes that were added before `position` have been taken.
+    pub(super) fn has_passed(&self, position: u64) -> bool {
+        self.queues.values().all(|queue| queue.entries.range(..position).next().is_none())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Instant;
+
+    use serde_json::json;
+    use translate::{NamespacedName, Object};
+
+    use super::*;
+
+    const LONG: Duration = Duration::from_millis(200);
+    const SHORT: Duration = Duration::from_micros(100);
+
+    fn put(namespace: &str, name: &str, uid: &str, text: &str) -> Change {
+        let metadata = json!({"namespace": namespace, "name": name, "uid": uid});
+        let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"ca.crt": text}});
+        Change::Put(Arc::new(Object::from_value(map).unwrap()))
+    }
+
+    fn delete(kind: &'static str, namespace: &str, name: &str) -> Change {
+        Change::Delete(ObjectId::new(kind, NamespacedName::new(namespace, name)).reference())
+    }
+
+    fn add(queue: &mut FairQueue, changes: impl IntoIterator<Item = Change>) {
+        changes.into_iter().for_each(|change| queue.push(change, Seen::at(Instant::now()), false));
+    }
+
+    fn many(namespace: &str, count: usize) -> impl Iterator<Item = Change> {
+        (0..count).map(move |number| delete("Ingress", namespace, &number.to_string()))
+    }
+
+    /// Runs a step whose changes each have `work`, and returns their names.
+    fn run(queue: &mut FairQueue, work: u64, time: Duration) -> Vec<String> {
+        let step = queue.take(|_| work);
+        queue.charge(time);
+        step.changes.iter().map(|change| change.object_id().unwrap().key().to_string()).collect()
+    }
+
+    #[test]
+    fn a_change_does_not_wait_for_the_backlog_of_another_namespace() {
+        let mut queue = FairQueue::default();
+        add(&mut queue, many("heavy", 100));
+        for number in 0..50 {
+            assert_eq!(run(&mut queue, STEP_WORK_MAX, LONG), [format!("heavy/{number}")]);
+            add(&mut queue, many("quiet", 1));
+            assert_eq!(run(&mut queue, 1, SHORT), ["quiet/0"]);
+        }
+    }
+
+    #[test]
+    fn used_time_counts_while_a_queue_is_empty_but_not_after_the_pipeline_was_idle() {
+        for (is_idle, expected) in [(false, &["quiet/0"][..]), (true, &["heavy/0", "quiet/0"])] {
+            let mut queue = FairQueue::default();
+            add(&mut queue, many("heavy", 1));
+            run(&mut queue, 1, LONG);
+            if is_idle {
+                assert!(run(&mut queue, 1, SHORT).is_empty());
+            }
+            assert_eq!(queue.is_idle(), is_idle);
+            add(&mut queue, many("heavy", 1).chain(many("quiet", 1)));
+            assert_eq!(run(&mut queue, 1, SHORT), expected);
+        }
+    }
+
+    #[test]
+    fn a_new_namespace_gets_no_credit_for_the_past() {
+        let mut queue = FairQueue::default();
+        add(&mut queue, many("busy", 100));
+        (0..50).for_each(|_| drop(run(&mut queue, STEP_WORK_MAX, LONG)));
+        add(&mut queue, many("new", 100));
+        let order = [(); 4].map(|()| run(&mut queue, STEP_WORK_MAX, LONG).concat());
+        assert_eq!(order, ["new/0", "busy/50", "new/1", "busy/51"]);
+    }
+
+    #[test]
+    fn endpoints_do_not_wait_for_the_backlog_of_their_own_namespace() {
+        let mut queue = FairQueue::default();
+        add(&mut queue, many("heavy", 100).chain([delete("EndpointSlice", "heavy", "slice")]));
+        run(&mut queue, STEP_WORK_MAX, LONG);
+        assert_eq!(run(&mut queue, 1, SHORT), ["heavy/slice"]);
+    }
+
+    #[test]
+    fn ordinary_changes_are_batched_within_and_across_namespaces() {
+        for (namespaces, each, steps) in [(1, 10_000, 79), (500, 1, 4), (500, 20, 79)] {
+            let mut queue = FairQueue::default();
+            (0..namespaces).for_each(|number| add(&mut queue, many(&format!("n{number}"), each)));
+            let sizes = std::iter::repeat_with(|| run(&mut queue, 8 << 10, 5 * Duration::from_millis(1)).len());
+            let sizes: Vec<_> = sizes.take_while(|size| *size > 0).collect();
+            assert_eq!((sizes.len(), sizes.iter().sum()), (steps, namespaces * each));
+        }
+    }
+
+    #[test]
+    fn a_list_is_not_split_within_a_namespace() {
+        let mut queue = FairQueue::default();
+        many("a", 3).for_each(|change| queue.push(change, Seen::at(Instant::now()), true));
+        add(&mut queue, [delete("Ingress", "a", "event")]);
+        assert_eq!(run(&mut queue, STEP_WORK_MAX, LONG), ["a/0", "a/1", "a/2"]);
+    }
+
+    #[test]
+    fn versions_keep_their_order_up_to_a_limit_and_the_newest_always_arrives() {
+        let mut queue = FairQueue::default();
+        add(&mut queue, ["x", "y", "x"].map(|name| put("a", name, "1", "")));
+        assert_eq!(run(&mut queue, 1, SHORT), ["a/x", "a/y", "a/x"]);
+
+        let large = put("a", "x", "1", &"x".repeat(1 << 20));
+        for _ in 0..2 {
+            add(&mut queue, vec![large.clone(); 100]);
+            add(&mut queue, [delete("ConfigMap", "a", "x")]);
+            let step = queue.take(|_| 1);
+            assert!(matches!(&step.changes[..], [Change::Put(_), _, _, Change::Delete(_)]), "{}", step.changes.len());
+        }
+    }
+
+    #[test]
+    fn an_edit_of_a_waiting_object_is_an_edit_and_a_new_object_of_its_name_is_not() {
+        // The larger versions replace each other.
+        for text in [String::new(), "x".repeat(SUPERSEDED_BYTES_MAX)] {
+            let mut queue = FairQueue::default();
+            add(&mut queue, [put("a", "edited", "1", &text), put("a", "edited", "1", "")]);
+            add(&mut queue, [put("a", "new", "2", &text), delete("ConfigMap", "a", "new"), put("a", "new", "3", "")]);
+            let edited = queue.take(|_| 1).edited;
+            assert_eq!(Vec::from_iter(edited.iter().map(ObjectId::to_string)), ["ConfigMap/a/edited"]);
+        }
+    }
+
+    #[test]
+    fn a_position_is_passed_with_the_changes_before_it_and_a_step_is_as_old_as_its_oldest_change() {
+        let mut queue = FairQueue::default();
+        let first = Instant::now();
+        queue.push(delete("Ingress", "a", "x"), Seen::at(first), false);
+        queue.push(delete("Ingress", "b", "x"), Seen::at(first + LONG), false);
+        let position = queue.position();
+        add(&mut queue, many("b", 2));
+        let id = ObjectId::new("Ingress", NamespacedName::new("b", "x"));
+        assert!(queue.contains(&id) && !queue.has_passed(position));
+        assert_eq!(queue.take(|_| STEP_WORK_MAX / 2).seen.unwrap().at, first);
+        assert!(!queue.contains(&id) && queue.has_passed(position) && !queue.has_passed(queue.position()));
+    }
+}

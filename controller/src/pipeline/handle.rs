@@ -1,0 +1,126 @@
+//! Sends commands to the pipeline thread, and receives its replies.
+
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::sync::mpsc::Sender;
+
+use serde_json::Value;
+use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
+use translate::webhook::{Lookup, References};
+use translate::{Change, ClaimDates, ClaimRecord};
+
+use crate::fleets::Target;
+
+/// The result of a rescan.
+#[derive(Clone, Debug)]
+pub enum Scan {
+    /// These versions include everything that the scan found.
+    Published(Vec<Target>),
+    /// The mass-deletion guard paused updates for this reason.
+    Paused(String),
+}
+
+/// A debug endpoint that the pipeline thread serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DebugView {
+    /// The active objects and the ignored kinds.
+    Objects,
+    /// The published resources of each fleet.
+    Config,
+}
+
+/// A request to the pipeline thread. See the methods of [`WorkerHandle`].
+#[derive(Debug)]
+pub(super) enum Command {
+    Rescan(oneshot::Sender<Scan>),
+    CatchUp(oneshot::Sender<Result<(), String>>),
+    Confirm(oneshot::Sender<Scan>),
+    Debug(DebugView, oneshot::Sender<Value>),
+    Apply(Change),
+    RestoreClaimDates(ClaimDates, oneshot::Sender<()>),
+    Claims(oneshot::Sender<(Arc<ClaimDates>, ClaimRecord)>),
+    LookUp(Box<References>, OwnedSemaphorePermit, oneshot::Sender<Option<Lookup>>),
+}
+
+/// The pipeline thread has exited because the process is shutting down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the controller is stopping")]
+pub struct Stopped;
+
+/// Sends commands to the pipeline thread.
+#[derive(Clone, Debug)]
+pub struct WorkerHandle {
+    pub(super) commands: Sender<Command>,
+    pub(super) wake: Arc<OwnedFd>,
+    pub(super) claim_dates: watch::Receiver<Option<Arc<ClaimDates>>>,
+}
+
+impl WorkerHandle {
+    async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Result<T, Stopped> {
+        let (reply, receiver) = oneshot::channel();
+        self.send(command(reply))?;
+        receiver.await.map_err(|_| Stopped)
+    }
+
+    fn send(&self, command: Command) -> Result<(), Stopped> {
+        self.commands.send(command).map_err(|_| Stopped)?;
+        rustix::io::write(&self.wake, &1u64.to_ne_bytes()).map(drop).map_err(|_| Stopped)
+    }
+
+    /// Publishes a change to an object that is not from the source.
+    pub(crate) fn apply(&self, change: Change) -> Result<(), Stopped> {
+        self.send(Command::Apply(change))
+    }
+
+    /// Adds the dates that another replica has stored, and publishes the result.
+    pub(crate) async fn restore_claim_dates(&self, dates: ClaimDates) -> Result<(), Stopped> {
+        self.request(|reply| Command::RestoreClaimDates(dates, reply)).await
+    }
+
+    /// Returns the dates and the record of claims, from the same step.
+    pub(crate) async fn claims(&self) -> Result<(Arc<ClaimDates>, ClaimRecord), Stopped> {
+        self.request(Command::Claims).await
+    }
+
+    /// Returns the dates of claims, which are `None` before the first publication. A change of the record also notifies.
+    pub(crate) fn claim_dates(&self) -> watch::Receiver<Option<Arc<ClaimDates>>> {
+        self.claim_dates.clone()
+    }
+
+    /// Looks up the references of an Ingress between two batches. `permit` is held while the command is queued.
+    pub(crate) async fn look_up(&self, references: References, permit: OwnedSemaphorePermit) -> Option<Lookup> {
+        self.request(|reply| Command::LookUp(Box::new(references), permit, reply)).await.ok()?
+    }
+
+    /// Rereads the whole source and publishes the result.
+    ///
+    /// # Errors
+    /// Fails during shutdown.
+    pub async fn rescan(&self) -> Result<Scan, Stopped> {
+        self.request(Command::Rescan).await
+    }
+
+    /// Waits until the source's current state is published, except for paused deletions.
+    ///
+    /// # Errors
+    /// Fails with the reason if the initial sync is paused, or during shutdown.
+    pub async fn catch_up(&self) -> Result<(), String> {
+        self.request(Command::CatchUp).await.map_err(|error| error.to_string())?
+    }
+
+    /// Approves and publishes paused deletions.
+    ///
+    /// # Errors
+    /// Fails during shutdown.
+    pub async fn confirm(&self) -> Result<Scan, Stopped> {
+        self.request(Command::Confirm).await
+    }
+
+    /// Returns a debug view as JSON.
+    ///
+    /// # Errors
+    /// Fails during shutdown.
+    pub async fn debug(&self, view: DebugView) -> Result<Value, Stopped> {
+        self.request(|reply| Command::Debug(view, reply)).await
+    }
+}
