@@ -331,3 +331,19 @@ fn no_change_in_one_namespace_refuses_a_served_object_of_another() {
         }
     }
 }
+
+#[test]
+fn the_regexes_of_a_route_that_claims_nothing_are_not_compiled() {
+    let allocated = |section: &str| {
+        let listener = json!({"name": "web", "protocol": "HTTP", "port": 80});
+        let gateway = json!({"gatewayClassName": "scalws", "listeners": [listener]});
+        let rule = json!({"matches": [{"path": {"type": "RegularExpression", "value": "/[a-z]{9000}"}}]});
+        let route = json!({"parentRefs": [{"name": "g", "sectionName": section}], "rules": [rule]});
+        let mut engine = Engine::new(Settings::local(80, 443));
+        engine.apply(vec![put(gateway_api::manifest("Gateway", "a", "g", 0, gateway))]);
+        let route = put(gateway_api::manifest("HTTPRoute", "a", "r", 1, route));
+        allocation_counter::measure(|| drop(engine.apply(vec![route]))).bytes_total
+    };
+    let [attached, detached] = ["web", "missing"].map(allocated);
+    assert!(detached * 10 < attached, "{detached} and {attached} bytes");
+}

@@ -31,7 +31,8 @@ pub(super) struct RouteMatches {
 }
 
 impl RouteMatches {
-    pub(super) fn of(route: RouteSpec<'_>) -> RouteMatches {
+    /// Unless the route `has_claims`, its regexes count as valid and are not compiled, since no budget covers them.
+    pub(super) fn of(route: RouteSpec<'_>, has_claims: bool) -> RouteMatches {
         let metadata = &route.0.metadata;
         let mut patterns = PatternCompiler::new(if metadata.is_quarantined { 0 } else { REGEX_BYTES_MAX });
         let mut rules = Vec::new();
@@ -43,7 +44,8 @@ impl RouteMatches {
                 let tie = (metadata.namespace().to_owned(), metadata.name().to_owned(), count(number));
                 let key = OrderKey { rank: Vec::new(), created: metadata.creation_timestamp, tie };
                 let field = format!("spec.rules[{index}].matches[{at}]");
-                let (built, invalid) = build(spec.matches.get(at).copied(), &field, key, &mut patterns);
+                let (built, invalid) =
+                    build(spec.matches.get(at).copied(), &field, key, has_claims.then_some(&mut patterns));
                 matches.push(built);
                 problem = problem.or(invalid);
                 number += 1;
@@ -59,7 +61,7 @@ fn build(
     spec: Option<MatchSpec<'_>>,
     field: &str,
     key: OrderKey,
-    patterns: &mut PatternCompiler,
+    patterns: Option<&mut PatternCompiler>,
 ) -> (Match, Option<Problem>) {
     let all =
         Match { path: PathMatch::Prefix("/".to_owned()), method: None, headers: Vec::new(), query: Vec::new(), key };
@@ -76,7 +78,7 @@ struct Builder<'a> {
     field: &'a str,
     built: Match,
     problem: Option<Problem>,
-    patterns: &'a mut PatternCompiler,
+    patterns: Option<&'a mut PatternCompiler>,
 }
 
 fn count(length: usize) -> u32 {
@@ -86,6 +88,10 @@ fn count(length: usize) -> u32 {
 impl Builder<'_> {
     fn refuse(&mut self, part: &str, why: &str) {
         self.problem.get_or_insert_with(|| Problem::unsupported(format!("{}.{part}", self.field), why));
+    }
+
+    fn check_regex(&mut self, anchoring: Anchoring, text: &str) -> Result<(), String> {
+        self.patterns.as_mut().map_or(Ok(()), |patterns| patterns.compile(anchoring, text).map(drop))
     }
 
     fn http(&mut self, spec: &HttpMatch) -> Vec<u32> {
@@ -185,11 +191,7 @@ impl Builder<'_> {
             true => format!("(?:{expression})$"),
             false => format!("{expression}$"),
         };
-        let checked = parts
-            .iter()
-            .copied()
-            .chain([&*whole])
-            .try_for_each(|one| self.patterns.compile(Anchoring::Path, one).map(drop));
+        let checked = parts.iter().copied().chain([&*whole]).try_for_each(|one| self.check_regex(Anchoring::Path, one));
         self.built.path = match checked {
             Ok(()) => PathMatch::Regex(whole),
             Err(why) => {
@@ -248,7 +250,7 @@ impl Builder<'_> {
             }
             "Exact" => Ok(ValueMatch::Exact(spec.value.clone())),
             "RegularExpression" => {
-                self.patterns.compile(Anchoring::Value, &spec.value).map(|_| ValueMatch::Regex(spec.value.clone()))
+                self.check_regex(Anchoring::Value, &spec.value).map(|()| ValueMatch::Regex(spec.value.clone()))
             }
             other => Err(format!("the type {:?} is not Exact or RegularExpression", shorten(other))),
         }

@@ -245,7 +245,8 @@ impl<'a> Builder<'a> {
             let rules = match route.stream_rules() {
                 Some(specs) => stream::build(&mut backends, route, specs, traffic, context),
                 None => {
-                    let matches = self.matches.get_or_insert_with(|| RouteMatches::of(self.spec));
+                    let has_claims = self.route.attachments.iter().any(|attachment| attachment.sites.is_ok());
+                    let matches = self.matches.get_or_insert_with(|| RouteMatches::of(self.spec, has_claims));
                     rule::build(&mut backends, self.spec, matches, context)
                 }
             };
