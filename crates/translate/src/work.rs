@@ -1,5 +1,6 @@
 //! Estimates how much work an object is to translate, so that the controller can limit the size of a step (ADR 0098).
 
+use crate::cluster::ClusterState;
 use crate::gateway::route;
 use crate::objects::{GatewayObjectSpec, Ingress, Object};
 use crate::tenancy::cost;
@@ -10,7 +11,7 @@ const PARSED_BYTES_MAX: usize = 64 << 10;
 /// Returns the work of translating `object`, in the estimated bytes of a budget. An ordinary Ingress has about 8 KiB.
 ///
 /// It includes regexes and the copies of routes for hosts and aliases, but not the objects that depend on this one.
-pub fn estimate_work(object: &Object) -> u64 {
+pub fn estimate_work(cluster: &ClusterState, object: &Object) -> u64 {
     let size = object.size();
     if size > PARSED_BYTES_MAX {
         return 32 * size as u64;
@@ -21,7 +22,7 @@ pub fn estimate_work(object: &Object) -> u64 {
             GatewayObjectSpec::RoutePolicy(policy) => cost::policy_regexes(&policy.spec),
             GatewayObjectSpec::Gateway(spec) => spec.listeners.len() as u64 * cost::HOST,
             GatewayObjectSpec::ListenerSet(spec) => spec.listeners.len() as u64 * cost::HOST,
-            _ => route::admission::estimate_work(object),
+            _ => route::admission::estimate_work(cluster, object),
         },
         _ => 0,
     };
@@ -29,7 +30,8 @@ pub fn estimate_work(object: &Object) -> u64 {
 }
 
 fn of_ingress(Ingress { metadata, spec }: &Ingress) -> u64 {
-    let of_text = |text: &str| if text.contains(['(', '[', '{', '\\']) { cost::regex(text) } else { 0 };
+    let of_text =
+        |text: &str| if text.contains(['(', '[', '{', '\\', '?', '*', '+', '|']) { cost::regex(text) } else { 0 };
     let mut copies = 1;
     let mut bytes = 0;
     for (name, value) in metadata.annotations.iter() {
@@ -54,7 +56,7 @@ mod tests {
     fn work(api_version: &str, kind: &str, annotations: &Value, spec: &Value) -> u64 {
         let metadata = json!({"name": "a", "annotations": annotations});
         let object = json!({"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec});
-        estimate_work(&Object::from_value(object).unwrap())
+        estimate_work(&ClusterState::new(crate::Settings::local(80, 443)), &Object::from_value(object).unwrap())
     }
 
     #[test]

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use config::limits::MATCHES_MAX;
-use gateway_types::ValueMatch;
+use gateway_types::{ParentReference, ValueMatch};
 
-use super::Route;
 use super::fragment::ROUTE_BYTES_MAX;
 use super::spec::{MatchSpec, RouteSpec, RuleSpec};
-use crate::cluster::FleetName;
+use super::{Route, parent_id};
+use crate::cluster::{ClusterState, FleetName};
 use crate::gateway::problem::Problem;
 use crate::model::reasons;
-use crate::objects::{GatewayObject, ObjectId};
+use crate::objects::{GatewayObject, GatewayObjectSpec, Object, ObjectId};
 use crate::tenancy::admission::{Age, Refusal};
 use crate::tenancy::cost::{self, Usage};
 
@@ -63,10 +63,22 @@ impl Route {
     }
 }
 
-/// Returns the cost of a route if each of its parents had one listener, or 0 for another kind.
-pub(crate) fn estimate_work(route: &GatewayObject) -> u64 {
-    let fragments = route.parents().map_or(0, <[_]>::len) * route.hostnames().map_or(1, |names| names.len().max(1));
-    fragments as u64 * (cost::HOST + RouteSpec(route).rules().iter().map(of_rule).sum::<u64>())
+/// Returns about the cost of a route without attaching it, or 0 for another kind.
+pub(crate) fn estimate_work(cluster: &ClusterState, route: &GatewayObject) -> u64 {
+    let fragment: u64 = RouteSpec(route).rules().iter().map(of_rule).sum();
+    let of_parent = |reference: &ParentReference| {
+        let parent = parent_id(route.metadata.namespace(), reference).and_then(|id| cluster.object(&id));
+        let Some(Object::Gateway(parent)) = parent.map(|parent| &**parent) else { return fragment };
+        let listeners = match &parent.spec {
+            _ if reference.section_name.is_some() => 1,
+            GatewayObjectSpec::Gateway(spec) => spec.listeners.len(),
+            GatewayObjectSpec::ListenerSet(spec) => spec.listeners.len(),
+            _ => 0,
+        };
+        fragment + listeners as u64 * cost::HOST
+    };
+    let hostnames = route.hostnames().map_or(1, |names| names.len().max(1));
+    hostnames as u64 * route.parents().into_iter().flatten().map(of_parent).sum::<u64>()
 }
 
 /// Returns the cost of a rule in one fragment, where each match has its own copy of the action.
