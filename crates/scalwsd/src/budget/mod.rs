@@ -42,6 +42,7 @@ pub(crate) const EVICTED: &str = "the proxy is overloaded, and this client, name
 /// An eviction frees this part of the limit beyond the excess, which amortizes its pass over all charges.
 const BATCH_DIVISOR: u64 = 32;
 const REGISTRIES: usize = 64;
+const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The memory and file descriptors of the process, and their holders.
 #[derive(Debug)]
@@ -88,9 +89,19 @@ impl Budget {
         })
     }
 
-    /// Measures the load of the threads and the kernel's receive buffers. Never returns.
+    /// Measures the load of the threads and the kernel's receive buffers, and enforces the limits. Never returns.
     pub(crate) async fn monitor(self: Arc<Self>) {
-        tokio::join!(self.scheduler.monitor(), self.receive_buffers.monitor());
+        tokio::join!(self.scheduler.monitor(), self.receive_buffers.monitor(), self.recheck_limits());
+    }
+
+    /// An eviction may free less than it expects, as when a request has no connection to its backend yet. Without
+    /// further traffic, nothing else would notice that the total is still above the limit.
+    async fn recheck_limits(&self) {
+        loop {
+            tokio::time::sleep(RECHECK_INTERVAL).await;
+            self.evict(Resource::Memory);
+            self.evict(Resource::Descriptors);
+        }
     }
 
     /// Returns the limits.
@@ -181,6 +192,24 @@ mod tests {
         for resource in [Resource::Memory, Resource::Descriptors] {
             assert_eq!(budget.metrics.used(resource), 0);
             assert_eq!(budget.releasing[resource as usize].load(Ordering::Relaxed), 0);
+        }
+    }
+
+    #[tokio::test]
+    async fn an_eviction_that_frees_too_little_is_followed_by_another() {
+        for budget in [budget(1 << 30, 10), budget(10 * Cost::CLIENT_CONNECTION.bytes, 1_000)] {
+            let mut charges: Vec<_> = (0..10).map(|_| budget.accept([192, 0, 2, 1].into())).collect();
+            // Each is expected to free a connection to its backend too.
+            charges.iter().for_each(|charge| charge.set_backend(BackendId::new("a", "a")));
+            let _pinned = budget.pin(Cost { bytes: 5 * Cost::CLIENT_CONNECTION.bytes, descriptors: 5 });
+            charges.retain(|charge| !charge.is_evicted());
+            assert!(charges.len() > 5);
+            tokio::spawn(Arc::clone(&budget).monitor());
+            let is_within_limit = async || {
+                charges.retain(|charge| !charge.is_evicted());
+                charges.len() <= 5
+            };
+            testkit::until_async(Duration::from_secs(20), "the total is within the limit", is_within_limit).await;
         }
     }
 
