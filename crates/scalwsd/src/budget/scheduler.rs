@@ -8,7 +8,7 @@ use std::cell::Cell;
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -27,6 +27,8 @@ const REPORTED_NS: u64 = 100_000_000;
 /// The threads are overloaded while tasks were late in this many of the last 32 samples.
 const LATE_SAMPLES: u32 = 3;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
+/// The threads are also overloaded while a sample is this late.
+const OVERDUE_NS: u64 = 100_000_000;
 /// Users of one kind are hashed into this many queues, as in stochastic fair queuing.
 const QUEUES: usize = 4_096;
 const TURNS_PER_THREAD: usize = 2;
@@ -42,13 +44,26 @@ thread_local! {
 }
 
 /// The queues of all users.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Scheduler {
-    is_overloaded: AtomicBool,
+    /// The [`clock::coarse_ns`] from which the threads count as overloaded. The monitor keeps postponing it, because a
+    /// flood can delay the monitor itself for seconds.
+    overloaded_from_ns: AtomicU64,
     /// Whether a turn began late since the last sample.
     was_late: AtomicBool,
     hasher: RandomState,
     queues: LazyLock<Queues>,
+}
+
+impl Default for Scheduler {
+    fn default() -> Scheduler {
+        Scheduler {
+            overloaded_from_ns: AtomicU64::new(u64::MAX),
+            was_late: AtomicBool::new(false),
+            hasher: RandomState::new(),
+            queues: LazyLock::default(),
+        }
+    }
 }
 
 /// For a client within a namespace, for a client, and for a namespace.
@@ -97,20 +112,22 @@ pub(crate) fn poll_turn(cx: &Context<'_>) -> Poll<()> {
 
 impl Scheduler {
     pub(super) fn is_overloaded(&self) -> bool {
-        self.is_overloaded.load(Ordering::Relaxed)
+        clock::coarse_ns() >= self.overloaded_from_ns.load(Ordering::Relaxed)
     }
 
     /// Detects the start and the end of overloads. Never returns.
     pub(super) async fn monitor(&self) {
         let mut samples = 0_u32;
         loop {
+            let overdue_ns = clock::coarse_ns() + SAMPLE_INTERVAL.as_nanos() as u64 + OVERDUE_NS;
+            let from_ns = if samples.count_ones() >= LATE_SAMPLES { 0 } else { overdue_ns };
+            self.overloaded_from_ns.store(from_ns, Ordering::Relaxed);
             let due = tokio::time::Instant::now() + SAMPLE_INTERVAL;
             tokio::time::sleep_until(due).await;
             // Turns keep Tokio's queue short, so this task alone would see no overload while they are in use.
             let was_turn_late = self.was_late.swap(false, Ordering::Relaxed);
             let is_late = was_turn_late || due.elapsed() > Duration::from_nanos(LATE_NS);
             samples = (samples << 1) | u32::from(is_late);
-            self.is_overloaded.store(samples.count_ones() >= LATE_SAMPLES, Ordering::Relaxed);
         }
     }
 
@@ -150,7 +167,6 @@ mod tests {
     use std::future::poll_fn;
     use std::net::Ipv4Addr;
     use std::sync::Arc;
-    use std::sync::atomic::AtomicU64;
 
     use super::*;
     use crate::budget::{BackendId, Budget, Limits};
@@ -181,7 +197,7 @@ mod tests {
         for (name, heavy, light) in cases {
             tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
                 let budget = Budget::new(Limits::new(1 << 30, 10_000), Arc::default());
-                budget.scheduler.is_overloaded.store(true, Ordering::Relaxed);
+                budget.scheduler.overloaded_from_ns.store(0, Ordering::Relaxed);
                 let [of_heavy, of_light] = [(); 2].map(|()| Arc::new(AtomicU64::new(0)));
                 (0..500).for_each(|number| spin(&budget, heavy(number), false, &of_heavy));
                 // Several, because one may share a queue with the flood.
@@ -198,7 +214,7 @@ mod tests {
     #[tokio::test]
     async fn users_share_time_and_not_polls() {
         let budget = Budget::new(Limits::new(1 << 30, 10_000), Arc::default());
-        budget.scheduler.is_overloaded.store(true, Ordering::Relaxed);
+        budget.scheduler.overloaded_from_ns.store(0, Ordering::Relaxed);
         let [of_slow, of_fast] = [(); 2].map(|()| Arc::new(AtomicU64::new(0)));
         for _ in 0..20 {
             spin(&budget, (1, 1), true, &of_slow);
@@ -211,6 +227,14 @@ mod tests {
         }
         // With equal numbers of polls, it would be 400.
         assert!(of_fast.load(Ordering::Relaxed) > 1_000, "{of_fast:?}");
+    }
+
+    #[tokio::test]
+    async fn an_overload_starts_even_if_the_monitor_gets_no_thread() {
+        let scheduler = Scheduler::default();
+        assert!(!scheduler.is_overloaded());
+        assert!(futures_util::future::poll_immediate(scheduler.monitor()).await.is_none());
+        testkit::until_async(Duration::from_secs(20), "the overload", async || scheduler.is_overloaded()).await;
     }
 
     #[tokio::test]
