@@ -75,19 +75,22 @@ impl Runner<'_> {
         results.extend(serial.iter().map(run));
 
         let (mut passed, mut failed, mut skipped) = (0, String::new(), String::new());
+        let mut causes = String::new();
         for (line, outcome) in results {
             match outcome {
                 Outcome::Passed => passed += 1,
                 Outcome::NotRun(reason) => skipped += &format!("{line}: {reason}\n"),
                 Outcome::Failed(output) => {
-                    eprintln!("\n---- {line}\n{}---- full output\n{output}", root_cause(&output));
+                    eprintln!("\n---- {line}\n{output}");
+                    causes += &format!("\n{line}\n{}", root_cause(&output));
                     failed += &format!("{line}\n");
                 }
             }
         }
         eprintln!("\n{skipped}{failed}finished in {} s", start.elapsed().as_secs());
         eprintln!("{passed} passed, {} failed, {} skipped", failed.lines().count(), skipped.lines().count());
-        ensure!(failed.is_empty(), "some tests failed");
+        // The error is printed last, also by `cargo xtask ci`.
+        ensure!(failed.is_empty(), "some tests failed\n{causes}");
         Ok(())
     }
 
