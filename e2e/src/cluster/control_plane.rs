@@ -176,13 +176,13 @@ impl ControlPlane {
     pub fn define_sample_kinds(&self) -> Result<()> {
         let custom = SAMPLES.iter().filter(|sample| sample.is_custom());
         self.apply(&custom.map(|sample| sample.definition().to_string()).collect::<Vec<_>>().join("\n---\n"))?;
-        self.kubectl(&["wait", "--for=condition=Established", "--all", "crds", "--timeout=30s"]).map(drop)
+        self.wait_for_crds()
     }
 
     /// Installs the CRDs in a directory and waits until they are established.
     pub fn install_crds(&self, dir: &Path) -> Result<()> {
         self.kubectl(&["apply", "--server-side", &format!("--filename={}", dir.display())])?;
-        self.kubectl(&["wait", "--for=condition=Established", "--all", "crds", "--timeout=30s"]).map(drop)
+        self.wait_for_crds()
     }
 
     /// Installs the CRDs from `scalwsctl crds` and waits until they are established.
@@ -191,10 +191,19 @@ impl ControlPlane {
         ensure!(printed.status.success(), "scalwsctl crds: {}", describe(&printed));
         let definition = String::from_utf8(printed.stdout)?;
         self.kubectl_stdin(&definition, &["apply", "--server-side", "--filename", "-"])?;
-        let [fleets, templates, policies] =
-            ["proxyfleets", "proxyfleettemplates", "routepolicies"].map(|plural| format!("crd/{plural}.scalws.io"));
-        self.kubectl(&["wait", "--for=condition=Established", &fleets, &templates, &policies, "--timeout=30s"])
-            .map(drop)
+        self.wait_for_crds()
+    }
+
+    /// Waits until all CRDs are established. `kubectl wait` fails on a new CRD, whose `status.conditions` is null.
+    pub fn wait_for_crds(&self) -> Result<()> {
+        let is_established = |crd: &Value| {
+            let mut conditions = crd["status"]["conditions"].as_array().into_iter().flatten();
+            conditions.any(|condition| condition["type"] == "Established" && condition["status"] == "True")
+        };
+        until(2 * UP, "all CRDs are established", || {
+            let crds: Value = serde_json::from_str(&self.kubectl(&["get", "crds", "--output=json"])?)?;
+            Ok(crds["items"].as_array().context("a list without items")?.iter().all(is_established))
+        })
     }
 
     /// Runs `helm` and returns its stdout. Requires a cluster with nodes.

@@ -119,10 +119,9 @@ impl Cluster {
         let crds = format!("--filename={}/experimental", gateway_api::crds(gateway_api::VERSION).display());
         let values = format!("--values={}/values.yaml", suite::FOLDER);
         let class = format!("gatewayclass/{CLASS}");
-        let steps: [(&str, &[&str]); 5] = [
+        let steps: [(&str, &[&str]); 4] = [
             ("kubectl", &["apply", "--server-side", &crds]),
-            ("helm", &["install", "scalws-crds", "charts/scalws-crds", NAMESPACE, "--create-namespace"]),
-            ("kubectl", &["wait", "--for=condition=Established", "--all", "crds"]),
+            ("helm", &["install", "scalws-crds", "charts/scalws-crds", NAMESPACE, "--create-namespace", "--wait"]),
             ("helm", &["install", "scalws", "charts/scalws", NAMESPACE, &values]),
             // The suite reads the supported features from its status.
             ("kubectl", &["wait", "--for=condition=Accepted", &class, "--timeout=120s"]),

@@ -77,7 +77,7 @@ pub(super) fn converted_ingresses_are_accepted(plane: &ControlPlane) -> Result<(
     let report = String::from_utf8_lossy(&ran.stdout);
     ensure!(!report.is_empty() && !report.contains("remains an Ingress"), "{ran:?}");
 
-    plane.kubectl(&["wait", "--for=condition=Established", "crd/routepolicies.scalws.io", "--timeout=30s"])?;
+    plane.wait_for_crds()?;
     let (manifests, format) = (format!("--filename={output}/manifests"), "--output=jsonpath={.kind} ");
     let kinds = plane.kubectl(&["create", "--dry-run=server", "--validate=strict", &manifests, format])?;
     ensure!(BTreeSet::from_iter(kinds.split_whitespace()) == KINDS.split(' ').collect(), "{kinds}");

@@ -188,7 +188,7 @@ fn the_guide_migrates_an_ingress_with_snippets_and_rolls_back_without_downtime()
     let report = shell.run("kubectl -n shop get ingress -o yaml | scalwsctl migrate -", 1)?;
     ensure!(report.contains("1 work the same"), "{report}");
     shell.follow(&["migrate --cluster --write", "helm install scalws-crds"])?;
-    release.plane.kubectl(&["wait", "--for=condition=Established", "--all", "crds", "--timeout=120s"])?;
+    release.plane.wait_for_crds()?;
     let install = command("helm install scalws ")?.replace("YOUR-REGISTRY", "localhost");
     shell.run(&format!("{install} --set controller.replicas=1,fleet.replicas=1"), 0)?;
     release.is_rolled_out()?;

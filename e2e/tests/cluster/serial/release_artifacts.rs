@@ -113,6 +113,7 @@ fn the_images_and_plain_manifests_of_a_release_serve_an_ingress() -> Result<()> 
     // The commands of docs/guides/install.md.
     let file = |name: &str| format!("--filename={}", artifacts.join(name).display());
     plane.kubectl(&["apply", &file("crds.yaml")])?;
+    plane.wait_for_crds()?;
     plane.kubectl(&["wait", "--for=condition=Established", &file("crds.yaml")])?;
     plane.kubectl(&["apply", &file("install.yaml")])?;
     every_program_prints_the_version(&plane)?;

@@ -215,10 +215,16 @@ impl FleetFixture {
         self.leading().map(drop)
     }
 
-    /// Returns the JSON output of `scalwsctl`, whatever its exit code.
+    /// Returns the JSON output of `scalwsctl` at the leader, whatever its exit code.
     pub(crate) fn scalwsctl_json<T: DeserializeOwned>(&self, command: &[&str]) -> Result<T> {
-        let socket = self.leader()?.socket().display().to_string();
-        let output = scalwsctl([command, &["--socket", &socket, "-o", "json"]].concat())?;
+        let mut output = None;
+        // The command is bound to one replica, and a leader that gets no CPU time for a second is replaced.
+        until(TIMEOUT, "the leader responds", || {
+            let socket = self.leader()?.socket().display().to_string();
+            let ran = output.insert(scalwsctl([command, &["--socket", &socket, "-o", "json"]].concat())?);
+            Ok(!stderr(ran).contains("is not the leader"))
+        })?;
+        let output = output.context("scalwsctl did not run")?;
         serde_json::from_slice(&output.stdout).with_context(|| format!("scalwsctl {command:?}: {}", stderr(&output)))
     }
 
