@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 /// Each of this many requests earns one retry.
 const REQUESTS_PER_RETRY: u32 = 5;
 /// The retries that are allowed without any earned, so that a quiet backend can retry every request.
-const FLOOR: u32 = 50;
+const FLOOR: u32 = 10;
 /// Both counts halve after this time.
-const HALF_LIFE_MS: u64 = 10_000;
+const HALF_LIFE_MS: u64 = 2_000;
 
 /// The recent requests and retries of one backend. Updates may race, which costs only precision.
 #[derive(Debug, Default)]
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn only_recent_requests_earn_retries() {
-        for (idle_ms, expected) in [(0, 2_050), (HALF_LIFE_MS, 1_050), (1_000 * HALF_LIFE_MS, FLOOR)] {
+        for (idle_ms, expected) in [(0, 2_010), (HALF_LIFE_MS, 1_010), (1_000 * HALF_LIFE_MS, FLOOR)] {
             let budget = RetryBudget::default();
             (0..10_000).for_each(|_| budget.record_request(0));
             assert_eq!((0..).take_while(|_| budget.try_retry(idle_ms)).count(), expected as usize);

@@ -47,7 +47,7 @@ const STAY: [(&str, &str); 21] = [
     ("scalwsd_upstream_ejections", OUTLIERS),
     ("scalwsd_upstream_members_ejected", OUTLIERS),
     ("scalwsd_overload_refusals", "it needs an overloaded proxy; the tests of scalwsd move it"),
-    ("scalwsd_upstream_retries_refused", "it needs over 50 retries to one backend; the tests of scalwsd move it"),
+    ("scalwsd_upstream_retries_refused", "it needs over 10 retries to one backend; the tests of scalwsd move it"),
     ("scalwsd_streams", STREAMS),
     ("scalwsd_streams_active", STREAMS),
     ("scalwsd_stream_bytes", STREAMS),
