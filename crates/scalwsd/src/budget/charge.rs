@@ -3,8 +3,8 @@
 use std::future::poll_fn;
 use std::net::IpAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use super::eviction::{Activity, BackendId, Usage};
 use super::limits::{Cost, Resource};
 use super::scheduler::Estimate;
-use super::{Budget, Overload, QuotaShare, REGISTRIES, ReceiveBuffer, client_key};
+use super::{Budget, Overload, QuotaShare, REGISTRIES, client_key};
 use crate::clock;
 
 /// A part of the budget, released on drop. Its owner must drop it promptly once it is evicted.
@@ -244,11 +244,6 @@ impl Charge {
         (bytes > Cost::ORDINARY_HEAD_BYTES).then(|| self.reserve(bytes))
     }
 
-    /// Has the budget measure `buffer` until it is dropped.
-    pub(crate) fn watch(&self, buffer: Weak<dyn ReceiveBuffer>) {
-        self.holder.budget.receive_buffers.add(buffer);
-    }
-
     /// Returns the spawner for the task that serves this connection.
     pub(crate) fn spawner(&self) -> Spawner {
         Spawner(Arc::clone(&self.holder))
@@ -378,9 +373,21 @@ impl Reservation {
         Bytes::from_owner(ReservedData { data, _reservation })
     }
 
-    /// Returns the reserved memory.
-    pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
+    /// Makes the memory count for another charge of the same budget.
+    pub(super) fn transfer(&mut self, charge: &Charge) {
+        if self.bytes > 0 {
+            self.holder.reserved.fetch_sub(self.bytes, Ordering::Relaxed);
+            charge.holder.reserved.fetch_add(self.bytes, Ordering::Relaxed);
+        }
+        self.holder = Arc::clone(&charge.holder);
+    }
+
+    /// Charges the client and the namespace of this reservation for a socket that outlives their connection.
+    pub(super) fn charge_closing_socket(&self) -> Charge {
+        let Holder { budget, namespace, state, .. } = &*self.holder;
+        let (namespace, client) = (namespace.load(Ordering::Relaxed), state.lock().client);
+        let backend = (namespace != 0).then(|| BackendId::of_namespace(namespace));
+        Charge::new(budget, Cost::CLIENT_CONNECTION, Activity::Request(backend), client)
     }
 
     /// Sets the reserved memory. Growth may evict any charge, including its own.

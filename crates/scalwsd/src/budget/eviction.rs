@@ -35,6 +35,11 @@ impl BackendId {
         static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
         BackendId { namespace: HASHER.hash_one(namespace), service: HASHER.hash_one((namespace, service)) }
     }
+
+    /// Stands for any Service of a namespace.
+    pub(super) fn of_namespace(namespace: u64) -> BackendId {
+        BackendId { namespace, service: namespace }
+    }
 }
 
 /// What the owner of a charge is doing.

@@ -13,7 +13,7 @@ mod limits;
 mod metrics;
 mod quota;
 mod scheduler;
-mod unread;
+mod socket;
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -33,8 +33,8 @@ pub use metrics::{BudgetMetrics, Overload};
 pub(crate) use quota::{Quota, QuotaShare};
 use scheduler::Scheduler;
 pub(crate) use scheduler::poll_turn;
-pub(crate) use unread::ReceiveBuffer;
-use unread::ReceiveBuffers;
+use socket::Sockets;
+pub(crate) use socket::{MeteredStream, SocketMemory};
 
 /// The reason in the access log for a request or stream that was evicted.
 pub(crate) const EVICTED: &str = "the proxy is overloaded, and this client, namespace or backend uses the most";
@@ -59,7 +59,7 @@ pub struct Budget {
     client_encoders: Arc<Quota<Option<IpAddr>>>,
     namespace_encoders: Arc<Quota<u64>>,
     scheduler: Scheduler,
-    receive_buffers: ReceiveBuffers,
+    sockets: Sockets,
 }
 
 /// Returns what counts as one client: an IPv4 address, or an IPv6 /64, within which a host chooses freely (RFC 8981).
@@ -85,13 +85,13 @@ impl Budget {
             // Larger, so that a client with its full share leaves room for the other clients of its namespace.
             namespace_encoders: Quota::new(limits.total.bytes / 3 * 2),
             scheduler: Scheduler::default(),
-            receive_buffers: ReceiveBuffers::default(),
+            sockets: Sockets::default(),
         })
     }
 
-    /// Measures the load of the threads and the kernel's receive buffers, and enforces the limits. Never returns.
+    /// Measures the load of the threads and the kernel's socket buffers, and enforces the limits. Never returns.
     pub(crate) async fn monitor(self: Arc<Self>) {
-        tokio::join!(self.scheduler.monitor(), self.receive_buffers.monitor(), self.recheck_limits());
+        tokio::join!(self.scheduler.monitor(), self.sockets.monitor(), self.recheck_limits());
     }
 
     /// An eviction may free less than it expects, as when a request has no connection to its backend yet. Without

@@ -1,18 +1,20 @@
 //! Reads a possibly fragmented ClientHello and keeps its bytes for TLS passthrough.
 
+use std::future::poll_fn;
 use std::io::{self, ErrorKind, Read};
 
 use rustls::server::{Accepted, Acceptor};
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
+
+use crate::budget::MeteredStream;
 
 const BYTES_MAX: usize = 64 * 1024;
 
 /// Returns the ClientHello and all bytes consumed. Writes nothing except an alert for an invalid message.
-pub(super) async fn read(stream: &mut TcpStream) -> io::Result<(Accepted, Vec<u8>)> {
+pub(super) async fn read(stream: &mut MeteredStream) -> io::Result<(Accepted, Vec<u8>)> {
     let (mut acceptor, mut taken) = (Acceptor::default(), Vec::new());
     while taken.len() < BYTES_MAX {
-        stream.readable().await?;
+        poll_fn(|cx| stream.lock().poll_read_ready(cx)).await?;
         match acceptor.read_tls(&mut TeeReader { stream, taken: &mut taken }) {
             Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
             Ok(_) => {}
@@ -35,13 +37,13 @@ pub(super) async fn read(stream: &mut TcpStream) -> io::Result<(Accepted, Vec<u8
 
 /// Reads without blocking and keeps a copy.
 struct TeeReader<'a> {
-    stream: &'a TcpStream,
+    stream: &'a MeteredStream,
     taken: &'a mut Vec<u8>,
 }
 
 impl Read for TeeReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.stream.try_read(buffer)?;
+        let read = self.stream.lock().try_read(buffer)?;
         self.taken.extend_from_slice(&buffer[..read]);
         Ok(read)
     }

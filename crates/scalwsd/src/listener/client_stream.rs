@@ -12,10 +12,9 @@ use bytes::Bytes;
 use config::ClientLimits;
 use rustix::event::{PollFd, PollFlags, Timespec};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
-use crate::budget::{Charge, Reservation};
+use crate::budget::{Charge, MeteredStream, Reservation};
 use crate::protocol::http2_flood::FloodDetector;
 use crate::protocol::socket::{Socket, UNSENT_BYTES};
 
@@ -100,9 +99,9 @@ impl<S: Socket> ClientStream<S> {
 
     /// Waits until the kernel has sent nearly all data, so that a connection that is idle or closed holds little of it.
     fn poll_sent(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let tcp = self.socket.tcp();
         // A socket is writable while less than half of the limit is unsent.
         while self.unchecked >= UNSENT_BYTES as usize / 2 {
+            let tcp = &*self.socket.tcp().lock();
             ready!(tcp.poll_write_ready(cx))?;
             let writable = tcp.try_io(Interest::WRITABLE, || {
                 match rustix::event::poll(&mut [PollFd::new(tcp, PollFlags::OUT)], Some(&Timespec::default()))? {
@@ -144,13 +143,13 @@ impl<S: Socket> Drop for ClientStream<S> {
     fn drop(&mut self) {
         // Without a reset, the kernel would keep the data of a blocked connection for minutes.
         if self.write_timer.is_some() {
-            let _closed = rustix::net::sockopt::set_socket_linger(self.socket.tcp(), Some(Duration::ZERO));
+            let _closed = rustix::net::sockopt::set_socket_linger(&*self.socket.tcp().lock(), Some(Duration::ZERO));
         }
     }
 }
 
 impl<S: Socket> Socket for ClientStream<S> {
-    fn tcp(&self) -> &TcpStream {
+    fn tcp(&self) -> &MeteredStream {
         self.socket.tcp()
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::{Notify, watch};
 
 use super::client_stream::{ClientStream, ReadBurst};
 use super::{http1, http2};
-use crate::budget::Charge;
+use crate::budget::{Charge, MeteredStream};
 use crate::handler::{Handler, Proxy};
 use crate::peer::{ConnectionGuard, Peer};
 use crate::protocol::http1::Connection;
@@ -55,7 +55,7 @@ pub(super) enum Version {
 }
 
 /// Serves a connection without TLS: HTTP/2 if it begins with the preface, HTTP/1 otherwise.
-pub(super) async fn serve_plain(proxy: Arc<Proxy>, mut io: tokio::net::TcpStream, accepted: Accepted) {
+pub(super) async fn serve_plain(proxy: Arc<Proxy>, mut io: MeteredStream, accepted: Accepted) {
     let mut stop = accepted.stop.clone();
     let timeout = accepted.accepted_by.options.clients.header_timeout();
     let first = tokio::select! {
@@ -125,9 +125,7 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
     });
     let (handler, stopped) = (Handler { proxy, accepted_by, draining: stop.clone() }, stopped(&mut stop));
     let result = match version {
-        Version::Http1 => {
-            http1::serve(Connection::new(stream, &charge), &handler, &peer, &charge, limits, stopped).await
-        }
+        Version::Http1 => http1::serve(Connection::new(stream), &handler, &peer, &charge, limits, stopped).await,
         Version::Http2 => {
             let allowance = Arc::<Allowance>::default();
             let burst = ReadBurst::default();

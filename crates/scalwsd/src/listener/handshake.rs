@@ -8,13 +8,12 @@ use http::StatusCode;
 use rustls::ServerConfig;
 use rustls::server::ClientHello;
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
 use tokio_rustls::server::{StartHandshake, TlsStream};
 
 use super::client_hello;
 use super::connection::{Accepted, Version, serve_tls, stopped};
 use super::stream::Stream;
-use crate::budget::Cost;
+use crate::budget::{Cost, MeteredStream};
 use crate::handler::{Proxy, is_unrouted_stream};
 use crate::protocol::headers::subrequest::ALPN_MARK;
 use crate::protocol::http1::Connection;
@@ -46,13 +45,13 @@ enum Decision {
 /// A connection after the proxy's part of the handshake.
 enum Established {
     Http {
-        socket: Box<TlsStream<TcpStream>>,
+        socket: Box<TlsStream<MeteredStream>>,
         client_auth: Option<Box<PresentedChain>>,
         server_name: Box<str>,
     },
-    Terminated(Box<Stream>, Box<TlsStream<TcpStream>>),
+    Terminated(Box<Stream>, Box<TlsStream<MeteredStream>>),
     /// With the bytes that were already read.
-    Passthrough(Box<Stream>, TcpStream, Vec<u8>),
+    Passthrough(Box<Stream>, MeteredStream, Vec<u8>),
 }
 
 /// Returns `None` to reject the handshake with an alert. Without SNI, the catch-all host applies.
@@ -86,7 +85,7 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
 }
 
 /// Performs the handshake and serves the connection.
-pub(super) async fn serve(proxy: Arc<Proxy>, socket: TcpStream, accepted: Accepted) {
+pub(super) async fn serve(proxy: Arc<Proxy>, socket: MeteredStream, accepted: Accepted) {
     let mut stop = accepted.stop.clone();
     let mut memory = accepted.charge.reserve(HANDSHAKE_BYTES);
     let established = tokio::select! {
@@ -106,10 +105,10 @@ pub(super) async fn serve(proxy: Arc<Proxy>, socket: TcpStream, accepted: Accept
             serve_tls(proxy, socket, Accepted { client_auth, server_name, ..accepted }, version).await;
         }
         Ok(Ok(Established::Terminated(stream, socket))) => {
-            Box::pin(stream.relay(&proxy, Connection::new(socket, &accepted.charge), true, accepted)).await;
+            Box::pin(stream.relay(&proxy, Connection::new(socket), true, accepted)).await;
         }
         Ok(Ok(Established::Passthrough(stream, socket, taken))) => {
-            let client = Connection::new(socket, &accepted.charge).with_input(taken.into());
+            let client = Connection::new(socket).with_input(taken.into());
             Box::pin(stream.relay(&proxy, client, false, accepted)).await;
         }
         Ok(Err(error)) => {
@@ -123,7 +122,7 @@ pub(super) async fn serve(proxy: Arc<Proxy>, socket: TcpStream, accepted: Accept
     }
 }
 
-async fn handshake(proxy: &Proxy, mut socket: TcpStream, accepted: &Accepted) -> io::Result<Established> {
+async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted) -> io::Result<Established> {
     let (hello, taken) = client_hello::read(&mut socket).await?;
     let (decision, server_name) = {
         let hello = hello.client_hello();

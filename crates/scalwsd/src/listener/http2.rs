@@ -75,8 +75,8 @@ pub(super) async fn serve(
 ) -> anyhow::Result<()> {
     let ConnectionContext { peer, charge, limits, .. } = context;
     let _buffers = charge.reserve(Cost::HTTP2_BYTES);
-    enable_keepalive(stream.tcp(), Duration::from_secs(30))?;
-    let stream = Connection::new(stream, charge);
+    enable_keepalive(&stream.tcp().lock(), Duration::from_secs(30))?;
+    let stream = Connection::new(stream);
     let mut builder = h2::server::Builder::new();
     builder
         .max_concurrent_streams(MAX_STREAMS)

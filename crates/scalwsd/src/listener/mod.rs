@@ -19,10 +19,11 @@ use std::time::Duration;
 use config::{ListenerName, Transport};
 use process::sockets::KeeperError;
 use proxy_api::admin::codes;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::budget::MeteredStream;
 use crate::handler::Proxy;
 use crate::protocol::socket;
 use crate::resource::{Fault, Faults};
@@ -193,6 +194,7 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
                     charge: proxy.budget.accept(client.ip()),
                     stop,
                 };
+                let stream = MeteredStream::new(stream, &accepted.charge);
                 if accepted.accepted_by.options.proxy_protocol.contains(client.ip()) {
                     tokio::spawn(serve_proxy_protocol(Arc::clone(&proxy), stream, accepted));
                 } else {
@@ -211,7 +213,7 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
     }
 }
 
-fn serve(proxy: Arc<Proxy>, stream: TcpStream, accepted: Accepted) {
+fn serve(proxy: Arc<Proxy>, stream: MeteredStream, accepted: Accepted) {
     let spawner = accepted.charge.spawner();
     match accepted.accepted_by.protocol {
         Protocol::Http => spawner.spawn(connection::serve_plain(proxy, stream, accepted)),
@@ -221,7 +223,7 @@ fn serve(proxy: Arc<Proxy>, stream: TcpStream, accepted: Accepted) {
 }
 
 /// Serves a connection that must start with a PROXY protocol header.
-async fn serve_proxy_protocol(proxy: Arc<Proxy>, mut stream: TcpStream, mut accepted: Accepted) {
+async fn serve_proxy_protocol(proxy: Arc<Proxy>, mut stream: MeteredStream, mut accepted: Accepted) {
     let header = tokio::select! {
         header = proxy_protocol::read(&mut stream) => header,
         () = connection::stopped(&mut accepted.stop) => return,

@@ -1,12 +1,14 @@
 //! Reads PROXY protocol headers (versions 1 and 2), in which a load balancer reports the client address.
 
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use ppp::{v1, v2};
-use tokio::io::AsyncReadExt;
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt, ReadBuf};
+
+use crate::budget::MeteredStream;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum size of a version 1 header (section 2.1 of the specification).
@@ -23,7 +25,7 @@ pub(super) struct ProxyHeader {
 }
 
 /// Reads exactly one header. Returns `None` if it has no client address, as for health checks.
-pub(super) async fn read(stream: &mut TcpStream) -> io::Result<Option<ProxyHeader>> {
+pub(super) async fn read(stream: &mut MeteredStream) -> io::Result<Option<ProxyHeader>> {
     let reading = async {
         // Shorter than any header; in version 2 the length follows.
         let mut header = vec![0; 14];
@@ -39,13 +41,13 @@ pub(super) async fn read(stream: &mut TcpStream) -> io::Result<Option<ProxyHeade
     tokio::time::timeout(TIMEOUT, reading).await?
 }
 
-async fn read_text(stream: &mut TcpStream, mut header: Vec<u8>) -> io::Result<Option<ProxyHeader>> {
+async fn read_text(stream: &mut MeteredStream, mut header: Vec<u8>) -> io::Result<Option<ProxyHeader>> {
     while !header.ends_with(b"\n") {
         if header.len() >= TEXT_BYTES_MAX {
             return Err(io::Error::other("header too long"));
         }
         let mut ahead = [0; TEXT_BYTES_MAX];
-        let available = stream.peek(&mut ahead).await?;
+        let available = poll_fn(|cx| stream.lock().poll_peek(cx, &mut ReadBuf::new(&mut ahead))).await?;
         // Read at least one byte to detect EOF.
         let wanted = ahead.iter().position(|byte| *byte == b'\n').map_or(available.max(1), |at| at + 1);
         read_more(stream, &mut header, wanted).await?;
@@ -60,7 +62,7 @@ async fn read_text(stream: &mut TcpStream, mut header: Vec<u8>) -> io::Result<Op
     })
 }
 
-async fn read_binary(stream: &mut TcpStream, mut header: Vec<u8>) -> io::Result<Option<ProxyHeader>> {
+async fn read_binary(stream: &mut MeteredStream, mut header: Vec<u8>) -> io::Result<Option<ProxyHeader>> {
     let length = stream.read_u16().await?;
     if length > BINARY_BYTES_MAX {
         return Err(io::Error::other("header too long"));
@@ -75,7 +77,7 @@ async fn read_binary(stream: &mut TcpStream, mut header: Vec<u8>) -> io::Result<
     })
 }
 
-async fn read_more(stream: &mut TcpStream, header: &mut Vec<u8>, bytes: usize) -> io::Result<()> {
+async fn read_more(stream: &mut MeteredStream, header: &mut Vec<u8>, bytes: usize) -> io::Result<()> {
     let before = header.len();
     header.resize(before + bytes, 0);
     stream.read_exact(&mut header[before..]).await.map(drop)

@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use config::{AccessLogFormat, Transport};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::io::{InspectReader, InspectWriter};
 
 use super::connection::Accepted;
-use crate::budget::{Cost, EVICTED};
+use crate::budget::{Cost, EVICTED, MeteredStream};
 use crate::handler::Proxy;
 use crate::protocol::headers::subrequest::Subrequest;
 use crate::protocol::http1::Connection;
@@ -35,12 +34,12 @@ pub(super) struct Stream {
 }
 
 /// Serves a connection of a raw listener.
-pub(super) async fn serve_raw(proxy: &Proxy, socket: TcpStream, accepted: Accepted) {
+pub(super) async fn serve_raw(proxy: &Proxy, socket: MeteredStream, accepted: Accepted) {
     let stream = Stream::route(proxy, &proxy.snapshot.load(), &accepted, None, false);
     if let Some(mut stream) = stream
         && stream.prepare(&socket).await
     {
-        stream.relay(proxy, Connection::new(socket, &accepted.charge), true, accepted).await;
+        stream.relay(proxy, Connection::new(socket), true, accepted).await;
     }
 }
 
@@ -78,9 +77,9 @@ impl Stream {
     }
 
     /// Enables TCP keepalive. Returns `false` if the pool is empty, so that no TLS handshake is started in vain.
-    pub(super) async fn prepare(&mut self, socket: &TcpStream) -> bool {
+    pub(super) async fn prepare(&mut self, socket: &MeteredStream) -> bool {
         // This fails only if the client has disconnected, which the first read reports.
-        let _disconnected = enable_keepalive(socket, STREAM_KEEPALIVE);
+        let _disconnected = enable_keepalive(&socket.lock(), STREAM_KEEPALIVE);
         let has_members = self.backend.pool.has_destination().await;
         if !has_members {
             self.record.set_refused(&Refusal::NO_MEMBER.into());

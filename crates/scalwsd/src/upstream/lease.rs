@@ -10,7 +10,7 @@ use super::member::{ConnectError, Load, Member};
 use super::member_stream::MemberStream;
 use super::sender::{ConnectionKey, Sender, handshake};
 use super::sharing::Sharing;
-use crate::budget::Cost;
+use crate::budget::{Cost, MeteredStream};
 use crate::protocol::body::BodyObserver;
 use crate::protocol::http1::Connection;
 
@@ -24,8 +24,6 @@ pub struct Lease {
     pub(super) key: ConnectionKey,
     pub(super) sender: Sender,
     pub(super) sharing: Sharing,
-    /// The connection, if its unread data counts for the request.
-    pub(super) charged: Option<Connection>,
 }
 
 impl Lease {
@@ -41,10 +39,8 @@ impl Lease {
 
     /// Returns the connection for reuse. The request and the response must be complete.
     pub fn release(self) {
-        if let Some(connection) = &self.charged {
-            connection.charge_to(&self.sender.charge);
-        }
         if self.sender.allows_reuse() {
+            self.sender.memory.charge_to(&self.sender.charge);
             self.sharing.keep(self.load.member(), self.key, self.sender);
         }
     }
@@ -95,7 +91,7 @@ impl Pool {
         charge.wake_on_eviction(&Waker::from(Arc::new(Sweeper(Arc::downgrade(load.member())))));
         let address = load.member().address;
         let refused = |why: String| ConnectError::Refused { address, why };
-        let mut stream = MemberStream::new(stream, load.member().connections().removal());
+        let mut stream = MemberStream::new(MeteredStream::new(stream, &charge), load.member().connections().removal());
         // After an upgrade, a healthy peer may stop reading.
         if !upgrade {
             stream.set_timeout(self.tcp_timeout).map_err(|e| refused(e.to_string()))?;

@@ -11,9 +11,9 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use rustix::net::sockopt::{self, set_tcp_user_timeout};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
+use crate::budget::MeteredStream;
 use crate::protocol::socket::Socket;
 
 /// The longest timeout for a member that was removed from its endpoints.
@@ -25,7 +25,7 @@ const MIN_RECEIVE_BUFFER: usize = 16 * 1024;
 /// A TCP connection to a member.
 #[derive(Debug)]
 pub(crate) struct MemberStream {
-    stream: TcpStream,
+    stream: MeteredStream,
     /// Zero if there is none.
     timeout: Duration,
     /// `None` while the user timeout is disabled.
@@ -36,7 +36,7 @@ pub(crate) struct MemberStream {
 
 impl MemberStream {
     /// `removal` completes when the member leaves its endpoints.
-    pub(super) fn new(stream: TcpStream, removal: oneshot::Receiver<()>) -> MemberStream {
+    pub(super) fn new(stream: MeteredStream, removal: oneshot::Receiver<()>) -> MemberStream {
         MemberStream { stream, timeout: Duration::ZERO, written_since_read: None, removal: Some(removal) }
     }
 
@@ -52,13 +52,14 @@ impl MemberStream {
         let idle = (timeout.as_secs() / 6).max(1);
         let interval = (timeout.as_secs() / 15).max(1);
         let probes = timeout.as_secs().saturating_sub(idle).div_ceil(interval).max(1);
-        sockopt::set_tcp_keepintvl(&self.stream, Duration::from_secs(interval))?;
-        sockopt::set_tcp_keepcnt(&self.stream, probes as u32)?;
-        sockopt::set_socket_keepalive(&self.stream, true)?;
+        let stream = &*self.stream.lock();
+        sockopt::set_tcp_keepintvl(stream, Duration::from_secs(interval))?;
+        sockopt::set_tcp_keepcnt(stream, probes as u32)?;
+        sockopt::set_socket_keepalive(stream, true)?;
         // Set last, because it restarts the timer and counts the time that has already passed.
-        sockopt::set_tcp_keepidle(&self.stream, Duration::from_secs(idle))?;
+        sockopt::set_tcp_keepidle(stream, Duration::from_secs(idle))?;
         if self.written_since_read.is_some() {
-            set_tcp_user_timeout(&self.stream, timeout.as_millis() as u32)?;
+            set_tcp_user_timeout(stream, timeout.as_millis() as u32)?;
         }
         Ok(())
     }
@@ -81,7 +82,7 @@ impl MemberStream {
             *written_since_read += bytes;
             if *written_since_read > MIN_RECEIVE_BUFFER {
                 self.written_since_read = None;
-                set_tcp_user_timeout(&self.stream, 0)?;
+                set_tcp_user_timeout(&*self.stream.lock(), 0)?;
             }
         }
         Ok(bytes)
@@ -89,7 +90,7 @@ impl MemberStream {
 }
 
 impl Socket for MemberStream {
-    fn tcp(&self) -> &TcpStream {
+    fn tcp(&self) -> &MeteredStream {
         &self.stream
     }
 }
@@ -142,15 +143,21 @@ mod tests {
     use super::*;
     use rustix::net::sockopt::tcp_user_timeout;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    use tokio::net::TcpListener;
+    use tokio::net::{TcpListener, TcpStream};
+
+    use crate::budget::{Budget, Limits};
+
+    async fn connect(listener: &TcpListener) -> io::Result<MeteredStream> {
+        let charge = Budget::new(Limits::new(1 << 30, 100), Default::default()).accept([192, 0, 2, 1].into());
+        Ok(MeteredStream::new(TcpStream::connect(listener.local_addr()?).await?, &charge))
+    }
 
     #[tokio::test]
     async fn the_user_timeout_applies_only_to_small_requests() -> io::Result<()> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let connect = || TcpStream::connect(listener.local_addr().unwrap());
-        let limit = |stream: &MemberStream| tcp_user_timeout(&stream.stream).unwrap();
+        let limit = |stream: &MemberStream| tcp_user_timeout(&*stream.stream.lock()).unwrap();
         let (_current, removal) = oneshot::channel();
-        let mut stream = MemberStream::new(connect().await?, removal);
+        let mut stream = MemberStream::new(connect(&listener).await?, removal);
         stream.set_timeout(Duration::from_secs(30))?;
         let (mut member, _) = listener.accept().await?;
         // Alternating requests and responses keep the timeout enabled.
@@ -171,12 +178,12 @@ mod tests {
     async fn a_removed_member_gets_a_short_timeout_that_spares_slow_readers() -> io::Result<()> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         for (seconds, user_timeout_ms, keepalive) in [(Some(3_600), 10_000, 10), (Some(3), 3_000, 3), (None, 0, 10)] {
-            let mut stream = MemberStream::new(TcpStream::connect(listener.local_addr()?).await?, oneshot::channel().1);
+            let mut stream = MemberStream::new(connect(&listener).await?, oneshot::channel().1);
             if let Some(seconds) = seconds {
                 stream.set_timeout(Duration::from_secs(seconds))?;
             }
             assert!(stream.read(&mut [0]).now_or_never().is_none());
-            let tcp = stream.tcp();
+            let tcp = &*stream.tcp().lock();
             assert_eq!(tcp_user_timeout(tcp)?, user_timeout_ms);
             let total = sockopt::tcp_keepidle(tcp)? + sockopt::tcp_keepintvl(tcp)? * sockopt::tcp_keepcnt(tcp)?;
             assert_eq!(total, Duration::from_secs(keepalive));

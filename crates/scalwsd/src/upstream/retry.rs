@@ -79,10 +79,7 @@ impl UpstreamResponse {
             return;
         }
         charge.set_responding();
-        self.lease.charged = self.lease.http1_connection();
-        if let Some(connection) = &self.lease.charged {
-            connection.charge_to(charge);
-        }
+        self.lease.sender.memory.charge_to(charge);
     }
 }
 
@@ -312,7 +309,7 @@ impl Attempts<'_> {
                 }
                 let decision = Decision::RetryOtherMember
                     .only_if(replayable && self.retry.on_status.contains(&response.status().as_u16()));
-                let lease = Lease { load, key, sender, sharing, charged: None };
+                let lease = Lease { load, key, sender, sharing };
                 return (Ok(UpstreamResponse { response, lease, deadline }), decision);
             }
             Ok(Err(SendFailure { error, is_unsent: false, is_unreachable: true, .. })) => {

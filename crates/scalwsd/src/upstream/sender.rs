@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::budget::Charge;
+use crate::budget::{Charge, SocketMemory};
 use crate::clock;
 use crate::protocol::body::{BodyError, ReceivedBody, RequestBody};
 use crate::protocol::http1::head::{ResponseHead, parse_response};
@@ -49,6 +49,8 @@ pub(super) struct Sender {
     /// For the response timeouts of all requests on the connection.
     pub(super) timer: Option<Pin<Box<Sleep>>>,
     pub(super) charge: Charge,
+    /// Counts for the request while there is one, because `charge` cannot be evicted then.
+    pub(super) memory: SocketMemory,
 }
 
 #[derive(Debug)]
@@ -104,14 +106,15 @@ impl From<h2::Error> for SendFailure {
 type Sent = Result<Response<ReceivedBody>, SendFailure>;
 
 impl Sender {
-    /// Sends `request` and returns the response head. With a `copy` of its body, the request stays intact. An
-    /// incomplete response head counts for the request's `charge`.
+    /// Sends `request` and returns the response head. With a `copy` of its body, the request stays intact. The
+    /// socket buffers and an incomplete response head count for the request's `charge`.
     pub(super) async fn send(
         &mut self,
         request: &mut Request<RequestBody>,
         copy: Option<RequestBody>,
         charge: &Charge,
     ) -> Sent {
+        self.memory.charge_to(charge);
         let (connection, head_bytes, keep_alive) = match &mut self.protocol {
             Protocol::Http1 { connection, head_bytes, keep_alive } => (connection, *head_bytes, keep_alive),
             Protocol::Http2 { sender, allowance, .. } => {
@@ -229,17 +232,16 @@ async fn send_http2(
 }
 
 pub(super) async fn handshake(socket: impl Socket, key: ConnectionKey, charge: Charge) -> Result<Sender, BodyError> {
+    let memory = socket.tcp().memory();
     let protocol = if key.http2 {
         handshake_http2(socket, key.head_bytes, &charge).await?
     } else {
-        Protocol::Http1 { connection: Connection::new(socket, &charge), head_bytes: key.head_bytes, keep_alive: true }
+        Protocol::Http1 { connection: Connection::new(socket), head_bytes: key.head_bytes, keep_alive: true }
     };
-    Ok(Sender { protocol, upload: None, opened_ms: clock::now_ms(), timer: None, charge })
+    Ok(Sender { protocol, upload: None, opened_ms: clock::now_ms(), timer: None, charge, memory })
 }
 
 async fn handshake_http2(socket: impl Socket, head_bytes: u32, charge: &Charge) -> Result<Protocol, BodyError> {
-    // The budget does not measure this buffer. Only a member that ignores the window could use a larger one.
-    rustix::net::sockopt::set_socket_recv_buffer_size(socket.tcp(), STREAM_WINDOW as usize).map_err(BodyError::http)?;
     let allowance = Arc::<Allowance>::default();
     let (reader, writer) = tokio::io::split(socket);
     let socket = tokio::io::join(MemberInput::new(reader, charge.budget(), Arc::clone(&allowance)), writer);

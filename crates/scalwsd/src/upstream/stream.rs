@@ -7,7 +7,7 @@ use super::member::{ConnectError, Load};
 use super::member_stream::MemberStream;
 use super::retry::DEFAULT_RETRIES;
 use super::{AttemptObserver, Pool, SendError, Strategy};
-use crate::budget::Charge;
+use crate::budget::{Charge, MeteredStream};
 use crate::protocol::http1::Connection;
 use crate::protocol::http2::enable_keepalive;
 
@@ -74,10 +74,10 @@ impl Pool {
         load.member().record_success();
         enable_keepalive(&stream, STREAM_KEEPALIVE)
             .map_err(|error| ConnectError::Refused { address, why: error.to_string() })?;
-        let stream = MemberStream::new(stream, load.member().connections().removal());
+        let stream = MemberStream::new(MeteredStream::new(stream, charge), load.member().connections().removal());
         Ok(match self.tls.as_deref().filter(|_| with_tls) {
-            None => Connection::new(stream, charge),
-            Some(tls) => Connection::new(tls.connect(stream, address, connect_ms).await?, charge),
+            None => Connection::new(stream),
+            Some(tls) => Connection::new(tls.connect(stream, address, connect_ms).await?),
         })
     }
 }

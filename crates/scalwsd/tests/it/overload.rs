@@ -366,6 +366,36 @@ async fn what_the_kernel_holds_for_a_stalled_transfer_is_counted_and_freed_by_an
 }
 
 #[tokio::test]
+async fn a_closed_connection_counts_until_its_data_is_read_or_it_is_evicted() {
+    // More than the client's receive buffer holds, and little enough for the proxy to finish writing.
+    let body = "x".repeat(14_000);
+    let address = responding(format!("HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{body}")).await;
+    for is_read in [true, false] {
+        let mut fixture = Fixture::with_limits(1024 * MIB, 1_000).await;
+        fixture.serve("a.example", &[&address], |_| {}).await;
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(2_048).unwrap();
+        let mut client = socket.connect(([127, 0, 0, 1], fixture.http).into()).await.unwrap();
+        client.write_all(b"GET / HTTP/1.0\r\nHost: a.example\r\n\r\n").await.unwrap();
+        within(client.readable()).await.unwrap();
+        until(|| fixture.worker.proxy.connections.count() == 0).await;
+        let queued = queued_bytes(fixture.http, &address);
+        assert!(queued > 8_000, "{queued}");
+        until(|| fixture.metric(MEMORY) >= queued && fixture.metric(DESCRIPTORS) == 1).await;
+        if is_read {
+            let mut response = String::new();
+            within(client.read_to_string(&mut response)).await.unwrap();
+            assert!(response.ends_with(&body));
+        } else {
+            let mut memory = fixture.worker.proxy.budget.accept([192, 0, 2, 1].into()).reserve(0);
+            memory.resize(512 * MIB);
+            until(|| queued_bytes(fixture.http, &address) == 0).await;
+        }
+        until(|| fixture.metric(MEMORY) == 0 && fixture.metric(DESCRIPTORS) == 0).await;
+    }
+}
+
+#[tokio::test]
 async fn a_backend_that_floods_its_http_2_connection_is_disconnected() {
     let interim = [&[8, 3][..], b"103"].concat();
     for (name, flood) in [

@@ -23,7 +23,7 @@ use tokio::task::coop::{self, unconstrained};
 
 use super::decode::Decoder;
 use super::{Framing, encode, head};
-use crate::budget::{Charge, ReceiveBuffer, Reservation, poll_turn};
+use crate::budget::poll_turn;
 use crate::protocol::socket::Socket;
 
 pub(crate) const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
@@ -57,25 +57,6 @@ struct Shared {
     owner: Option<Waker>,
     /// The task that waits for body data.
     reader: Option<Waker>,
-    /// Whether the last read found no data, so that a task waits for the next.
-    is_drained: bool,
-    /// The data in the kernel's receive buffer. `None` while it is being resized.
-    unread: Option<Reservation>,
-}
-
-impl ReceiveBuffer for Mutex<Shared> {
-    fn measure(&self) {
-        let mut shared = self.lock();
-        let bytes = match &shared.socket {
-            Some(socket) if !shared.is_drained => rustix::io::ioctl_fionread(socket.tcp()).unwrap_or(0),
-            _ => 0,
-        };
-        let Some(mut unread) = shared.unread.take_if(|unread| unread.bytes() != bytes) else { return };
-        // An eviction locks a member's idle connections, whose holder may be waiting for this lock.
-        drop(shared);
-        unread.resize(bytes);
-        self.lock().unread.get_or_insert(unread);
-    }
 }
 
 /// The state of the last received body.
@@ -104,12 +85,6 @@ impl Shared {
         Ok(Pin::new(self.socket.as_deref_mut().ok_or(io::ErrorKind::ConnectionAborted)?))
     }
 
-    fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let read = self.socket()?.poll_read(cx, buffer);
-        self.is_drained = read.is_pending();
-        read
-    }
-
     /// Appends one read to `input`, and returns its length.
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         if self.input.is_empty() {
@@ -118,7 +93,7 @@ impl Shared {
         }
         SCRATCH.with_borrow_mut(|scratch| {
             let mut read = ReadBuf::new(scratch);
-            ready!(self.poll_read(cx, &mut read))?;
+            ready!(self.socket()?.poll_read(cx, &mut read))?;
             let mut input = BytesMut::from(std::mem::take(&mut self.input));
             input.extend_from_slice(read.filled());
             self.input = input.freeze();
@@ -141,9 +116,8 @@ impl Shared {
 }
 
 impl Connection {
-    /// What the peer has sent and the proxy has not read counts for `charge`.
-    pub(crate) fn new(socket: impl Socket, charge: &Charge) -> Connection {
-        let shared = Arc::new(Mutex::new(Shared {
+    pub(crate) fn new(socket: impl Socket) -> Connection {
+        Connection(Arc::new(Mutex::new(Shared {
             socket: Some(Box::new(socket)),
             input: Bytes::new(),
             examined: 0,
@@ -151,22 +125,13 @@ impl Connection {
             interim: None,
             owner: None,
             reader: None,
-            is_drained: false,
-            unread: Some(charge.reserve(0)),
-        }));
-        charge.watch(Arc::<Mutex<Shared>>::downgrade(&shared));
-        Connection(shared)
+        })))
     }
 
     /// Returns the connection with `input` before the data of its socket.
     pub(crate) fn with_input(self, input: Bytes) -> Connection {
         self.0.lock().input = input;
         self
-    }
-
-    /// Makes unread data count for another charge.
-    pub(crate) fn charge_to(&self, charge: &Charge) {
-        self.0.lock().unread = Some(charge.reserve(0));
     }
 
     /// Reads until `parse` returns a head or an error, which it must do within `head_bytes`. The last body must be
@@ -269,7 +234,7 @@ impl Connection {
     /// Sets whether closing sends a TCP reset, which tells the peer that a body without a length is incomplete.
     pub(crate) fn set_reset_on_close(&self, reset: bool) -> io::Result<()> {
         let linger = reset.then_some(Duration::ZERO);
-        Ok(rustix::net::sockopt::set_socket_linger(self.0.lock().socket()?.tcp(), linger)?)
+        Ok(rustix::net::sockopt::set_socket_linger(&*self.0.lock().socket()?.tcp().lock(), linger)?)
     }
 
     /// Closes the socket for all handles. A body that is being read fails.
@@ -366,7 +331,7 @@ impl AsyncRead for Connection {
         let mut shared = self.0.lock();
         match shared.input.len().min(buffer.remaining()) {
             _ if shared.body == BodyState::Reading => Poll::Ready(Err(io::Error::other("a body is being read"))),
-            0 => shared.poll_read(cx, buffer),
+            0 => shared.socket()?.poll_read(cx, buffer),
             length => {
                 buffer.put_slice(&shared.input.split_to(length));
                 Poll::Ready(Ok(()))
@@ -475,7 +440,7 @@ impl Drop for IncomingBody {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::budget::{Budget, Limits};
+    use crate::budget::{Budget, Limits, MeteredStream};
     use tokio::net::{TcpListener, TcpStream};
 
     #[tokio::test]
@@ -483,7 +448,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let charge = Budget::new(Limits::new(1 << 30, 100), Arc::default()).accept([192, 0, 2, 1].into());
-        let connection = Connection::new(socket, &charge).with_input("1\r\nx\r\n".repeat(10_000).into());
+        let connection =
+            Connection::new(MeteredStream::new(socket, &charge)).with_input("1\r\nx\r\n".repeat(10_000).into());
         let mut body = connection.body(Framing::Chunked, false).unwrap();
         let frames = poll_fn(|cx| Poll::Ready((0..).take_while(|_| body.poll_frame(cx).is_ready()).count())).await;
         assert!((1..1_000).contains(&frames), "{frames}");

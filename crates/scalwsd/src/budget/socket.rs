@@ -1,0 +1,189 @@
+//! Charges for the data in the kernel's socket buffers, which counts towards the container's memory limit.
+//!
+//! A peer can fill these buffers without waking a task: by not reading, by not acknowledging, or by leaving a gap in
+//! what it sends. Their size is no estimate either, since the kernel lets it grow to several MiB. So one task measures
+//! all sockets in rotation.
+
+use std::collections::VecDeque;
+use std::io::{self, IoSlice};
+use std::pin::{Pin, pin};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use nix::sys::socket::getsockopt;
+use nix::{getsockopt_impl, libc};
+use parking_lot::{Mutex, MutexGuard};
+use rustix::net::sockopt::{set_socket_linger, socket_linger};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+
+use super::{Charge, Reservation};
+
+const INTERVAL: Duration = Duration::from_millis(100);
+/// Each interval measures this many sockets, or a tenth of all if that is more.
+const SOCKETS_PER_INTERVAL: usize = 2_048;
+/// A send queue of this size holds only a FIN or a few bytes, and costs no more than the socket itself.
+const SMALL_QUEUE_BYTES: u32 = 2 << 10;
+/// How long the peer of a closed socket has to acknowledge the rest of its data.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// `SO_MEMINFO`, which returns an array in the order of `SK_MEMINFO_*` (sock_diag(7)).
+#[derive(Clone, Copy)]
+struct MemoryInfo;
+getsockopt_impl!(
+    MemoryInfo,
+    libc::SOL_SOCKET,
+    libc::SO_MEMINFO,
+    [u32; 6],
+    nix::sys::socket::sockopt::GetStruct<[u32; 6]>
+);
+
+/// Returns the memory of the receive queues and of the send queue, in bytes.
+fn queue_memory(stream: &TcpStream) -> (u32, u32) {
+    let [received, _, _, _, _, sending] = getsockopt(stream, MemoryInfo).unwrap_or_default();
+    (received, sending)
+}
+
+/// A TCP connection whose kernel buffers count for a [`Charge`], also after it is dropped.
+#[derive(Debug)]
+pub(crate) struct MeteredStream(Arc<Metered>);
+
+#[derive(Debug)]
+struct Metered {
+    stream: Mutex<TcpStream>,
+    memory: SocketMemory,
+}
+
+/// The last measurement of a [`MeteredStream`]. It does not keep the socket open.
+#[derive(Clone, Debug)]
+pub(crate) struct SocketMemory(Arc<Mutex<Reservation>>);
+
+impl MeteredStream {
+    pub(crate) fn new(stream: TcpStream, charge: &Charge) -> MeteredStream {
+        let memory = SocketMemory(Arc::new(Mutex::new(charge.reserve(0))));
+        let metered = Arc::new(Metered { stream: Mutex::new(stream), memory });
+        charge.budget().sockets.new.lock().push(Arc::downgrade(&metered));
+        MeteredStream(metered)
+    }
+
+    /// Returns the socket. Do not keep the guard across an await.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, TcpStream> {
+        self.0.stream.lock()
+    }
+
+    pub(crate) fn memory(&self) -> SocketMemory {
+        self.0.memory.clone()
+    }
+}
+
+impl SocketMemory {
+    /// Makes the buffers count for another charge.
+    pub(crate) fn charge_to(&self, charge: &Charge) {
+        self.0.lock().transfer(charge);
+    }
+}
+
+impl Drop for MeteredStream {
+    /// After close(2), the kernel would keep unacknowledged data for minutes, and nothing could measure or free it.
+    fn drop(&mut self) {
+        let stream = self.lock();
+        // Closing a socket with unread data resets it (RFC 2525 section 2.17).
+        let is_reset =
+            || socket_linger(&*stream) == Ok(Some(Duration::ZERO)) || rustix::io::ioctl_fionread(&*stream) != Ok(0);
+        if queue_memory(&stream).1 <= SMALL_QUEUE_BYTES || is_reset() {
+            return;
+        }
+        if let Ok(runtime) = tokio::runtime::Handle::try_current()
+            && rustix::net::shutdown(&*stream, rustix::net::Shutdown::Both).is_ok()
+        {
+            runtime.spawn(Arc::clone(&self.0).close_when_acknowledged());
+        }
+    }
+}
+
+impl Metered {
+    /// Returns the memory of the send queue.
+    fn measure(&self) -> u32 {
+        // The lock is released before the resize, because an eviction may drop this socket.
+        let (received, sending) = queue_memory(&self.stream.lock());
+        self.memory.0.lock().resize(u64::from(received) + u64::from(sending));
+        sending
+    }
+
+    /// Holds a charge until the send queue is empty. An eviction or a timeout resets the connection.
+    async fn close_when_acknowledged(self: Arc<Self>) {
+        let charge = self.memory.0.lock().charge_closing_socket();
+        self.memory.charge_to(&charge);
+        let acknowledged = async {
+            let mut delay = Duration::from_millis(10);
+            while self.measure() > SMALL_QUEUE_BYTES {
+                sleep(delay).await;
+                delay = (2 * delay).min(Duration::from_secs(1));
+            }
+        };
+        if charge.unless_evicted(pin!(timeout(CLOSE_TIMEOUT, acknowledged))).await != Some(Ok(())) {
+            let _closed = set_socket_linger(&*self.stream.lock(), Some(Duration::ZERO));
+        }
+    }
+}
+
+impl AsyncRead for MeteredStream {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.lock()).poll_read(cx, buffer)
+    }
+}
+
+impl AsyncWrite for MeteredStream {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut *self.lock()).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut *self.lock()).poll_write_vectored(cx, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.lock()).poll_shutdown(cx)
+    }
+}
+
+/// All sockets of a budget.
+#[derive(Debug, Default)]
+pub(super) struct Sockets {
+    /// Those that [`Sockets::monitor`] has not seen yet.
+    new: Mutex<Vec<Weak<Metered>>>,
+}
+
+impl Sockets {
+    /// Measures each socket at least once per second until it is closed. Never returns.
+    pub(super) async fn monitor(&self) {
+        let mut sockets = VecDeque::new();
+        loop {
+            sleep(INTERVAL).await;
+            sockets.extend(self.new.lock().drain(..).filter(|socket| socket.strong_count() > 0));
+            for number in 1..=sockets.len().min(SOCKETS_PER_INTERVAL).max(sockets.len() / 10) {
+                if let Some(socket) = sockets.pop_front().and_then(|socket| socket.upgrade()) {
+                    socket.measure();
+                    sockets.push_back(Arc::downgrade(&socket));
+                }
+                if number % 1_024 == 0 {
+                    tokio::task::yield_now().await;
+                }
+            }
+        }
+    }
+}
