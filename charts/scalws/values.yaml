@@ -264,6 +264,7 @@ gatewayFleets:
       annotations: {}
   # What the owner of a Gateway may ask for. `gateways` and `gatewaysPerNamespace` limit the number of Gateways.
   limits:
+    gatewaysPerNamespace: 100
     replicas: 10
     # Service types besides service.type.
     serviceTypes: []

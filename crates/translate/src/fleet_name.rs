@@ -65,6 +65,22 @@ impl FleetName {
     }
 }
 
+/// The fleets that share a budget: one ProxyFleet, or the own fleets of all Gateways in one namespace. Otherwise each
+/// Gateway would multiply what a namespace can cost the controller.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct BudgetScope(FleetName);
+
+impl BudgetScope {
+    pub(crate) fn of(fleet: &FleetName) -> BudgetScope {
+        BudgetScope(if fleet.is_of_gateway() { FleetName::new(&fleet.namespace, "") } else { fleet.clone() })
+    }
+
+    /// Returns the ProxyFleet, or else the namespace of the Gateways.
+    pub(crate) fn proxy_fleet(&self) -> Result<&FleetName, &str> {
+        if self.0.name.is_empty() { Err(&self.0.namespace) } else { Ok(&self.0) }
+    }
+}
+
 impl Deref for FleetName {
     type Target = NameParts;
 

@@ -7,6 +7,7 @@ use config::{CertificateName, MemberSetName};
 
 use crate::cluster::{ClusterState, FleetName};
 use crate::fleet::public_addresses;
+use crate::fleet_name::BudgetScope;
 use crate::gateway::{class, placement};
 use crate::ingress::claims::Registration;
 use crate::ingress::{admission, canary, hosts, output};
@@ -151,16 +152,20 @@ fn parse_all(cluster: &ClusterState, stages: &mut Stages) {
             continue;
         };
         if let Some((fleet, ingress)) = parsed.fleet.as_ref().zip(cluster.ingress(key)) {
-            stages.request_admission(fleet, admission::age(&parsed), Some(admission::usage(ingress, &parsed)));
+            stages.request_admission(
+                &BudgetScope::of(fleet),
+                admission::age(&parsed),
+                Some(admission::usage(ingress, &parsed)),
+            );
         }
         stages.ingresses.or_default(key).requested = Some(parsed);
     }
 }
 
 fn admit_all(cluster: &ClusterState, stages: &mut Stages) {
-    let fleets: Vec<_> = stages.budgets.sorted().into_iter().map(|(fleet, _)| fleet.clone()).collect();
-    for fleet in fleets {
-        stages.admit(cluster, &fleet, true);
+    let scopes: Vec<_> = stages.budgets.sorted().into_iter().map(|(scope, _)| scope.clone()).collect();
+    for scope in scopes {
+        stages.admit(cluster, &scope, true);
     }
     for key in cluster.ingress_keys() {
         let Some(parsed) = stages.admitted_ingress(key) else { continue };
@@ -259,12 +264,16 @@ fn attach_all(cluster: &ClusterState, stages: &mut Stages) {
     for id in gateway_ids(cluster, |kind| kind == "Gateway" || kind == "ListenerSet") {
         let Some(parent) = View::new(cluster, stages, &Unit::Parent(id.clone())).parse_parent(&id) else { continue };
         stages.gateway.index_ports(&parent, true);
-        parent.fleet.iter().for_each(|fleet| stages.request_admission(fleet, parent.age(), Some(parent.usage())));
+        if let Some(fleet) = &parent.fleet {
+            stages.request_admission(&BudgetScope::of(fleet), parent.age(), Some(parent.usage()));
+        }
         stages.gateway.parents.insert(id, parent);
     }
     for id in gateway_ids(cluster, |kind| kind.ends_with("Route")) {
         let Some(route) = View::new(cluster, stages, &Unit::Route(id.clone())).attach_route(&id) else { continue };
-        route.fleets().iter().for_each(|fleet| stages.request_admission(fleet, route.age(), Some(route.usage(fleet))));
+        for scope in route.budget_scopes() {
+            stages.request_admission(&scope, route.age(), Some(route.usage(&scope)));
+        }
         stages.gateway.requested_routes.insert(id, route);
     }
 }

@@ -25,9 +25,8 @@ impl Engine {
 
     /// Returns the largest budget of a namespace among the fleets in which it has objects, in bytes.
     pub fn largest_budget(&self, namespace: &str) -> u64 {
-        let fleets = self.stages.fleets_of_namespaces.get(&namespace.into()).into_iter().flat_map(SmallMap::keys);
-        let rules = fleets.filter_map(|fleet| self.stages.fleets.get(fleet)?.rules());
-        rules.map(|rules| rules.settings.tenancy.budget.of(namespace)).max().unwrap_or(0)
+        let scopes = self.stages.scopes_of_namespaces.get(&namespace.into()).into_iter().flat_map(SmallMap::keys);
+        scopes.filter_map(|scope| self.stages.budget_of(scope)).map(|budget| budget.of(namespace)).max().unwrap_or(0)
     }
 
     /// Notes that a key has gained its first reader or lost its last.

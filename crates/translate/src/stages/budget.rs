@@ -4,13 +4,13 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Key, Stages, Unit, View, gateway_reads};
+use super::{Key, Stages, gateway_reads};
 use crate::cluster::{ClusterState, FleetName};
+use crate::fleet_name::BudgetScope;
 use crate::gateway::parent::Parent;
 use crate::gateway::route::Route;
 use crate::ingress::admission;
 use crate::ingress::parse::Parsed;
-use crate::ingress::rules::FleetView;
 use crate::objects::{Budget, NamespacedName, ObjectId};
 use crate::tenancy::admission::{Age, Refusal};
 use crate::tenancy::cost::{self, Usage};
@@ -35,38 +35,57 @@ fn data(cluster: &ClusterState, id: &ObjectId) -> u64 {
 }
 
 impl Stages {
-    /// Adds an object to the budget of a fleet, or removes it if there is no `usage`.
-    pub(crate) fn request_admission(&mut self, fleet: &FleetName, age: Age, usage: Option<Usage>) {
-        self.fleets_of_namespaces.count(&age.id.key().namespace, fleet, usage.is_some());
-        self.budgets.or_default(fleet).request(age, usage);
+    /// Adds an object to a budget, or removes it if there is no `usage`.
+    pub(crate) fn request_admission(&mut self, scope: &BudgetScope, age: Age, usage: Option<Usage>) {
+        self.scopes_of_namespaces.count(&age.id.key().namespace, scope, usage.is_some());
+        self.budgets.or_default(scope).request(age, usage);
     }
 
-    /// Runs [`Unit::Budget`]. Returns the objects that were requested or whose result changed, and the number of checks.
+    /// Returns the fleets that share a budget.
+    pub(super) fn fleets_in(&self, scope: &BudgetScope) -> Vec<FleetName> {
+        let namespace = match scope.proxy_fleet() {
+            Ok(fleet) => return vec![fleet.clone()],
+            Err(namespace) => namespace,
+        };
+        let following = self.gateway.placements.range(NamespacedName::new(namespace, "")..);
+        let placements = following.take_while(|(gateway, _)| gateway.namespace == namespace);
+        placements.filter_map(|(_, placement)| placement.fleet.clone().ok()).collect()
+    }
+
+    /// Returns the settings of a budget. Among Gateways of several classes, the largest applies, so that a new Gateway
+    /// does not take room from the others.
+    pub(crate) fn budget_of(&self, scope: &BudgetScope) -> Option<&Budget> {
+        let rules = self.fleets_in(scope).into_iter().filter_map(|fleet| self.fleets.get(&fleet)?.rules());
+        let budgets = rules.map(|rules| &rules.settings.tenancy.budget);
+        budgets.max_by_key(|budget| (budget.fleet_bytes, budget.namespace_bytes))
+    }
+
+    /// Runs [`Unit::Budget`](super::Unit::Budget). Returns the objects that were requested or whose result changed, and the
+    /// number of checks.
     ///
-    /// The settings are its only declared read. A change of data reaches it through [`Stages::fleets_of_namespaces`].
+    /// The settings are its only declared read. A change of data reaches it through [`Stages::scopes_of_namespaces`].
     pub(crate) fn admit(
         &mut self,
         cluster: &ClusterState,
-        fleet: &FleetName,
+        scope: &BudgetScope,
         is_replay: bool,
     ) -> (BTreeSet<Age>, usize) {
-        let Some(mut objects) = self.budgets.remove(fleet) else { return Default::default() };
-        let view = View::new(cluster, self, &Unit::Budget(fleet.clone()));
+        let Some(mut objects) = self.budgets.remove(scope) else { return Default::default() };
         let default = Budget::default();
         let result = objects.settle(&BudgetContext {
-            budget: view.rules(fleet).map_or(&default, |rules| &rules.settings.tenancy.budget),
+            budget: self.budget_of(scope).unwrap_or(&default),
             data: &|id| data(cluster, id),
-            recorded: &|id| cluster.waiting_objects().get(fleet, id),
+            recorded: &|id| cluster.waiting_objects().get(scope, id),
             is_replay,
         });
         if !objects.is_empty() {
-            self.budgets.insert(fleet.clone(), objects);
+            self.budgets.insert(scope.clone(), objects);
         }
         result
     }
 
     fn refusal(&self, fleet: &FleetName, age: &Age) -> Option<Refusal> {
-        self.budgets.get(fleet)?.refusal(age)
+        self.budgets.get(&BudgetScope::of(fleet))?.refusal(age)
     }
 
     /// Returns an Ingress after admission.
@@ -81,9 +100,9 @@ impl Stages {
     /// Returns a route after admission in all its fleets.
     pub(crate) fn admitted_route(&self, id: &ObjectId) -> Option<Arc<Route>> {
         let mut route = Arc::clone(self.gateway.requested_routes.get(id)?);
-        for fleet in route.fleets() {
-            if let Some(refusal) = self.refusal(&fleet, &route.age()) {
-                Arc::make_mut(&mut route).refuse(&fleet, &refusal);
+        for scope in route.budget_scopes() {
+            if let Some(refusal) = self.budgets.get(&scope).and_then(|budget| budget.refusal(&route.age())) {
+                Arc::make_mut(&mut route).refuse(&scope, &refusal);
             }
         }
         Some(route)

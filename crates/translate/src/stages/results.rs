@@ -10,6 +10,7 @@ use super::gateway_results::GatewayStages;
 use crate::cluster::FleetName;
 use crate::collections::{SmallMap, SmallSet, Table};
 use crate::fleet::{FleetOutput, FleetState, Unmatched};
+use crate::fleet_name::BudgetScope;
 use crate::ingress::canary::Canaries;
 use crate::ingress::hosts::{AliasClaim, AliasState, AuthUsers, HostState, RequestIndex};
 use crate::ingress::output::Output;
@@ -52,9 +53,9 @@ pub(crate) struct Stages {
     pub(crate) hosts: Table<HostKey, Arc<HostState>>,
     pub(crate) alias_claims: Table<HostKey, SmallSet<AliasClaim>>,
     pub(crate) aliases: Table<HostKey, AliasState>,
-    pub(crate) budgets: Table<FleetName, FleetBudget>,
+    pub(crate) budgets: Table<BudgetScope, FleetBudget>,
     /// By namespace, the number of its objects in each of `budgets`.
-    pub(crate) fleets_of_namespaces: Table<CompactString, SmallMap<FleetName, u32>>,
+    pub(crate) scopes_of_namespaces: Table<CompactString, SmallMap<BudgetScope, u32>>,
     pub(crate) gateway: GatewayStages,
 }
 

@@ -6,6 +6,7 @@ use super::{Key, Stages, gateway_reads};
 use crate::cluster::{BUILTIN_CLASS, ClusterState, FleetName};
 use crate::collections::SmallMap;
 use crate::fleet::{self, FleetState};
+use crate::fleet_name::BudgetScope;
 use crate::ingress::annotations::Annotations;
 use crate::ingress::class::{self, ClassChoice};
 use crate::ingress::hosts::{AliasClaim, Mode};
@@ -28,7 +29,7 @@ pub(crate) enum Unit {
     /// Parses an Ingress.
     Parse(NamespacedName),
     /// Admits the objects of a fleet, and registers the claims of its routes.
-    Budget(FleetName),
+    Budget(BudgetScope),
     /// Declares the reads of [`Unit::Policies`], once for any number of changed policies.
     PolicyReads(CompactString),
     /// Resolves a Service and its EndpointSlices.
@@ -204,7 +205,7 @@ impl Unit {
                     }
                 }
             }
-            Unit::Budget(name) => keys.push(Key::Fleet(name.clone())),
+            Unit::Budget(scope) => keys.extend(stages.fleets_in(scope).into_iter().map(Key::Fleet)),
             Unit::Alias(key) => {
                 keys.extend([Key::AliasClaims(key.clone()), Key::Host(key.clone())]);
                 for AliasClaim { host, .. } in stages.alias_claims.get(key).into_iter().flat_map(SmallMap::keys) {

@@ -219,6 +219,24 @@ fn the_template_limits_namespaces_and_numbers_and_a_served_gateway_keeps_its_pla
 }
 
 #[test]
+fn the_gateways_of_a_namespace_share_one_budget() {
+    let budget = |bytes: u64| json!({"ingress": {"tenancy": {"budget": {"namespaceBytes": bytes}}}});
+    let mut fixture = Fixture::new(&budget(256 << 10));
+    let mut pairs = Vec::new();
+    for number in 10..40 {
+        let mut route = route("a", 0, &format!("a/g{number}"), "a.example");
+        route["metadata"]["name"] = json!(format!("r{number}"));
+        pairs.extend([gateway(&format!("a/g{number}"), 0, &Value::Null), route]);
+    }
+    fixture.put(pairs);
+    fixture.put([gateway("b/web", 1, &Value::Null), route("b", 2, "b/web", "b.example")]);
+    let is_served = |fixture: &Fixture, route| fixture.draft("HTTPRoute", route).served == Served::Full;
+    assert_eq!(["a/r10", "a/r39", "b/route"].map(|route| is_served(&fixture, route)), [true, false, true]);
+    fixture.put([fleet_template(&budget(1 << 20))]);
+    assert!(is_served(&fixture, "a/r39"));
+}
+
+#[test]
 fn switching_classes_neither_frees_a_place_nor_displaces_another_gateway() {
     let mut fixture = Fixture::new(&json!({"limits": {"gateways": 1}}));
     let (tenant, parked) = (gateway("a/web", 0, &Value::Null), gateway("a/web", 0, &json!({"gatewayClassName": "x"})));

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::collections::Table;
 use crate::engine::Engine;
 use crate::engine::entries::Entry;
+use crate::fleet_name::BudgetScope;
 use crate::gateway::class;
 use crate::gateway::parent::Parent;
 use crate::gateway::route::Route;
@@ -62,7 +63,7 @@ impl Engine {
             if let Some(parent) = parent
                 && let Some(fleet) = &parent.fleet
             {
-                self.request_admission(fleet, parent.age(), usage);
+                self.request_admission(&BudgetScope::of(fleet), parent.age(), usage);
             }
         }
         let fleets: BTreeSet<_> = old.iter().chain(&new).filter_map(|parent| parent.fleet.as_ref()).collect();
@@ -89,12 +90,12 @@ impl Engine {
         let new = View::new(&self.cluster, &self.stages, unit).attach_route(id);
         let Some(old) = replace(&mut self.stages.gateway.requested_routes, id, &new) else { return };
         if let Some(old) = old {
-            old.fleets().iter().for_each(|fleet| self.request_admission(fleet, old.age(), None));
+            old.budget_scopes().iter().for_each(|scope| self.request_admission(scope, old.age(), None));
         }
-        let fleets = new.as_ref().map(|route| route.fleets()).unwrap_or_default();
+        let scopes = new.as_ref().map(|route| route.budget_scopes()).unwrap_or_default();
         match new {
-            Some(new) if !fleets.is_empty() => {
-                fleets.iter().for_each(|fleet| self.request_admission(fleet, new.age(), Some(new.usage(fleet))));
+            Some(new) if !scopes.is_empty() => {
+                scopes.iter().for_each(|scope| self.request_admission(scope, new.age(), Some(new.usage(scope))));
             }
             new => self.set_route(id, new),
         }

@@ -5,6 +5,7 @@ use std::sync::{Arc, LazyLock};
 use config::ResourceId;
 
 use crate::engine::Engine;
+use crate::fleet_name::BudgetScope;
 use crate::ingress::output::{self, Output};
 use crate::ingress::parse::Parsed;
 use crate::ingress::tls::TlsChoices;
@@ -29,13 +30,13 @@ impl Engine {
         if let Some(old) = old
             && let Some(fleet) = &old.fleet
         {
-            self.request_admission(fleet, admission::age(&old), None);
+            self.request_admission(&BudgetScope::of(fleet), admission::age(&old), None);
         }
         if let Some(new) = &new
             && let Some(fleet) = &new.fleet
             && let Some(ingress) = self.cluster.ingress(key)
         {
-            self.request_admission(fleet, admission::age(new), Some(admission::usage(ingress, new)));
+            self.request_admission(&BudgetScope::of(fleet), admission::age(new), Some(admission::usage(ingress, new)));
         } else {
             self.set_parsed(key, new);
         }

@@ -6,6 +6,7 @@ use crate::cluster::{Change, FleetName, grant_pairs};
 use crate::collections::{SmallMap, SmallSet};
 use crate::engine::Engine;
 use crate::fleet;
+use crate::fleet_name::BudgetScope;
 use crate::model::HostKey;
 use crate::objects::{Object, ObjectId};
 use crate::stages::{Key, Unit, class_reads};
@@ -136,7 +137,7 @@ impl Engine {
 
     /// Returns the units of a fleet's Ingresses, routes and hosts. A class that left the fleet has queued its own Ingresses.
     fn readers_of_fleet(&self, name: &FleetName) -> Vec<Unit> {
-        let mut readers = vec![Unit::Budget(name.clone())];
+        let mut readers = vec![Unit::Budget(BudgetScope::of(name))];
         let classes = class_reads(&self.cluster, name);
         for unit in classes.iter().flat_map(|class| self.readers_of(class)) {
             let Unit::Parse(key) = unit else { continue };

@@ -7,8 +7,9 @@ use gateway_types::{ParentReference, ValueMatch};
 
 use super::fragment::ROUTE_BYTES_MAX;
 use super::spec::{MatchSpec, RouteSpec, RuleSpec};
-use super::{Route, parent_id};
-use crate::cluster::{ClusterState, FleetName};
+use super::{Attachment, Route, parent_id};
+use crate::cluster::ClusterState;
+use crate::fleet_name::BudgetScope;
 use crate::gateway::problem::Problem;
 use crate::model::reasons;
 use crate::objects::{GatewayObject, GatewayObjectSpec, Object, ObjectId};
@@ -18,21 +19,31 @@ use crate::tenancy::cost::{self, Usage};
 /// One backend in an action.
 const BACKEND: u64 = 128;
 
+impl Attachment {
+    fn budget_scope(&self) -> Option<BudgetScope> {
+        self.fleet.as_ref().map(BudgetScope::of)
+    }
+}
+
 impl Route {
     pub(crate) fn age(&self) -> Age {
         Age::new(self.object.metadata().creation_timestamp, self.id.clone())
     }
 
-    /// Returns the fleets of the route's parents.
-    pub(crate) fn fleets(&self) -> BTreeSet<FleetName> {
-        self.attachments.iter().filter_map(|attachment| attachment.fleet.clone()).collect()
+    /// Returns the budgets of the route's parents.
+    pub(crate) fn budget_scopes(&self) -> BTreeSet<BudgetScope> {
+        self.attachments.iter().filter_map(Attachment::budget_scope).collect()
     }
 
-    /// Returns what the route asks of the budget in a fleet.
-    pub(crate) fn usage(&self, fleet: &FleetName) -> Usage {
-        let attachments = self.attachments.iter().filter(|attachment| attachment.fleet.as_ref() == Some(fleet));
-        let sites = attachments.flat_map(|attachment| attachment.sites.iter().flatten());
-        let claims: Vec<_> = sites.flat_map(|site| site.hostnames.iter().map(|(name, _)| (&site.host, name))).collect();
+    /// Returns what the route asks of a budget.
+    pub(crate) fn usage(&self, scope: &BudgetScope) -> Usage {
+        let mut claims = Vec::new();
+        for attachment in self.attachments.iter().filter(|attachment| attachment.budget_scope().as_ref() == Some(scope))
+        {
+            for site in attachment.sites.iter().flatten() {
+                claims.extend(site.hostnames.iter().map(|(name, _)| (&attachment.fleet, &site.host, name)));
+            }
+        }
         // The ports of a hostname share one fragment.
         let fragments = claims.iter().collect::<BTreeSet<_>>().len() as u64;
         let rules = self.spec().map(|spec| spec.rules()).unwrap_or_default();
@@ -48,10 +59,12 @@ impl Route {
         Usage::new(namespace, bytes, services.chain(policies).chain(of_namespace))
     }
 
-    /// Closes the route in a fleet, or detaches it there if it may not keep its claims.
-    pub(crate) fn refuse(&mut self, fleet: &FleetName, refusal: &Refusal) {
+    /// Closes the route in the fleets of a budget, or detaches it there if it may not keep its claims.
+    pub(crate) fn refuse(&mut self, scope: &BudgetScope, refusal: &Refusal) {
         let message = refusal.message(&self.id);
-        for attachment in self.attachments.iter_mut().filter(|attachment| attachment.fleet.as_ref() == Some(fleet)) {
+        for attachment in
+            self.attachments.iter_mut().filter(|attachment| attachment.budget_scope().as_ref() == Some(scope))
+        {
             let field = format!("spec.parentRefs[{}]", attachment.index);
             let problem = Box::new(Problem::new(reasons::BUDGET_EXCEEDED, field, &message));
             if refusal.keeps_claims {
