@@ -341,7 +341,9 @@ impl Worker {
             // Removing the previous version is work too.
             let old = change.object_id().and_then(|id| state.object(&id));
             let new = if let Change::Put(new) = change { Some(new) } else { None };
-            old.into_iter().chain(new).map(|object| translate::estimate_work(state, object)).max().unwrap_or(0)
+            let estimate = || old.into_iter().chain(new).map(|object| translate::estimate_work(state, object)).max();
+            // An object that panics here gets a step of its own, in which the translator quarantines it.
+            catch_unwind(AssertUnwindSafe(estimate)).map_or(u32::MAX.into(), Option::unwrap_or_default)
         });
         let Some(seen) = seen else { return };
         edited.extend(self.publisher.report.read(|report| report.undecodable(&changes)));
