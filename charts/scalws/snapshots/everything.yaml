@@ -1599,6 +1599,7 @@ spec:
     annotations:
     - note
     gateways: 50
+    gatewaysPerNamespace: 100
     labels:
     - team
     - example.com/*
