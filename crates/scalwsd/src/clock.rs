@@ -7,31 +7,43 @@ use std::task::Context;
 use std::time::{Duration, Instant, SystemTime};
 
 use jiff::Timestamp;
+use rustix::time::{ClockId, clock_gettime};
 use tokio::task::coop::unconstrained;
 use tokio::time::Sleep;
 
-static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+/// The first use of the clock, also in nanoseconds of `CLOCK_MONOTONIC`.
+static START: LazyLock<(Instant, u64)> = LazyLock::new(|| {
+    // In this order, `now_ms` has reached a value when its `instant_of` has passed.
+    let start_ns = read_ns(ClockId::Monotonic);
+    (Instant::now(), start_ns)
+});
+
+/// A request reads the clock about ten times, and `Instant::elapsed` takes several times as many instructions.
+fn read_ns(clock: ClockId) -> u64 {
+    let now = clock_gettime(clock);
+    now.tv_sec.cast_unsigned() * 1_000_000_000 + now.tv_nsec.cast_unsigned()
+}
 
 /// Returns monotonic milliseconds since the clock was first used.
 pub fn now_ms() -> u64 {
-    u64::try_from(START.elapsed().as_millis()).unwrap_or(u64::MAX)
+    now_ns() / 1_000_000
 }
 
 /// Like [`now_ms`], in nanoseconds.
 pub fn now_ns() -> u64 {
-    u64::try_from(START.elapsed().as_nanos()).unwrap_or(u64::MAX)
+    let (_, start_ns) = *START;
+    read_ns(ClockId::Monotonic) - start_ns
 }
 
 /// Returns nanoseconds of a monotonic clock that is much cheaper to read, but advances only every few milliseconds. Its
 /// origin is not that of [`now_ns`].
 pub fn coarse_ns() -> u64 {
-    let now = rustix::time::clock_gettime(rustix::time::ClockId::MonotonicCoarse);
-    now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
+    read_ns(ClockId::MonotonicCoarse)
 }
 
 /// Converts a [`now_ms`] value to an instant.
 pub fn instant_of(ms: u64) -> tokio::time::Instant {
-    tokio::time::Instant::from_std(*START + Duration::from_millis(ms))
+    tokio::time::Instant::from_std(START.0 + Duration::from_millis(ms))
 }
 
 /// Polls a timer, even if the task has used up Tokio's budget. A peer that keeps a task busy would otherwise hide it.

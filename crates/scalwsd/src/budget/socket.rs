@@ -23,7 +23,7 @@ use super::{Charge, Reservation};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 /// Each interval measures this many sockets, or a tenth of all if that is more.
-const SOCKETS_PER_INTERVAL: usize = 2_048;
+const SOCKETS_PER_INTERVAL: usize = 256;
 /// A send queue of this size holds only a FIN or a few bytes, and costs no more than the socket itself.
 const SMALL_QUEUE_BYTES: u32 = 2 << 10;
 /// How long the peer of a closed socket has to acknowledge the rest of its data.

@@ -9,8 +9,11 @@ use tokio::sync::oneshot;
 use super::sender::{ConnectionKey, Sender};
 use crate::clock;
 
-/// The maximum idle connections per member and [`ConnectionKey`].
-const IDLE_MAX: usize = 128;
+/// The idle connections per member and [`ConnectionKey`] that are kept until they expire.
+const IDLE_KEPT: usize = 128;
+/// How long further ones are kept. Under load, responses arrive in batches, and closing their connections at once would
+/// make most requests pay for a new one.
+const SURPLUS_IDLE_MS: u64 = 1_000;
 
 /// Which idle connections may be reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,8 +77,7 @@ impl Connections {
         // Under the lock, so that `close_evicted` finds the connection.
         new.sender.charge.set_idle();
         match all.iter_mut().find(|(theirs, _)| *theirs == key) {
-            Some((_, idle)) if idle.len() < IDLE_MAX => idle.push(new),
-            Some(_) => {}
+            Some((_, idle)) => idle.push(new),
             None => all.push((key, vec![new])),
         }
     }
@@ -106,11 +108,13 @@ impl Connections {
         }
     }
 
-    /// Drops expired idle connections.
+    /// Drops expired and surplus idle connections.
     pub(crate) fn sweep(&self) {
         let now_ms = clock::now_ms();
         self.idle.lock().retain_mut(|(_, idle)| {
             idle.retain(|idle| idle.is_usable(now_ms, ReuseLimits::DEFAULT));
+            let unneeded = idle.partition_point(|idle| now_ms.saturating_sub(idle.used_ms) > SURPLUS_IDLE_MS);
+            idle.drain(..unneeded.min(idle.len().saturating_sub(IDLE_KEPT)));
             !idle.is_empty()
         });
     }

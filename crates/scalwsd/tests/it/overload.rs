@@ -126,6 +126,22 @@ async fn one_client_and_one_backend_may_use_the_whole_budget() {
 }
 
 #[tokio::test]
+async fn the_surplus_connections_of_a_burst_are_closed_after_it() {
+    let (fixture, backend) = three_hosts(1024 * MIB, 1_000).await;
+    let mut waiting = Vec::new();
+    for _ in 0..150 {
+        waiting.push(start(&fixture, &backend, 1, "a.example", "/gate").await);
+    }
+    backend.gate.add_permits(150);
+    for mut stream in waiting {
+        assert_eq!(read_reply(&mut stream).await.status, 200);
+    }
+    until(|| fixture.metric(DESCRIPTORS) == 150).await;
+    tokio::spawn(std::sync::Arc::clone(&fixture.worker.loader).maintain());
+    until(|| fixture.metric(DESCRIPTORS) == 128).await;
+}
+
+#[tokio::test]
 async fn idle_and_incomplete_connections_are_closed_oldest_first_and_requests_are_not() {
     let (fixture, backend) = three_hosts(1024 * MIB, 80).await;
     let mut waiting = start(&fixture, &backend, 1, "a.example", "/gate").await;
