@@ -147,8 +147,9 @@ impl PatternCompiler {
     fn charge(&mut self, text: &str, cost: usize) -> Result<(), String> {
         let used = self.used.saturating_add(cost);
         if used > self.pattern_limit {
-            let fix = "use `+` instead of large counts such as `{1000}`, and no Unicode classes";
-            return Err(format!("regex {text:?} is too large to compile; {fix}"));
+            let fix = "use `+` instead of large counts such as `{1000}`, and remove `(?u)`";
+            let limit = PATTERN_BYTES_MAX >> 10;
+            return Err(format!("regex {text:?} is too large to compile within {limit} KiB; {fix}"));
         }
         self.is_full |= used > self.limit;
         if self.is_full {

@@ -127,9 +127,12 @@ pub(super) fn allow_login_services(inventory: &Inventory, nginx: &Nginx, plan: &
 /// Returns the entry in `subrequestTargets` that the `auth-url` of an Ingress needs. A host of an Ingress is among
 /// them, because the load balancer may be private.
 fn login_service(inventory: &Inventory, own_hosts: &BTreeSet<&str>, ingress: &NginxIngress) -> Option<String> {
-    let host = translate::annotations::url_host(ingress.value("auth-url"))?;
+    let url = ingress.value("auth-url");
+    let host = translate::annotations::url_host(url)?;
+    // `NAME.NAMESPACE` looks like a public domain, but nobody sends credentials to one without TLS.
+    let is_plain = url.starts_with("http://") && !is_private_name(&host) && !own_hosts.contains(&*host);
     if let Some(ServiceHost { service, is_cluster_name }) = ServiceHost::parse(&host)
-        && (is_cluster_name || inventory.get(&ObjectId::new("Service", service.clone())).is_some())
+        && (is_cluster_name || is_plain || inventory.get(&ObjectId::new("Service", service.clone())).is_some())
     {
         return (service.namespace != ingress.key().namespace).then(|| service.to_string());
     }

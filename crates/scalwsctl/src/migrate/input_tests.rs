@@ -156,6 +156,7 @@ fn an_https_backend_that_would_return_502_fails_the_command_and_names_the_fix() 
 fn a_login_service_outside_the_namespace_is_allowed_in_the_values() {
     for (host, entries) in [
         ("login.sso.svc.cluster.local:4180", json!(["sso/login"])),
+        ("login.sso:4180", json!(["sso/login"])),
         ("10.0.0.1", json!(["10.0.0.1"])),
         ("login.corp.internal", json!(["login.corp.internal"])),
         ("login.a.svc", json!(null)),

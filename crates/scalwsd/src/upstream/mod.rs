@@ -143,7 +143,11 @@ impl Pool {
         deadline: Instant,
     ) -> Result<UpstreamResponse, SendError> {
         if tokio::time::timeout_at(deadline, self.has_destination()).await != Ok(true) {
-            return Err(SendError::no_member());
+            let mut error = SendError::no_member();
+            if let Some(name) = self.targets.authority() {
+                error = SendError::new(error.status, format!("{name} does not resolve to an allowed address"));
+            }
+            return Err(error);
         }
         let headers = request.headers_mut();
         // Any other length is replaced with that of the body.

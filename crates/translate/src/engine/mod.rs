@@ -131,6 +131,7 @@ impl Engine {
         let cluster = std::mem::replace(&mut self.cluster, ClusterState::new(Settings::local(80, 443)));
         let (record, record_version, now) = (std::mem::take(&mut self.record), self.record_version, self.now);
         *self = Engine { cluster, record, record_version, now, started: true, ..Engine::new(Settings::local(80, 443)) };
+        self.cluster.waiting_objects_mut().is_recorded = true;
         self.enqueue_all();
         self.run();
         let whole = self.ledger.finish();

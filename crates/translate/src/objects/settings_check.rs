@@ -119,7 +119,7 @@ fn check_user_agents(field: &str, value: &Value) -> Result<(), String> {
     let regexes = regexes.iter().filter_map(Value::as_str).map(|regex| TextMatch::Regex(regex.to_owned()));
     let when = vec![RuleCondition { test: RuleTest::Header("user-agent".to_owned(), regexes.collect()), not: false }];
     let rule = Rule { when, status: 403, location: None, body: None, content_type: None };
-    config::check_rules(&[rule]).map(drop).map_err(|why| sanitize(&why, 256))
+    config::check_rules(&[rule]).map(drop).map_err(|why| sanitize(why.trim_start_matches("rules[0].when[0]: "), 256))
 }
 
 /// Formats a value for a message. Long strings are URLs or header values, which may hold credentials.

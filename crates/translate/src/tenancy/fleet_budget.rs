@@ -32,7 +32,7 @@ pub(crate) struct BudgetContext<'a> {
     pub(crate) data: &'a dyn Fn(&ObjectId) -> u64,
     /// If the cluster state records that an object waits, returns whether it keeps its claims.
     pub(crate) recorded: &'a dyn Fn(&ObjectId) -> Option<bool>,
-    /// Whether only the recorded objects wait, as in a full translation.
+    /// Whether only the recorded objects wait, as in a full translation of an engine's state.
     pub(crate) is_replay: bool,
 }
 

@@ -274,6 +274,17 @@ fn full_fleet() -> Engine {
 }
 
 #[test]
+fn a_translation_without_an_engine_refuses_what_a_starting_controller_does() {
+    let objects = (0..9).map(|number| put(ingress("a", &format!("i{number}"), number, 1)));
+    let changes: Vec<_> = objects.chain([fleet(&json!({"fleetBytes": 32 * KIB}))]).collect();
+    let mut cluster = translate::ClusterState::new(Settings::local(80, 443));
+    changes.iter().for_each(|change| cluster.apply(change));
+    let engine = start(changes);
+    assert_eq!(refused(&engine), ["a/i6", "a/i7", "a/i8"]);
+    assert_eq!(translate(&cluster), engine.translation());
+}
+
+#[test]
 fn a_full_fleet_refuses_new_objects_until_there_is_room() {
     let mut engine = full_fleet();
     // Even a timestamp before all others takes nobody's place.

@@ -15,10 +15,13 @@ impl Route {
     /// Returns the path and the problem, if the path is an invalid regular expression.
     pub(crate) fn regex_fault(&self) -> Option<String> {
         let why = self.expression.as_ref()?.text.as_ref().err()?;
-        Some(format!(
-            "{:?}: {why}; use a valid regex without backreferences, and lookaround only as (?!...) after a literal prefix",
-            shorten(&self.path)
-        ))
+        let mut message = format!("{:?}: {why}", shorten(&self.path));
+        // The errors about size have their own advice.
+        if why.contains("does not parse") {
+            message +=
+                "; use a valid regex without backreferences, and lookaround only as (?!...) after a literal prefix";
+        }
+        Some(message)
     }
 }
 
