@@ -9,13 +9,18 @@ use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use futures_util::task::AtomicWaker;
+use http::HeaderValue;
 use parking_lot::Mutex;
+use tokio::task::JoinHandle;
 
 use super::eviction::{Activity, BackendId, Usage};
 use super::limits::{Cost, Resource};
-use super::scheduler::Estimate;
+use super::scheduler::{Estimate, Turn};
 use super::{Budget, Overload, QuotaShare, REGISTRIES, client_key};
 use crate::clock;
+
+/// The polls for which a task of an evicted charge does not wait, so that it can release its memory.
+const EVICTED_POLLS: u8 = 4;
 
 /// A part of the budget, released on drop. Its owner must drop it promptly once it is evicted.
 #[derive(Debug)]
@@ -41,6 +46,7 @@ pub struct EncoderPermit {
 }
 
 /// Spawns the task whose CPU time counts for the client and the namespace of a [`Charge`].
+#[derive(Clone)]
 pub(crate) struct Spawner(Arc<Holder>);
 
 /// The part of a charge that the budget reads during an eviction.
@@ -304,34 +310,48 @@ impl Charge {
     }
 }
 
+tokio::task_local! {
+    static CURRENT: Spawner;
+}
+
+/// Spawns a task whose CPU time counts for the same client and namespace as that of the current task.
+pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(future: F) -> JoinHandle<F::Output> {
+    match CURRENT.try_with(Spawner::clone) {
+        Ok(spawner) => spawner.spawn(future),
+        Err(_) => tokio::spawn(future),
+    }
+}
+
 impl Spawner {
     /// Spawns `future`. While the threads are overloaded, it waits for a turn before each poll.
-    pub(crate) fn spawn(self, future: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(self, future: F) -> JoinHandle<F::Output> {
         let mut future = Box::pin(future);
-        tokio::spawn(async move {
+        tokio::spawn(CURRENT.scope(self.clone(), async move {
             let Holder { budget, state, namespace, is_evicted, .. } = &*self.0;
             let mut waiting = None;
             let mut estimate = Estimate::NEW_TASK;
+            let mut evicted_polls = 0;
             poll_fn(|cx| {
-                if !budget.scheduler.is_overloaded() || is_evicted.load(Ordering::Relaxed) {
+                if !budget.scheduler.is_overloaded() {
                     waiting = None;
                     return future.as_mut().poll(cx);
                 }
+                if is_evicted.load(Ordering::Relaxed) && evicted_polls < EVICTED_POLLS {
+                    waiting = None;
+                    evicted_polls += 1;
+                    return Turn::IMMEDIATE.run(&mut estimate, || future.as_mut().poll(cx));
+                }
                 let turn = waiting.get_or_insert_with(|| {
                     let client = state.lock().client;
-                    Box::pin(budget.scheduler.turn(
-                        client,
-                        namespace.load(Ordering::Relaxed),
-                        estimate,
-                        &budget.metrics,
-                    ))
+                    let namespace = namespace.load(Ordering::Relaxed);
+                    Box::pin(budget.scheduler.turn(client, namespace, estimate, &budget.metrics))
                 });
                 let turn = ready!(turn.as_mut().poll(cx));
                 waiting = None;
                 turn.run(&mut estimate, || future.as_mut().poll(cx))
             })
-            .await;
-        });
+            .await
+        }))
     }
 }
 
@@ -371,6 +391,20 @@ impl Reservation {
     pub(crate) fn move_to(&mut self, data: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         let _reservation = Reservation { holder: Arc::clone(&self.holder), bytes: std::mem::take(&mut self.bytes) };
         Bytes::from_owner(ReservedData { data, _reservation })
+    }
+
+    /// Moves all reserved memory to a field value, which holds it until it is dropped.
+    pub(crate) fn move_to_field(&mut self, value: &mut HeaderValue) {
+        if let Ok(reserved) = HeaderValue::from_maybe_shared(self.move_to(value.as_bytes().to_vec())) {
+            *value = reserved;
+            // This keeps the value out of the HPACK table.
+            value.set_sensitive(true);
+        }
+    }
+
+    /// Returns an empty reservation for the same charge.
+    pub(super) fn empty_copy(&self) -> Reservation {
+        Reservation { holder: Arc::clone(&self.holder), bytes: 0 }
     }
 
     /// Makes the memory count for another charge of the same budget.

@@ -29,6 +29,10 @@ impl Cost {
     pub(crate) const ORDINARY_HEAD_BYTES: u64 = 4 << 10;
     /// The state of an established TLS session.
     pub(crate) const TLS_BYTES: u64 = 16 << 10;
+    /// The most that a peer can make a TLS handshake hold: a message of 64 KiB, and a copy.
+    pub(crate) const HANDSHAKE_BYTES: u64 = 128 << 10;
+    /// The memory of a decoded HTTP/2 head with tiny fields, as a multiple of its size limit.
+    pub(crate) const HEAD_EXPANSION: usize = 5;
     /// The buffers and header tables of an HTTP/2 connection.
     pub(crate) const HTTP2_BYTES: u64 = 48 << 10;
     /// The buffers of a tunnel or a TCP stream.

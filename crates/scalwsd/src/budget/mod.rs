@@ -8,6 +8,7 @@
 //! CPU time is shared by the `scheduler`, which delays tasks and evicts none.
 
 mod charge;
+mod connection_memory;
 mod eviction;
 mod limits;
 mod metrics;
@@ -24,7 +25,9 @@ use parking_lot::Mutex;
 
 use crate::clock;
 use charge::Registry;
+pub(crate) use charge::spawn;
 pub use charge::{Charge, EncoderPermit, Reservation};
+pub(crate) use connection_memory::{ConnectionMemory, Part};
 use eviction::Activity;
 pub use eviction::BackendId;
 use limits::Resource;
@@ -33,8 +36,8 @@ pub use metrics::{BudgetMetrics, Overload};
 pub(crate) use quota::{Quota, QuotaShare};
 use scheduler::Scheduler;
 pub(crate) use scheduler::poll_turn;
+pub(crate) use socket::MeteredStream;
 use socket::Sockets;
-pub(crate) use socket::{MeteredStream, SocketMemory};
 
 /// The reason in the access log for a request or stream that was evicted.
 pub(crate) const EVICTED: &str = "the proxy is overloaded, and this client, namespace or backend uses the most";

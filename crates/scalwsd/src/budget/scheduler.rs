@@ -91,6 +91,9 @@ pub(super) struct Turn<'a> {
 }
 
 impl Turn<'_> {
+    /// A turn that is ahead of all queues.
+    pub(super) const IMMEDIATE: Turn<'static> = Turn { _permits: [None, None, None] };
+
     /// Calls `poll` and updates `estimate`, which falls slowly so that one short poll does not hide long ones.
     pub(super) fn run<T>(self, estimate: &mut Estimate, poll: impl FnOnce() -> T) -> T {
         let began_ns = clock::now_ns();
@@ -180,7 +183,7 @@ mod tests {
             polls.fetch_add(1, Ordering::Relaxed);
             while is_slow && poll_turn(cx).is_ready() {}
             cx.waker().wake_by_ref();
-            Poll::Pending
+            Poll::<()>::Pending
         }));
     }
 
@@ -227,6 +230,22 @@ mod tests {
         }
         // With equal numbers of polls, it would be 400.
         assert!(of_fast.load(Ordering::Relaxed) > 1_000, "{of_fast:?}");
+    }
+
+    #[tokio::test]
+    async fn the_tasks_that_a_connection_spawns_take_turns_even_after_its_eviction() {
+        let budget = Budget::new(Limits::new(1 << 30, 100), Arc::default());
+        budget.scheduler.overloaded_from_ns.store(0, Ordering::Relaxed);
+        let charge = budget.accept([192, 0, 2, 1].into());
+        let _memory = charge.reserve(1 << 30);
+        assert!(charge.is_evicted());
+        let child = async {
+            for _ in 0..20 {
+                assert!(TURN_END_NS.try_with(|_| ()).is_ok());
+                tokio::task::yield_now().await;
+            }
+        };
+        charge.spawner().spawn(async { crate::budget::spawn(child).await.unwrap() }).await.unwrap();
     }
 
     #[tokio::test]

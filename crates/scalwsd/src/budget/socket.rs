@@ -19,7 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use super::{Charge, Reservation};
+use super::{Charge, ConnectionMemory, Part};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 /// Each interval measures this many sockets, or a tenth of all if that is more.
@@ -53,16 +53,12 @@ pub(crate) struct MeteredStream(Arc<Metered>);
 #[derive(Debug)]
 struct Metered {
     stream: Mutex<TcpStream>,
-    memory: SocketMemory,
+    memory: ConnectionMemory,
 }
-
-/// The last measurement of a [`MeteredStream`]. It does not keep the socket open.
-#[derive(Clone, Debug)]
-pub(crate) struct SocketMemory(Arc<Mutex<Reservation>>);
 
 impl MeteredStream {
     pub(crate) fn new(stream: TcpStream, charge: &Charge) -> MeteredStream {
-        let memory = SocketMemory(Arc::new(Mutex::new(charge.reserve(0))));
+        let memory = ConnectionMemory::new(charge);
         let metered = Arc::new(Metered { stream: Mutex::new(stream), memory });
         charge.budget().sockets.new.lock().push(Arc::downgrade(&metered));
         MeteredStream(metered)
@@ -73,15 +69,9 @@ impl MeteredStream {
         self.0.stream.lock()
     }
 
-    pub(crate) fn memory(&self) -> SocketMemory {
+    /// Returns the memory of the connection. It does not keep the socket open.
+    pub(crate) fn memory(&self) -> ConnectionMemory {
         self.0.memory.clone()
-    }
-}
-
-impl SocketMemory {
-    /// Makes the buffers count for another charge.
-    pub(crate) fn charge_to(&self, charge: &Charge) {
-        self.0.lock().transfer(charge);
     }
 }
 
@@ -108,13 +98,16 @@ impl Metered {
     fn measure(&self) -> u32 {
         // The lock is released before the resize, because an eviction may drop this socket.
         let (received, sending) = queue_memory(&self.stream.lock());
-        self.memory.0.lock().resize(u64::from(received) + u64::from(sending));
+        self.memory.set(Part::Kernel, u64::from(received) + u64::from(sending));
         sending
     }
 
     /// Holds a charge until the send queue is empty. An eviction or a timeout resets the connection.
     async fn close_when_acknowledged(self: Arc<Self>) {
-        let charge = self.memory.0.lock().charge_closing_socket();
+        for part in [Part::Protocol, Part::Input, Part::Frames] {
+            self.memory.set(part, 0);
+        }
+        let charge = self.memory.reserve(0).charge_closing_socket();
         self.memory.charge_to(&charge);
         let acknowledged = async {
             let mut delay = Duration::from_millis(10);

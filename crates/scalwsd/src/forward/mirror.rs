@@ -10,6 +10,7 @@ use http::{HeaderMap, Request};
 use router::RequestInfo;
 use tokio::sync::Semaphore;
 
+use crate::budget;
 use crate::protocol::body::RequestBody;
 use crate::protocol::headers::subrequest::Subrequest;
 use crate::protocol::headers::{Origin, as_host};
@@ -65,7 +66,7 @@ impl MirrorRequest<'_> {
         copy.headers_mut().extend(self.headers);
         origin.mark_subrequest(copy.headers_mut());
         let (pool, slots) = (Arc::clone(&self.mirror.pool), Arc::clone(&self.mirror.slots));
-        let start = move |body| drop(tokio::spawn(send(pool, slots, copy.map(|()| body))));
+        let start = move |body| drop(budget::spawn(send(pool, slots, copy.map(|()| body))));
         if self.mirror.config.without_body {
             start(Bytes::new());
         } else {

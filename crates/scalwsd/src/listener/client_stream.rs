@@ -14,7 +14,7 @@ use rustix::event::{PollFd, PollFlags, Timespec};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
-use crate::budget::{Charge, MeteredStream, Reservation};
+use crate::budget::{Charge, Cost, MeteredStream, Reservation};
 use crate::protocol::http2_flood::FloodDetector;
 use crate::protocol::socket::{Socket, UNSENT_BYTES};
 
@@ -24,8 +24,6 @@ const HTTP2_READ_BURST: usize = 32 << 10;
 const BLOCKED_BYTES: usize = 192 << 10;
 /// Input is charged in whole multiples of this size, so that ordinary requests cause no update.
 const INPUT_UNIT: usize = 4 << 10;
-/// The memory of a decoded HTTP/2 head with tiny fields, as a multiple of its size limit.
-const HEAD_EXPANSION: usize = 5;
 
 /// The stream of an HTTP client.
 #[derive(Debug)]
@@ -87,7 +85,7 @@ impl<S: Socket> ClientStream<S> {
 
     fn update_buffers(&mut self) {
         let input = match &self.http2 {
-            Some(http2) if http2.detector.is_in_field_block() => HEAD_EXPANSION * self.head_bytes,
+            Some(http2) if http2.detector.is_in_field_block() => Cost::HEAD_EXPANSION * self.head_bytes,
             // Streams charge their own data.
             Some(_) => 0,
             // A growing buffer has up to twice the capacity that it needs.

@@ -131,8 +131,15 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
             let burst = ReadBurst::default();
             let detector = FloodDetector::new(Arc::clone(&handler.proxy.budget), Arc::clone(&allowance));
             let stream = stream.with_http2(burst.clone(), detector);
-            let context =
-                http2::ConnectionContext { handler: &handler, peer: &peer, charge: &charge, allowance, burst, limits };
+            let context = http2::ConnectionContext {
+                handler: &handler,
+                peer: &peer,
+                charge: &charge,
+                memory: stream.tcp().memory(),
+                allowance,
+                burst,
+                limits,
+            };
             // Boxed, so that HTTP/1 connections do not pay for its size.
             Box::pin(http2::serve(stream, context, stopped)).await
         }

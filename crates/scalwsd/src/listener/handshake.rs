@@ -22,8 +22,6 @@ use crate::tls::client_auth::{ClientAuth, PresentedChain};
 use crate::upstream::SendError;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The most that a client can make a handshake hold: a message of 64 KiB, and the copy for passthrough.
-const HANDSHAKE_BYTES: u64 = 128 << 10;
 
 /// A fatal alert `unrecognized_name` as a TLS record (RFC 8446 sections 5.1 and 6.2, RFC 6066 section 3).
 const UNRECOGNIZED_NAME: [u8; 7] = [21, 3, 3, 0, 2, 2, 112];
@@ -87,7 +85,7 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
 /// Performs the handshake and serves the connection.
 pub(super) async fn serve(proxy: Arc<Proxy>, socket: MeteredStream, accepted: Accepted) {
     let mut stop = accepted.stop.clone();
-    let mut memory = accepted.charge.reserve(HANDSHAKE_BYTES);
+    let mut memory = accepted.charge.reserve(Cost::HANDSHAKE_BYTES);
     let established = tokio::select! {
         // Boxed, so that the memory is freed after the handshake.
         established = tokio::time::timeout(TIMEOUT, Box::pin(handshake(&proxy, socket, &accepted))) => established,

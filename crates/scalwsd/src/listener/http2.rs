@@ -19,7 +19,7 @@ use tokio::task::coop::has_budget_remaining;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::client_stream::ReadBurst;
-use crate::budget::{Charge, Cost, poll_turn};
+use crate::budget::{Charge, ConnectionMemory, Cost, poll_turn};
 use crate::clock;
 use crate::handler::Handler;
 use crate::peer::Peer;
@@ -30,39 +30,24 @@ use crate::protocol::http2::{CONNECTION_WINDOW, MAX_STREAMS, SEND_BUFFER, STREAM
 use crate::protocol::http2_flood::Allowance;
 use crate::protocol::socket::Socket;
 
-/// Smaller data is within the fixed cost of a connection.
-const UNCHARGED_BYTES: usize = 256;
-
 /// What the streams of a connection share.
 pub(super) struct ConnectionContext<'a> {
     pub(super) handler: &'a Handler,
     pub(super) peer: &'a Arc<Peer>,
     pub(super) charge: &'a Charge,
+    pub(super) memory: ConnectionMemory,
     pub(super) allowance: Arc<Allowance>,
     pub(super) burst: ReadBurst,
     pub(super) limits: ClientLimits,
 }
 
 impl ConnectionContext<'_> {
-    /// Charges the connection until h2 has sent or dropped the data, which may be long after its stream ends.
-    fn account_for_data(&self, bytes: Bytes) -> Bytes {
-        self.allowance.add_frame(bytes.len());
-        if bytes.len() <= UNCHARGED_BYTES {
-            return bytes;
-        }
-        self.charge.reserve(bytes.len() as u64).move_to(bytes)
-    }
-
     /// Ties the memory of a large head to its `Date`, which h2 drops with it.
     fn account_for_head(&self, headers: &mut HeaderMap) {
         self.allowance.add_frame(0);
         let memory @ 1.. = excess_memory(headers) else { return };
-        let Some(date) = headers.get_mut(DATE) else { return };
-        let unsent = self.charge.reserve(memory).move_to(date.as_bytes().to_vec());
-        if let Ok(value) = HeaderValue::from_maybe_shared(unsent) {
-            *date = value;
-            // This keeps the value out of the HPACK table.
-            date.set_sensitive(true);
+        if let Some(date) = headers.get_mut(DATE) {
+            self.charge.reserve(memory).move_to_field(date);
         }
     }
 }
@@ -180,8 +165,11 @@ async fn serve_stream(request: Request<RecvStream>, mut respond: SendResponse<By
     let is_empty = is_head || body.is_end_stream();
     match respond.send_response(Response::from_parts(head, ()), is_empty) {
         Ok(stream) if !is_empty => {
-            let body = body.map_frame(|frame| frame.map_data(|data| context.account_for_data(data)));
-            let sending = pin!(send_body(stream, body, context.limits.send_timeout()));
+            let body = body.map_frame(|frame| {
+                context.allowance.add_frame(frame.data_ref().map_or(0, Bytes::len));
+                frame
+            });
+            let sending = pin!(send_body(stream, body, context.limits.send_timeout(), &context.memory));
             let mut sending = pin!(charge.unless_evicted(sending));
             poll_fn(|cx| in_turn(sending.as_mut(), cx)).await;
         }

@@ -196,7 +196,7 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
                 };
                 let stream = MeteredStream::new(stream, &accepted.charge);
                 if accepted.accepted_by.options.proxy_protocol.contains(client.ip()) {
-                    tokio::spawn(serve_proxy_protocol(Arc::clone(&proxy), stream, accepted));
+                    accepted.charge.spawner().spawn(serve_proxy_protocol(Arc::clone(&proxy), stream, accepted));
                 } else {
                     serve(Arc::clone(&proxy), stream, accepted);
                 }
@@ -219,7 +219,7 @@ fn serve(proxy: Arc<Proxy>, stream: MeteredStream, accepted: Accepted) {
         Protocol::Http => spawner.spawn(connection::serve_plain(proxy, stream, accepted)),
         Protocol::Tls(..) => spawner.spawn(handshake::serve(proxy, stream, accepted)),
         Protocol::Raw => spawner.spawn(async move { stream::serve_raw(&proxy, stream, accepted).await }),
-    }
+    };
 }
 
 /// Serves a connection that must start with a PROXY protocol header.

@@ -11,6 +11,8 @@ use hyper::body::Body;
 use rustix::net::sockopt;
 use tokio::net::TcpStream;
 
+use crate::budget::ConnectionMemory;
+
 /// The maximum concurrent streams of a client connection.
 pub(crate) const MAX_STREAMS: u32 = 128;
 /// The maximum unread bytes of one stream.
@@ -30,17 +32,23 @@ pub(crate) fn enable_keepalive(stream: &TcpStream, idle: Duration) -> io::Result
     Ok(sockopt::set_socket_keepalive(stream, true)?)
 }
 
-/// Sends `body` on `stream`. Resets the stream if the body fails or the peer accepts no data for `timeout`.
-pub(crate) async fn send_body<B>(mut stream: SendStream<Bytes>, body: B, timeout: Duration)
+/// Sends `body` on `stream`. Resets the stream if the body fails or the peer accepts no data for `timeout`. Unsent
+/// data counts for `memory`.
+pub(crate) async fn send_body<B>(mut stream: SendStream<Bytes>, body: B, timeout: Duration, memory: &ConnectionMemory)
 where
     B: Body<Data = Bytes> + Unpin,
 {
-    if let Err(reason) = send_frames(&mut stream, body, timeout).await {
+    if let Err(reason) = send_frames(&mut stream, body, timeout, memory).await {
         stream.send_reset(reason);
     }
 }
 
-async fn send_frames<B>(stream: &mut SendStream<Bytes>, mut body: B, timeout: Duration) -> Result<(), Reason>
+async fn send_frames<B>(
+    stream: &mut SendStream<Bytes>,
+    mut body: B,
+    timeout: Duration,
+    memory: &ConnectionMemory,
+) -> Result<(), Reason>
 where
     B: Body<Data = Bytes> + Unpin,
 {
@@ -58,13 +66,15 @@ where
             None => return stream.send_data(Bytes::new(), true).map_err(failed),
         };
         let is_last = body.is_end_stream();
+        let length = data.len();
         while !data.is_empty() {
             stream.reserve_capacity(data.len());
             while stream.capacity() == 0 {
+                let _waiting = memory.reserve(length);
                 let assigned = tokio::time::timeout(timeout, poll_fn(|cx| stream.poll_capacity(cx))).await;
                 assigned.ok().flatten().and_then(Result::ok).ok_or(Reason::CANCEL)?;
             }
-            let part = data.split_to(stream.capacity().min(data.len()));
+            let part = memory.queue_frame(data.split_to(stream.capacity().min(data.len())));
             stream.send_data(part, is_last && data.is_empty()).map_err(failed)?;
         }
         if is_last {

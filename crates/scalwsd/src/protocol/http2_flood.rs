@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, ReadBuf};
 
-use crate::budget::{Budget, Overload, poll_turn};
+use crate::budget::{Budget, ConnectionMemory, Cost, Overload, Part, poll_turn};
 use crate::clock;
 
 /// The control frames that a connection may send at first, and for each second of its age.
@@ -124,16 +124,26 @@ impl FloodDetector {
     }
 }
 
-/// The input from a member, which fails during a flood.
+/// The input from a member, which fails during a flood. An incomplete head counts for the memory of the connection.
 pub(crate) struct MemberInput<R> {
     reader: R,
     detector: FloodDetector,
+    memory: ConnectionMemory,
+    head_bytes: u32,
 }
 
 impl<R> MemberInput<R> {
-    pub(crate) fn new(reader: R, budget: Arc<Budget>, allowance: Arc<Allowance>) -> MemberInput<R> {
+    pub(crate) fn new(
+        reader: R,
+        budget: Arc<Budget>,
+        allowance: Arc<Allowance>,
+        memory: ConnectionMemory,
+        head_bytes: u32,
+    ) -> MemberInput<R> {
         MemberInput {
             reader,
+            memory,
+            head_bytes,
             detector: FloodDetector { is_member: true, skip: 0, ..FloodDetector::new(budget, allowance) },
         }
     }
@@ -148,7 +158,13 @@ impl<R: AsyncRead + Unpin> AsyncRead for MemberInput<R> {
         ready!(poll_turn(cx));
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.reader).poll_read(cx, buffer))?;
-        Poll::Ready(self.detector.inspect(&buffer.filled()[before..]))
+        let was_in_field_block = self.detector.is_in_field_block;
+        self.detector.inspect(&buffer.filled()[before..])?;
+        if self.detector.is_in_field_block != was_in_field_block {
+            let bytes = if was_in_field_block { 0 } else { Cost::HEAD_EXPANSION as u64 * u64::from(self.head_bytes) };
+            self.memory.set(Part::Input, bytes);
+        }
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -10,7 +10,7 @@ use super::member::{ConnectError, Load, Member};
 use super::member_stream::MemberStream;
 use super::sender::{ConnectionKey, Sender, handshake};
 use super::sharing::Sharing;
-use crate::budget::{Cost, MeteredStream};
+use crate::budget::{Charge, Cost, MeteredStream, Part};
 use crate::protocol::body::BodyObserver;
 use crate::protocol::http1::Connection;
 
@@ -79,19 +79,21 @@ impl Pool {
         key: ConnectionKey,
         connect_ms: u64,
         upgrade: bool,
+        request: &Charge,
     ) -> Result<Sender, ConnectError> {
         let budget = &self.account.buffers.budget;
-        let mut cost = Cost::DESCRIPTOR;
-        cost.bytes += if self.tls.is_some() { Cost::TLS_BYTES } else { 0 };
-        cost.bytes += if key.http2 { Cost::HTTP2_BYTES } else { 0 };
-        let charge = budget.pin(cost);
+        let charge = budget.pin(Cost::DESCRIPTOR);
         charge.set_namespace(self.id);
         budget.pace().await;
         let stream = self.connect_tcp(load, connect_ms).await?;
         charge.wake_on_eviction(&Waker::from(Arc::new(Sweeper(Arc::downgrade(load.member())))));
         let address = load.member().address;
         let refused = |why: String| ConnectError::Refused { address, why };
-        let mut stream = MemberStream::new(MeteredStream::new(stream, &charge), load.member().connections().removal());
+        let stream = MeteredStream::new(stream, request);
+        let tls_bytes = if self.tls.is_some() { Cost::TLS_BYTES } else { 0 };
+        let http2_bytes = if key.http2 { Cost::HTTP2_BYTES } else { 0 };
+        stream.memory().set(Part::Protocol, tls_bytes + http2_bytes);
+        let mut stream = MemberStream::new(stream, load.member().connections().removal());
         // After an upgrade, a healthy peer may stop reading.
         if !upgrade {
             stream.set_timeout(self.tcp_timeout).map_err(|e| refused(e.to_string()))?;

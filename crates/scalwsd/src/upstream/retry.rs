@@ -165,7 +165,6 @@ impl Attempts<'_> {
         }
         let began_ms = clock::now_ms();
         let until_ms = (self.retry.within_ms > 0).then(|| began_ms + self.retry.within_ms);
-        self.pool.targets.retry_budget.record_request(began_ms);
         let is_idempotent = request.method().is_idempotent();
         let (mut tried, mut left, mut fresh) = (Vec::new(), self.retries, false);
         loop {
@@ -176,6 +175,10 @@ impl Attempts<'_> {
             }
             observer.on_attempt(address);
             let (result, decision) = self.attempt(request, load, connection, observer).await;
+            let is_success = result.as_ref().is_ok_and(|upstream| !upstream.response.status().is_server_error());
+            if decision == Decision::Stop && is_success {
+                self.pool.targets.retry_budget.record_success(began_ms);
+            }
             if decision == Decision::Stop || self.is_timed_out(until_ms) {
                 return result;
             }
@@ -266,7 +269,7 @@ impl Attempts<'_> {
             None => {
                 let connect_ms = self.timeouts.connect_within(deadline);
                 // Boxed, because the handshake future is large and rarely needed.
-                match Box::pin(self.pool.connect(&mut load, key, connect_ms, upgrade)).await {
+                match Box::pin(self.pool.connect(&mut load, key, connect_ms, upgrade, self.charge)).await {
                     Ok(sender) => (sender, false),
                     Err(error) => {
                         pending.connect_failed(&error);

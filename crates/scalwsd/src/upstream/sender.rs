@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::budget::{Charge, SocketMemory};
+use crate::budget::{self, Charge, ConnectionMemory};
 use crate::clock;
 use crate::protocol::body::{BodyError, ReceivedBody, RequestBody};
 use crate::protocol::http1::head::{ResponseHead, parse_response};
@@ -50,7 +50,7 @@ pub(super) struct Sender {
     pub(super) timer: Option<Pin<Box<Sleep>>>,
     pub(super) charge: Charge,
     /// Counts for the request while there is one, because `charge` cannot be evicted then.
-    pub(super) memory: SocketMemory,
+    pub(super) memory: ConnectionMemory,
 }
 
 #[derive(Debug)]
@@ -107,7 +107,7 @@ type Sent = Result<Response<ReceivedBody>, SendFailure>;
 
 impl Sender {
     /// Sends `request` and returns the response head. With a `copy` of its body, the request stays intact. The
-    /// socket buffers and an incomplete response head count for the request's `charge`.
+    /// memory of the connection and an incomplete response head count for the request's `charge`.
     pub(super) async fn send(
         &mut self,
         request: &mut Request<RequestBody>,
@@ -118,7 +118,7 @@ impl Sender {
         let (connection, head_bytes, keep_alive) = match &mut self.protocol {
             Protocol::Http1 { connection, head_bytes, keep_alive } => (connection, *head_bytes, keep_alive),
             Protocol::Http2 { sender, allowance, .. } => {
-                return Box::pin(send_http2(sender, allowance, &mut self.upload, request, copy)).await;
+                return Box::pin(send_http2(sender, allowance, &self.memory, &mut self.upload, request, copy)).await;
             }
         };
         let body = copy.unwrap_or_else(|| std::mem::take(request.body_mut()));
@@ -195,12 +195,13 @@ impl Sender {
 }
 
 fn spawn(upload: impl Future<Output = bool> + Send + 'static) -> AbortOnDropHandle<bool> {
-    AbortOnDropHandle::new(tokio::spawn(upload))
+    AbortOnDropHandle::new(budget::spawn(upload))
 }
 
 async fn send_http2(
     sender: &mut h2::client::SendRequest<Bytes>,
     allowance: &Arc<Allowance>,
+    memory: &ConnectionMemory,
     upload: &mut Option<AbortOnDropHandle<bool>>,
     request: &mut Request<RequestBody>,
     copy: Option<RequestBody>,
@@ -222,7 +223,8 @@ async fn send_http2(
             frame
         });
         // The caller applies the route's timeouts.
-        let mut sending = Box::pin(send_body(stream, body, Duration::MAX));
+        let memory = memory.clone();
+        let mut sending = Box::pin(async move { send_body(stream, body, Duration::MAX, &memory).await });
         // A short body has often arrived already, and needs no task.
         *upload = poll_immediate(&mut sending).await.is_none().then(|| spawn(sending.map(|()| true)));
     }
@@ -243,8 +245,10 @@ pub(super) async fn handshake(socket: impl Socket, key: ConnectionKey, charge: C
 
 async fn handshake_http2(socket: impl Socket, head_bytes: u32, charge: &Charge) -> Result<Protocol, BodyError> {
     let allowance = Arc::<Allowance>::default();
+    let memory = socket.tcp().memory();
     let (reader, writer) = tokio::io::split(socket);
-    let socket = tokio::io::join(MemberInput::new(reader, charge.budget(), Arc::clone(&allowance)), writer);
+    let socket =
+        tokio::io::join(MemberInput::new(reader, charge.budget(), Arc::clone(&allowance), memory, head_bytes), writer);
     let (sender, connection) = h2::client::Builder::new()
         .enable_push(false)
         .initial_window_size(STREAM_WINDOW)

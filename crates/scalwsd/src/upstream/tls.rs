@@ -23,7 +23,9 @@ use x509_parser::extensions::GeneralName;
 
 use super::member::ConnectError;
 use super::member_stream::MemberStream;
+use crate::budget::Cost;
 use crate::protocol::headers::subrequest::ALPN_MARK;
+use crate::protocol::socket::Socket;
 use crate::resource::{Fault, Keys};
 use crate::tls::ca_bundle::CaBundle;
 
@@ -102,6 +104,7 @@ impl MemberTls {
         ms: u64,
     ) -> Result<TlsStream<MemberStream>, ConnectError> {
         let limit = if ms == 0 { Duration::MAX } else { Duration::from_millis(ms) };
+        let _memory = stream.tcp().memory().reserve(Cost::HANDSHAKE_BYTES as usize);
         let handshake = TlsConnector::from(Arc::clone(&self.config)).connect(self.name.clone(), stream);
         let result =
             tokio::time::timeout(limit, handshake).await.map_err(|_| ConnectError::TimedOut { address, ms })?;

@@ -278,6 +278,12 @@ async fn memory_that_a_client_fills_is_taken_back_from_that_client() {
     let upload =
         [streams(END_HEADERS, field_block("silent.example", "/", 0), 1), frame(DATA, 0, 1, &[0; 16_000]).repeat(16)];
     let download = streams(END_STREAM | END_HEADERS, field_block("large.example", "/", 0), 2);
+    let fields = &large[get.len()..];
+    let trailers = [
+        streams(END_HEADERS, field_block("silent.example", "/", 0), 1),
+        frame(DATA, 0, 1, &[0; 16_000]).repeat(5),
+        frame(HEADERS, END_HEADERS | END_STREAM, 1, fields),
+    ];
     // The first read of a connection is short, and must not complete the head.
     let long_target = format!("/hang?{}", "x".repeat(2_000));
     for (name, connections, bytes) in [
@@ -286,6 +292,7 @@ async fn memory_that_a_client_fills_is_taken_back_from_that_client() {
         ("an incomplete HTTP/2 head", 20, [preface(0), streams(END_STREAM, large, 1)].concat()),
         ("waiting streams", 20, [preface(0), streams(END_STREAM | END_HEADERS, get, 8)].concat()),
         ("an unread upload", 15, [preface(0), frame(SETTINGS, ACK, 0, &[]), upload.concat()].concat()),
+        ("HTTP/2 trailers", 6, [preface(0), frame(SETTINGS, ACK, 0, &[]), trailers.concat()].concat()),
         ("an unread download", 20, [preface(0), download].concat()),
     ] {
         // Except with many streams, the fixed costs are within the 2 MiB for traffic.
@@ -411,6 +418,69 @@ async fn a_closed_connection_counts_until_its_data_is_read_or_it_is_evicted() {
     }
 }
 
+/// Starts an HTTP/2 backend that sends `bytes` after a request head, and then nothing more.
+async fn sending_frames(bytes: Vec<u8>) -> String {
+    let script = move |_, mut stream: TcpStream| {
+        let bytes = bytes.clone();
+        async move {
+            stream.read_exact(&mut [0; 24]).await.unwrap();
+            stream.write_all(&frame(SETTINGS, 0, 0, &[])).await.unwrap();
+            while read_frame(&mut stream).await != HEADERS {}
+            let _closed = stream.write_all(&bytes).await;
+            until_closed(&mut stream).await;
+        }
+    };
+    scripted(script).await.0
+}
+
+#[tokio::test]
+async fn what_a_backend_makes_an_http_2_stream_hold_is_charged() {
+    let fields = field_block("a", "/", 1_700).split_off(field_block("a", "/", 0).len());
+    let begun = [frame(HEADERS, END_HEADERS, 1, &[0x88]), frame(DATA, 0, 1, b"x")].concat();
+    let trailers = [begun, frame(HEADERS, END_HEADERS | END_STREAM, 1, &fields)].concat();
+    let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
+    let chunks = format!("{chunked}{}", "1\r\nx\r\n".repeat(60_000));
+    let (http1, http2) = (UpstreamProtocol::Http1, UpstreamProtocol::H2);
+    // A stream and both connections take about 70 KiB, or 120 KiB with an HTTP/2 backend.
+    for (name, address, protocol, window, bytes) in [
+        ("an incomplete head", sending_frames(frame(HEADERS, 0, 1, &fields)).await, http2, 0, 350_000),
+        ("HTTP/2 trailers", sending_frames(trailers).await, http2, 0, 350_000),
+        ("small frames", responding(chunks).await, http1, 1 << 20, 2 * MIB),
+    ] {
+        let mut fixture = Fixture::new().await;
+        fixture.serve("a.example", &[&address], |_| {}).await;
+        fixture.commit([pool("a.example", protocol)]).await;
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(2_048).unwrap();
+        let mut client = socket.connect(([127, 0, 0, 1], fixture.http).into()).await.unwrap();
+        let get = frame(HEADERS, END_STREAM | END_HEADERS, 1, &field_block("a.example", "/", 0));
+        client.write_all(&[preface(window), get].concat()).await.unwrap();
+        testkit::until_async(Duration::from_secs(20), name, async || fixture.metric(MEMORY) >= bytes).await;
+    }
+}
+
+#[tokio::test]
+async fn the_connections_to_a_stuck_http_2_backend_count_for_its_requests() {
+    let (mut fixture, backend) = three_hosts(2 * MIB, 1_000).await;
+    fixture.serve("silent.example", &[&sending_frames(Vec::new()).await], |_| {}).await;
+    fixture.commit([pool("silent.example", UpstreamProtocol::H2)]).await;
+    // More requests, but less memory.
+    let mut light = Vec::new();
+    for _ in 0..20 {
+        light.push(start(&fixture, &backend, 1, "other.example", "/gate").await);
+    }
+    let mut heavy = Vec::new();
+    for _ in 0..15 {
+        heavy.push(connect_from(2, fixture.http).await);
+        heavy.last_mut().unwrap().write_all(request("silent.example", "/").as_bytes()).await.unwrap();
+    }
+    until(|| evictions(&fixture) > 0).await;
+    backend.gate.add_permits(20);
+    for stream in &mut light {
+        assert_eq!(read_reply(stream).await.status, 200);
+    }
+}
+
 #[tokio::test]
 async fn a_backend_that_floods_its_http_2_connection_is_disconnected() {
     let interim = [&[8, 3][..], b"103"].concat();
@@ -421,17 +491,7 @@ async fn a_backend_that_floods_its_http_2_connection_is_disconnected() {
         ("interim responses", frame(HEADERS, END_HEADERS, 1, &interim).repeat(20)),
     ] {
         let mut fixture = Fixture::new().await;
-        let (address, _) = scripted(move |_, mut stream| {
-            let flood = flood.clone();
-            async move {
-                stream.read_exact(&mut [0; 24]).await.unwrap();
-                stream.write_all(&frame(SETTINGS, 0, 0, &[])).await.unwrap();
-                while read_frame(&mut stream).await != HEADERS {}
-                let _closed = stream.write_all(&flood).await;
-                until_closed(&mut stream).await;
-            }
-        })
-        .await;
+        let address = sending_frames(flood).await;
         fixture.serve("a.example", &[&address], |_| {}).await;
         fixture.commit([pool("a.example", UpstreamProtocol::H2)]).await;
         assert_eq!(get(fixture.http, "a.example", "/").await.status, 502, "{name}");

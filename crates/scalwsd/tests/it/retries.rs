@@ -197,9 +197,9 @@ async fn retries_to_a_failing_backend_are_limited_but_failed_connects_are_not() 
     };
     assert_eq!(retries_of("gone.example", 200, 502).await, 400);
     assert_eq!(metrics.retries_refused.get(), 0);
-    // 50, and some more for each 2 s that a slow machine takes.
+    // 10, and some more for each 2 s that a slow machine takes.
     let retries = retries_of("busy.example", 200, 503).await;
-    assert!((50..200).contains(&retries), "{retries}");
+    assert!((10..100).contains(&retries), "{retries}");
     assert!(metrics.retries_refused.get() >= 100);
     assert_eq!(retries_of("other.example", 5, 503).await, 10);
 }

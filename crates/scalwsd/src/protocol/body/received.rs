@@ -17,7 +17,8 @@ use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{BodyError, Polled};
-use crate::budget::{Charge, Reservation};
+use crate::budget::{self, Charge, Reservation};
+use crate::protocol::headers::account_for_trailers;
 use crate::protocol::http1::IncomingBody;
 
 /// A body from a peer. It ends with an error if the peer does not complete it.
@@ -82,7 +83,7 @@ impl ReceivedBody {
         let mut receiving = Box::pin(receive(stream, Arc::clone(&inbox)));
         // A short body has often arrived already, and needs no task.
         let is_pending = receiving.as_mut().now_or_never().is_none();
-        let _receiver = is_pending.then(|| AbortOnDropHandle::new(tokio::spawn(receiving)));
+        let _receiver = is_pending.then(|| AbortOnDropHandle::new(budget::spawn(receiving)));
         ReceivedBody(Kind::Http2(Box::new(Http2Body { inbox, flow_control, remaining, _receiver })))
     }
 
@@ -99,8 +100,19 @@ impl ReceivedBody {
     pub(crate) fn charge_to(&self, charge: &Charge) {
         if let Kind::Http2(body) = &self.0 {
             let mut inbox = body.inbox.lock();
-            inbox.reservation = Some(charge.reserve(inbox.data.capacity() as u64));
+            inbox.reservation = Some(charge.reserve(0));
+            inbox.update_reservation();
         }
+    }
+}
+
+impl Inbox {
+    fn update_reservation(&mut self) {
+        let Some(reservation) = &mut self.reservation else { return };
+        if let Some(Ok(trailers)) = &mut self.last {
+            account_for_trailers(trailers, reservation);
+        }
+        reservation.resize(self.data.capacity() as u64);
     }
 }
 
@@ -108,11 +120,8 @@ async fn receive(mut stream: RecvStream, inbox: Arc<Mutex<Inbox>>) {
     let deliver = |data: &[u8], last, is_closed| {
         let mut inbox = inbox.lock();
         inbox.data.extend_from_slice(data);
-        let capacity = inbox.data.capacity() as u64;
-        if let Some(reservation) = &mut inbox.reservation {
-            reservation.resize(capacity);
-        }
         (inbox.last, inbox.is_closed) = (last, is_closed);
+        inbox.update_reservation();
         inbox.reader.take().into_iter().for_each(Waker::wake);
     };
     loop {

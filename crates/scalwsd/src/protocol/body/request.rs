@@ -18,7 +18,7 @@ use super::buffer::{BodyReader, BodyWriter, MEMORY_MAX, MemoryBuffer};
 use super::received::ReceivedBody;
 use super::replay::Replay;
 use super::{Account, BodyError, Polled};
-use crate::budget::Overload;
+use crate::budget::{self, Overload};
 use crate::clock;
 use crate::protocol::headers;
 
@@ -313,8 +313,8 @@ impl Drop for UnreadBody {
         // Reading would send 100 Continue and start the upload.
         let Some(mut incoming) = self.incoming.take().filter(|_| !self.awaits_continue) else { return };
         let reading = async move { while let Ok(Some(Ok(_))) = timeout(LINGER.0, incoming.frame()).await {} };
-        if let Ok(runtime) = Handle::try_current() {
-            runtime.spawn(async { timeout(LINGER.1, reading).await });
+        if Handle::try_current().is_ok() {
+            budget::spawn(async { timeout(LINGER.1, reading).await });
         }
     }
 }

@@ -11,7 +11,7 @@ use http::header::{
 use http::{Response, Uri, Version};
 pub use origin::{CertificateHeaders, ForwardingOptions, Origin};
 
-use crate::budget::Cost;
+use crate::budget::{Cost, Reservation};
 
 /// `X-Forwarded-For`
 pub const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
@@ -280,6 +280,15 @@ pub(crate) fn value_memory(value: &HeaderValue) -> u64 {
 pub(crate) fn excess_memory(headers: &HeaderMap) -> u64 {
     let bytes = headers.iter().map(|(name, value)| name.as_str().len() as u64 + value_memory(value)).sum();
     if bytes > Cost::ORDINARY_HEAD_BYTES { bytes } else { 0 }
+}
+
+/// Ties the memory of large trailers to their first value, because they can wait in any later stage.
+pub(crate) fn account_for_trailers(trailers: &mut HeaderMap, reservation: &mut Reservation) {
+    let memory @ 1.. = excess_memory(trailers) else { return };
+    if let Some(value) = trailers.values_mut().next() {
+        reservation.resize(memory);
+        reservation.move_to_field(value);
+    }
 }
 
 /// Returns [`excess_memory`] plus the memory of the target, which is also held normalized and encoded.

@@ -23,7 +23,8 @@ use tokio::task::coop::{self, unconstrained};
 
 use super::decode::Decoder;
 use super::{Framing, encode, head};
-use crate::budget::poll_turn;
+use crate::budget::{ConnectionMemory, poll_turn};
+use crate::protocol::headers::account_for_trailers;
 use crate::protocol::socket::Socket;
 
 pub(crate) const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
@@ -134,6 +135,10 @@ impl Connection {
         self
     }
 
+    fn memory(&self) -> Option<ConnectionMemory> {
+        Some(self.0.lock().socket.as_ref()?.tcp().memory())
+    }
+
     /// Reads until `parse` returns a head or an error, which it must do within `head_bytes`. The last body must be
     /// complete. The end of the connection is `UnexpectedEof`.
     pub(crate) fn poll_head<T, E>(
@@ -155,7 +160,10 @@ impl Connection {
                 && (from == 0 || shared.input.len() >= head_bytes as usize || head::has_end(&shared.input[from..]))
                 && let Some(parsed) = parse(&mut shared.input, head_bytes).transpose()
             {
-                shared.examined = 0;
+                // The start of the body must not keep the buffer of a large head alive.
+                if std::mem::take(&mut shared.examined) >= READ_BYTES {
+                    shared.input = Bytes::copy_from_slice(&shared.input);
+                }
                 return Poll::Ready(Ok(parsed));
             }
             shared.examined = shared.input.len();
@@ -389,8 +397,14 @@ impl IncomingBody {
     pub(crate) fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<Frame<Bytes>>>> {
         // One read can hold thousands of chunks, so each frame counts against Tokio's budget.
         let budget = ready!(coop::poll_proceed(cx));
-        let frame = ready!(self.poll_decode(cx));
+        let mut frame = ready!(self.poll_decode(cx));
         budget.made_progress();
+        if let Ok(Some(frame)) = &mut frame
+            && let Some(trailers) = frame.trailers_mut()
+            && let Some(memory) = self.connection.as_ref().and_then(Connection::memory)
+        {
+            account_for_trailers(trailers, &mut memory.reserve(0));
+        }
         if frame.is_err() || self.remaining() == Some(0) {
             self.detach();
         }
@@ -410,6 +424,7 @@ impl IncomingBody {
             if frame.is_some() || self.decoder.remaining() == Some(0) {
                 return Poll::Ready(Ok(frame));
             }
+            ready!(poll_turn(cx));
             match shared.poll_fill(cx)? {
                 Poll::Ready(0) => self.decoder.close().map_err(io::Error::other)?,
                 Poll::Ready(_) => {}

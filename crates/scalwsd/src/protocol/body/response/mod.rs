@@ -91,7 +91,7 @@ impl ResponseBody {
     /// Runs [`ResponseBody::skip`] in the background.
     pub fn discard(self, budget: &Arc<Budget>) {
         if !self.is_end_stream() {
-            tokio::spawn(self.skip(Arc::clone(budget)));
+            crate::budget::spawn(self.skip(Arc::clone(budget)));
         }
     }
 

@@ -53,7 +53,7 @@ impl ResponseBody {
         let size = if reservation.grow_to(wanted.into()) { wanted } else { 1 };
         let window = Window { left: Arc::new(Semaphore::new(size as usize)), size };
         let (sender, frames) = mpsc::channel(FRAMES_MAX);
-        let reader = tokio::spawn(read(self, window.clone(), sender)).abort_handle();
+        let reader = crate::budget::spawn(read(self, window.clone(), sender)).abort_handle();
         let ahead = ReadAhead {
             frames,
             window,
