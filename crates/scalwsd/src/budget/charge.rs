@@ -130,6 +130,26 @@ impl Holder {
         Usage { amount, activity, since_ns, client }
     }
 
+    fn set_releasing(&self, state: &mut State) {
+        let frees = self.frees(state.activity);
+        let before = std::mem::replace(&mut state.releasing, frees);
+        for resource in [Resource::Memory, Resource::Descriptors] {
+            let growth = frees.of(resource).wrapping_sub(before.of(resource));
+            self.budget.releasing[resource as usize].fetch_add(growth, Ordering::Relaxed);
+        }
+    }
+
+    /// Brings the share of an evicted charge in `Budget::releasing` up to date.
+    pub(super) fn update_releasing(&self) {
+        if self.is_evicted.load(Ordering::Relaxed) {
+            let mut state = self.state.lock();
+            // A dropped charge is pinned.
+            if state.activity != Activity::Pinned {
+                self.set_releasing(&mut state);
+            }
+        }
+    }
+
     /// Wakes the owner. Returns `false` if its activity has changed since `usage`.
     pub(super) fn evict(&self, usage: &Usage) -> bool {
         {
@@ -137,10 +157,7 @@ impl Holder {
             if state.activity != usage.activity || state.since_ns != usage.since_ns {
                 return false;
             }
-            state.releasing = self.frees(state.activity);
-            for resource in [Resource::Memory, Resource::Descriptors] {
-                self.budget.releasing[resource as usize].fetch_add(state.releasing.of(resource), Ordering::Relaxed);
-            }
+            self.set_releasing(&mut state);
         }
         self.is_evicted.store(true, Ordering::Release);
         self.owner.wake();

@@ -21,8 +21,6 @@ pub(crate) enum Part {
     Kernel,
     /// The fixed cost of TLS and HTTP/2.
     Protocol,
-    /// An incomplete HTTP/2 head.
-    Input,
     /// The capacity of h2's queue, which never shrinks.
     Frames,
 }
@@ -34,7 +32,7 @@ pub(crate) struct ConnectionMemory(Arc<Mutex<Parts>>);
 #[derive(Debug)]
 struct Parts {
     /// By [`Part`].
-    bytes: [u64; 4],
+    bytes: [u64; 3],
     total: Reservation,
 }
 
@@ -60,7 +58,7 @@ impl Parts {
 
 impl ConnectionMemory {
     pub(super) fn new(charge: &Charge) -> ConnectionMemory {
-        ConnectionMemory(Arc::new(Mutex::new(Parts { bytes: [0; 4], total: charge.reserve(0) })))
+        ConnectionMemory(Arc::new(Mutex::new(Parts { bytes: [0; 3], total: charge.reserve(0) })))
     }
 
     /// Sets the size of a part. Growth may evict any charge.

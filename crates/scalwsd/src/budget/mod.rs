@@ -94,7 +94,8 @@ impl Budget {
 
     /// Measures the load of the threads and the kernel's socket buffers, and enforces the limits. Never returns.
     pub(crate) async fn monitor(self: Arc<Self>) {
-        tokio::join!(self.scheduler.monitor(), self.sockets.monitor(), self.recheck_limits());
+        let is_scarce = || self.metrics.used(Resource::Memory) > self.limits.total.bytes / 2;
+        tokio::join!(self.scheduler.monitor(), self.sockets.monitor(is_scarce), self.recheck_limits());
     }
 
     /// An eviction may free less than it expects, as when a request has no connection to its backend yet. Without
@@ -144,14 +145,20 @@ impl Budget {
     fn evict(&self, resource: Resource) {
         let _evicting = self.evicting.lock();
         let limit = self.limits.total.of(resource);
-        let releasing = self.releasing[resource as usize].load(Ordering::Relaxed);
-        let used = self.metrics.used(resource).saturating_sub(releasing);
-        if used <= limit {
+        let remaining =
+            || self.metrics.used(resource).saturating_sub(self.releasing[resource as usize].load(Ordering::Relaxed));
+        if remaining() <= limit {
             return;
         }
         let mut holders = Vec::new();
         for registry in &self.registries {
             holders.extend(registry.lock().holders());
+        }
+        // What evicted charges have added since is about to be freed too, and must not cost others their requests.
+        holders.iter().for_each(|holder| holder.update_releasing());
+        let used = remaining();
+        if used <= limit {
+            return;
         }
         let usages: Vec<_> = holders.iter().map(|holder| holder.usage(resource)).collect();
         let mut needed = used - limit + limit / BATCH_DIVISOR;
@@ -196,6 +203,18 @@ mod tests {
             assert_eq!(budget.metrics.used(resource), 0);
             assert_eq!(budget.releasing[resource as usize].load(Ordering::Relaxed), 0);
         }
+    }
+
+    #[test]
+    fn the_growth_of_an_evicted_charge_evicts_no_other() {
+        let budget = budget(1 << 20, 64);
+        let [light, heavy] = [1, 2].map(|client| budget.accept([192, 0, 2, client].into()));
+        light.begin_request([192, 0, 2, 1].into());
+        heavy.begin_request([192, 0, 2, 2].into());
+        let memory = [heavy.reserve(1 << 20), heavy.reserve(8 << 20)];
+        assert!(heavy.is_evicted() && !light.is_evicted());
+        drop((memory, heavy));
+        assert_eq!(budget.releasing[Resource::Memory as usize].load(Ordering::Relaxed), 0);
     }
 
     #[tokio::test]

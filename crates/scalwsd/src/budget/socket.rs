@@ -104,7 +104,7 @@ impl Metered {
 
     /// Holds a charge until the send queue is empty. An eviction or a timeout resets the connection.
     async fn close_when_acknowledged(self: Arc<Self>) {
-        for part in [Part::Protocol, Part::Input, Part::Frames] {
+        for part in [Part::Protocol, Part::Frames] {
             self.memory.set(part, 0);
         }
         let charge = self.memory.reserve(0).charge_closing_socket();
@@ -162,13 +162,21 @@ pub(super) struct Sockets {
 }
 
 impl Sockets {
-    /// Measures each socket at least once per second until it is closed. Never returns.
-    pub(super) async fn monitor(&self) {
+    /// Measures each socket at least once per second until it is closed, and more often while memory `is_scarce`.
+    /// Never returns.
+    pub(super) async fn monitor(&self, is_scarce: impl Fn() -> bool) {
         let mut sockets = VecDeque::new();
         loop {
             sleep(INTERVAL).await;
-            sockets.extend(self.new.lock().drain(..).filter(|socket| socket.strong_count() > 0));
-            for number in 1..=sockets.len().min(SOCKETS_PER_INTERVAL).max(sockets.len() / 10) {
+            let mut count =
+                sockets.len().min(SOCKETS_PER_INTERVAL).max(sockets.len() / if is_scarce() { 2 } else { 10 });
+            // New sockets go first, or a client that keeps reconnecting would hardly ever be measured.
+            let new = std::mem::take(&mut *self.new.lock());
+            for socket in new {
+                sockets.push_front(socket);
+                count += 1;
+            }
+            for number in 1..=count {
                 if let Some(socket) = sockets.pop_front().and_then(|socket| socket.upgrade()) {
                     socket.measure();
                     sockets.push_back(Arc::downgrade(&socket));

@@ -3,13 +3,14 @@
 //! h2 handles these frames internally, so they are counted by following the frame headers in the input.
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, ReadBuf};
 
-use crate::budget::{Budget, ConnectionMemory, Cost, Overload, Part, poll_turn};
+use crate::budget::{Budget, ConnectionMemory, Cost, Overload, Reservation, poll_turn};
 use crate::clock;
 
 /// The control frames that a connection may send at first, and for each second of its age.
@@ -83,6 +84,11 @@ impl FloodDetector {
         }
     }
 
+    /// Creates a detector for a member.
+    pub(crate) fn for_member(budget: Arc<Budget>, allowance: Arc<Allowance>) -> FloodDetector {
+        FloodDetector { is_member: true, skip: 0, ..FloodDetector::new(budget, allowance) }
+    }
+
     /// Returns whether h2 may hold the decoded fields of a head whose last frame has not arrived.
     pub(crate) fn is_in_field_block(&self) -> bool {
         self.is_in_field_block
@@ -124,29 +130,16 @@ impl FloodDetector {
     }
 }
 
-/// The input from a member, which fails during a flood. An incomplete head counts for the memory of the connection.
-pub(crate) struct MemberInput<R> {
-    reader: R,
-    detector: FloodDetector,
-    memory: ConnectionMemory,
-    head_bytes: u32,
-}
+/// The memory of a member's incomplete head. It belongs to the user of the connection, so that an eviction frees it.
+pub(crate) type PartialHead = Mutex<Option<Reservation>>;
 
-impl<R> MemberInput<R> {
-    pub(crate) fn new(
-        reader: R,
-        budget: Arc<Budget>,
-        allowance: Arc<Allowance>,
-        memory: ConnectionMemory,
-        head_bytes: u32,
-    ) -> MemberInput<R> {
-        MemberInput {
-            reader,
-            memory,
-            head_bytes,
-            detector: FloodDetector { is_member: true, skip: 0, ..FloodDetector::new(budget, allowance) },
-        }
-    }
+/// The input from a member, which fails during a flood, and if nobody waits for an incomplete head.
+pub(crate) struct MemberInput<R> {
+    pub(crate) reader: R,
+    pub(crate) detector: FloodDetector,
+    pub(crate) memory: ConnectionMemory,
+    pub(crate) partial_head: Weak<PartialHead>,
+    pub(crate) head_bytes: u32,
 }
 
 impl<R: AsyncRead + Unpin> AsyncRead for MemberInput<R> {
@@ -155,14 +148,20 @@ impl<R: AsyncRead + Unpin> AsyncRead for MemberInput<R> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<std::io::Result<()>> {
+        let was_in_field_block = self.detector.is_in_field_block;
+        if was_in_field_block && self.partial_head.strong_count() == 0 {
+            return Poll::Ready(Err(std::io::ErrorKind::ConnectionAborted.into()));
+        }
         ready!(poll_turn(cx));
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.reader).poll_read(cx, buffer))?;
-        let was_in_field_block = self.detector.is_in_field_block;
         self.detector.inspect(&buffer.filled()[before..])?;
-        if self.detector.is_in_field_block != was_in_field_block {
-            let bytes = if was_in_field_block { 0 } else { Cost::HEAD_EXPANSION as u64 * u64::from(self.head_bytes) };
-            self.memory.set(Part::Input, bytes);
+        if self.detector.is_in_field_block != was_in_field_block
+            && let Some(partial_head) = self.partial_head.upgrade()
+        {
+            let bytes = Cost::HEAD_EXPANSION * self.head_bytes as usize;
+            let reservation = self.detector.is_in_field_block.then(|| self.memory.reserve(bytes));
+            *partial_head.lock() = reservation;
         }
         Poll::Ready(Ok(()))
     }

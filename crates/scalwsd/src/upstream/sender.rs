@@ -22,7 +22,7 @@ use crate::protocol::body::{BodyError, ReceivedBody, RequestBody};
 use crate::protocol::http1::head::{ResponseHead, parse_response};
 use crate::protocol::http1::{Connection, Framing, WriteError, encode};
 use crate::protocol::http2::{CONNECTION_WINDOW, SEND_BUFFER, STREAM_WINDOW, send_body};
-use crate::protocol::http2_flood::{Allowance, MemberInput};
+use crate::protocol::http2_flood::{Allowance, FloodDetector, MemberInput, PartialHead};
 use crate::protocol::socket::Socket;
 
 /// How long to wait for a connection to finish its previous request. A member may respond without reading the body.
@@ -65,6 +65,7 @@ enum Protocol {
         /// The task that drives the connection holds the receiver.
         open: oneshot::Sender<()>,
         allowance: Arc<Allowance>,
+        partial_head: Arc<PartialHead>,
     },
 }
 
@@ -180,7 +181,7 @@ impl Sender {
     pub(super) fn allows_reuse(&self) -> bool {
         match &self.protocol {
             Protocol::Http1 { keep_alive, .. } => *keep_alive,
-            Protocol::Http2 { open, .. } => !open.is_closed(),
+            Protocol::Http2 { open, partial_head, .. } => !open.is_closed() && partial_head.lock().is_none(),
         }
     }
 
@@ -247,8 +248,10 @@ async fn handshake_http2(socket: impl Socket, head_bytes: u32, charge: &Charge) 
     let allowance = Arc::<Allowance>::default();
     let memory = socket.tcp().memory();
     let (reader, writer) = tokio::io::split(socket);
-    let socket =
-        tokio::io::join(MemberInput::new(reader, charge.budget(), Arc::clone(&allowance), memory, head_bytes), writer);
+    let detector = FloodDetector::for_member(charge.budget(), Arc::clone(&allowance));
+    let partial_head = Arc::default();
+    let input = MemberInput { reader, detector, memory, partial_head: Arc::downgrade(&partial_head), head_bytes };
+    let socket = tokio::io::join(input, writer);
     let (sender, connection) = h2::client::Builder::new()
         .enable_push(false)
         .initial_window_size(STREAM_WINDOW)
@@ -272,5 +275,5 @@ async fn handshake_http2(socket: impl Socket, head_bytes: u32, charge: &Charge) 
             () = abandoned => {}
         }
     });
-    Ok(Protocol::Http2 { sender: Box::new(sender), open, allowance })
+    Ok(Protocol::Http2 { sender: Box::new(sender), open, allowance, partial_head })
 }
