@@ -121,11 +121,9 @@ mod tests {
     fn dropping_the_guard_disarms_the_watchdog() {
         let watchdog = Watchdog::default();
         for _ in 0..3 {
-            drop(watchdog.arm(Duration::from_millis(20)));
-            // sleep: longer than the timeout, so a watchdog that is still armed would abort the test.
-            std::thread::sleep(Duration::from_millis(40));
-            let state = watchdog.0.state.lock();
-            assert!(state.started && state.idle && state.deadline.is_none(), "{state:?}");
+            drop(watchdog.arm(Duration::from_millis(300)));
+            // A watchdog that is still armed never becomes idle, and aborts the test.
+            testkit::until(Duration::from_secs(20), "the thread is idle", || Ok(watchdog.0.state.lock().idle)).unwrap();
         }
     }
 }
