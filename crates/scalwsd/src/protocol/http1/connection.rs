@@ -249,6 +249,8 @@ impl Connection {
     pub(crate) fn close(&self) {
         let mut shared = self.0.lock();
         shared.socket = None;
+        // Nothing is charged for it any more, and another handle may wait long for its turn.
+        shared.input = Bytes::new();
         shared.reader.take().into_iter().for_each(Waker::wake);
     }
 
@@ -468,5 +470,8 @@ mod tests {
         let mut body = connection.body(Framing::Chunked, false).unwrap();
         let frames = poll_fn(|cx| Poll::Ready((0..).take_while(|_| body.poll_frame(cx).is_ready()).count())).await;
         assert!((1..1_000).contains(&frames), "{frames}");
+        // The rest is freed with the socket.
+        connection.close();
+        assert!(poll_fn(|cx| body.poll_frame(cx)).await.is_err());
     }
 }
