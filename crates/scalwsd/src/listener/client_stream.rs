@@ -20,6 +20,8 @@ use crate::protocol::socket::{Socket, UNSENT_BYTES};
 
 /// h2 queues every frame that it can read, so reading pauses after this many bytes to let the streams take theirs.
 const HTTP2_READ_BURST: usize = 32 << 10;
+/// The part of h2's write buffer that is within the fixed cost of a connection.
+const HTTP2_WRITE_BYTES: usize = 16 << 10;
 /// What waits for a client that accepts no data: one frame of the response, the TLS send buffer, and the kernel's.
 const BLOCKED_BYTES: usize = 192 << 10;
 /// Input is charged in whole multiples of this size, so that ordinary requests cause no update.
@@ -31,7 +33,7 @@ pub(super) struct ClientStream<S: Socket> {
     /// Bytes that were read, but not yet returned.
     pending: Bytes,
     socket: S,
-    http2: Option<Box<Http2Input>>,
+    http2: Option<Box<Http2State>>,
     send_timeout: Duration,
     write_timer: Option<Pin<Box<Sleep>>>,
     head_bytes: usize,
@@ -44,9 +46,13 @@ pub(super) struct ClientStream<S: Socket> {
 }
 
 #[derive(Debug)]
-struct Http2Input {
+struct Http2State {
     burst: ReadBurst,
     detector: FloodDetector,
+    /// The bytes that were written since h2's write buffer was last empty.
+    written: usize,
+    /// The most that the buffer has held. Heads make it grow without limit while writes block, and it never shrinks.
+    buffer_peak: usize,
 }
 
 /// Counts the bytes that were read since the streams of an HTTP/2 connection last ran.
@@ -79,7 +85,7 @@ impl<S: Socket> ClientStream<S> {
 
     /// Makes reads pause until `burst` is reset, and fail once `detector` finds a flood.
     pub(super) fn with_http2(mut self, burst: ReadBurst, detector: FloodDetector) -> ClientStream<S> {
-        self.http2 = Some(Box::new(Http2Input { burst, detector }));
+        self.http2 = Some(Box::new(Http2State { burst, detector, written: 0, buffer_peak: 0 }));
         self
     }
 
@@ -92,7 +98,21 @@ impl<S: Socket> ClientStream<S> {
             None => 2 * (self.input.min(self.head_bytes.max(64 << 10)) / INPUT_UNIT * INPUT_UNIT),
         };
         let output = if self.write_timer.is_some() { BLOCKED_BYTES } else { 0 };
-        self.buffers.resize((input + output) as u64);
+        let grown = self.http2.as_ref().map_or(0, |http2| 2 * http2.buffer_peak.saturating_sub(HTTP2_WRITE_BYTES));
+        self.buffers.resize((input + output + grown) as u64);
+    }
+
+    /// Follows the size of h2's write buffer, of which a write has offered the rest.
+    fn measure_write_buffer(&mut self, offered: usize, written: &Poll<io::Result<usize>>) {
+        let Some(http2) = &mut self.http2 else { return };
+        let size = http2.written + offered;
+        if let Poll::Ready(Ok(written)) = *written {
+            http2.written = if written >= offered { 0 } else { http2.written + written };
+        }
+        if size > http2.buffer_peak {
+            http2.buffer_peak = size;
+            self.update_buffers();
+        }
     }
 
     /// Waits until the kernel has sent nearly all data, so that a connection that is idle or closed holds little of it.
@@ -181,6 +201,7 @@ impl<S: Socket> AsyncRead for ClientStream<S> {
 impl<S: Socket> AsyncWrite for ClientStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write(cx, bytes);
+        self.measure_write_buffer(bytes.len(), &written);
         self.wrote(cx, written)
     }
 
@@ -190,6 +211,8 @@ impl<S: Socket> AsyncWrite for ClientStream<S> {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write_vectored(cx, slices);
+        // The second slice is the payload of a DATA frame, which has its own charge.
+        self.measure_write_buffer(slices.first().map_or(0, |buffer| buffer.len()), &written);
         self.wrote(cx, written)
     }
 

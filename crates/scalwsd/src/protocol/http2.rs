@@ -12,6 +12,7 @@ use rustix::net::sockopt;
 use tokio::net::TcpStream;
 
 use crate::budget::ConnectionMemory;
+use crate::protocol::headers::account_for_trailers;
 
 /// The maximum concurrent streams of a client connection.
 pub(crate) const MAX_STREAMS: u32 = 128;
@@ -62,7 +63,12 @@ where
         let mut data = match frame.map(|frame| frame.into_data()) {
             Some(Ok(data)) if !data.is_empty() => data,
             Some(Ok(_)) => continue,
-            Some(Err(frame)) => return stream.send_trailers(frame.into_trailers().unwrap_or_default()).map_err(failed),
+            Some(Err(frame)) => {
+                let mut trailers = frame.into_trailers().unwrap_or_default();
+                // They may outlast the charge of their stream, after which only evicting the connection frees them.
+                account_for_trailers(&mut trailers, &mut memory.reserve(0));
+                return stream.send_trailers(trailers).map_err(failed);
+            }
             None => return stream.send_data(Bytes::new(), true).map_err(failed),
         };
         let is_last = body.is_end_stream();

@@ -1,5 +1,6 @@
 //! Tests that the resource budget refuses the heaviest user, and only when a limit is reached.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use config::{Action, ForwardAction, Mirror, PoolName, Share, UpstreamProtocol};
@@ -460,6 +461,36 @@ async fn what_a_backend_makes_an_http_2_stream_hold_is_charged() {
 }
 
 #[tokio::test]
+async fn unread_heads_and_trailers_are_charged_after_their_streams_end() {
+    let fields = |count: usize| (0..count).map(|n| format!("x-{n}: {}\r\n", "~".repeat(3_500))).collect::<String>();
+    let start = "HTTP/1.1 200 OK\r\nConnection: close\r\n";
+    for (name, response) in [
+        ("heads", format!("{start}{}Content-Length: 0\r\n\r\n", fields(2))),
+        ("trailers", format!("{start}Transfer-Encoding: chunked\r\n\r\n0\r\n{}\r\n", fields(2))),
+        ("trailers of several frames", format!("{start}Transfer-Encoding: chunked\r\n\r\n0\r\n{}\r\n", fields(4))),
+    ] {
+        let mut fixture = Fixture::with_limits(1024 * MIB, 1_000).await;
+        let (address, connections) = scripted(move |_, mut stream| {
+            let response = response.clone();
+            async move {
+                read_head(&mut stream).await;
+                stream.write_all(response.as_bytes()).await.unwrap();
+            }
+        })
+        .await;
+        fixture.serve("a.example", &[&address], |_| {}).await;
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(2_048).unwrap();
+        let mut client = socket.connect(([127, 0, 0, 1], fixture.http).into()).await.unwrap();
+        let block = field_block("a.example", "/", 0);
+        let gets = (0..120).flat_map(|number| frame(HEADERS, END_STREAM | END_HEADERS, 2 * number + 1, &block));
+        client.write_all(&[preface(65_535), gets.collect()].concat()).await.unwrap();
+        until(|| connections.load(Ordering::SeqCst) == 120 && fixture.metric(DESCRIPTORS) == 1).await;
+        testkit::until_async(Duration::from_secs(20), name, async || fixture.metric(MEMORY) >= 800_000).await;
+    }
+}
+
+#[tokio::test]
 async fn the_connections_to_a_stuck_http_2_backend_count_for_its_requests() {
     let (mut fixture, backend) = three_hosts(2 * MIB, 1_000).await;
     fixture.serve("silent.example", &[&sending_frames(Vec::new()).await], |_| {}).await;
@@ -519,7 +550,7 @@ async fn a_backend_may_send_a_ping_and_an_interim_response_for_every_request() {
     for _ in 0..500 {
         assert_eq!(send(&mut client, &request("a.example", "/")).await.status, 200);
     }
-    assert_eq!(connections.load(std::sync::atomic::Ordering::SeqCst), 1);
+    assert_eq!(connections.load(Ordering::SeqCst), 1);
 }
 
 #[tokio::test]
