@@ -52,6 +52,8 @@ pub(crate) fn usage(ingress: &Ingress, parsed: &Parsed) -> Usage {
         let routes: u64 = claim.routes.iter().map(of_route).sum();
         bytes += cost::HOST + routes + claim.copies() as u64 * (routes + ALIAS_PATHS * cost::PATH);
     }
+    // An Ingress that is too large keeps few routes, but its regexes are compiled at every start.
+    let bytes = bytes.max(parsed.regex_work as u64);
     Usage::new(&parsed.key.namespace, bytes, references(parsed))
 }
 

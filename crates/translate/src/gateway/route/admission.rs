@@ -6,6 +6,7 @@ use config::limits::MATCHES_MAX;
 use gateway_types::{ParentReference, ValueMatch};
 
 use super::fragment::ROUTE_BYTES_MAX;
+use super::matches::method_of_any_service;
 use super::spec::{MatchSpec, RouteSpec, RuleSpec};
 use super::{Attachment, Route, parent_id};
 use crate::cluster::ClusterState;
@@ -118,7 +119,11 @@ fn of_match(spec: MatchSpec<'_>) -> u64 {
         MatchSpec::Grpc(spec) => {
             let method = spec.method.as_ref().map_or(0, |method| {
                 let kind = method.kind.as_deref();
-                of_text(kind, method.service.as_deref()) + of_text(kind, method.method.as_deref())
+                let has_service = method.service.as_ref().is_some_and(|service| !service.is_empty());
+                match (kind.unwrap_or("Exact"), &method.method) {
+                    ("Exact", Some(name)) if !has_service => cost::regex(&method_of_any_service(name)),
+                    _ => of_text(kind, method.service.as_deref()) + of_text(kind, method.method.as_deref()),
+                }
             });
             method + of_values(&spec.headers)
         }

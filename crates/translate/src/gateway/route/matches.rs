@@ -143,9 +143,7 @@ impl Builder<'_> {
                 self.built.path = PathMatch::Exact(format!("/{service}/{method}"))
             }
             ("Exact", Some(service), None) => self.built.path = PathMatch::Prefix(format!("/{service}")),
-            ("Exact", None, Some(method)) => {
-                self.regex_path("method", &[], &format!("/[^/]+/{}", method.replace('.', "\\.")));
-            }
+            ("Exact", None, Some(method)) => self.regex_path("method", &[], &method_of_any_service(method)),
             ("RegularExpression", ..) => {
                 // Anchors at the ends of a part would not match in the middle of the path.
                 let parts = [&service, &method].map(|part| part.as_deref().map_or("[^/]+", without_anchors));
@@ -255,6 +253,11 @@ impl Builder<'_> {
             other => Err(format!("the type {:?} is not Exact or RegularExpression", shorten(other))),
         }
     }
+}
+
+/// Returns the regex for a gRPC match that has an exact method and no service.
+pub(super) fn method_of_any_service(method: &str) -> String {
+    format!("/[^/]+/{}", method.replace('.', "\\."))
 }
 
 fn without_anchors(expression: &str) -> &str {

@@ -16,6 +16,7 @@ use crate::objects::{Backend, Ingress, NamespacedName};
 pub(super) fn domains(
     ingress: &Ingress,
     Annotations { routing, access, rejections, .. }: &Annotations,
+    expressions: &mut Expressions,
     findings: &mut Vec<Finding>,
 ) -> SmallMap<Domain, DomainClaim> {
     let spec = &ingress.spec;
@@ -38,7 +39,6 @@ pub(super) fn domains(
         }
     };
     let mut number = 0;
-    let mut expressions = Expressions::new(ingress.metadata.is_quarantined);
     for (i, rule) in spec.rules.iter().enumerate() {
         let field = Field::Host(i);
         let domain = match rule.host.as_deref().filter(|host| !host.is_empty()) {

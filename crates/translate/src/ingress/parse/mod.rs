@@ -18,7 +18,7 @@ use super::annotations::{self, Annotations};
 use super::class::{self, Class, ClassView};
 use super::hosts::AliasKind;
 use super::path_claims::{Contender, PathKind, PathSlot};
-use super::regex::Expression;
+use super::regex::{Expression, Expressions};
 use super::rules::Rules;
 use crate::claim_dates::ObjectDates;
 use crate::cluster::FleetName;
@@ -42,6 +42,8 @@ pub(crate) struct Parsed {
     pub(crate) unclaimed: BTreeSet<Domain>,
     /// The routes of a canary, which claims nothing.
     pub(crate) canary_routes: Box<[(Domain, Route)]>,
+    /// The cost of compiling its regexes, in bytes, including those that are invalid or were dropped.
+    pub(crate) regex_work: usize,
     pub(crate) tls: Vec<TlsEntry>,
     pub(crate) acme: Option<Box<AcmeHosts>>,
     pub(crate) annotations: Arc<Annotations>,
@@ -270,7 +272,8 @@ pub(crate) fn read(
         let rejection = annotations::Rejection { annotation: String::new(), why: QUARANTINED.to_owned() };
         Arc::make_mut(&mut annotations).rejections.push(rejection);
     }
-    let mut domains = domains::domains(ingress, &annotations, &mut findings);
+    let mut expressions = Expressions::new(ingress.metadata.is_quarantined);
+    let mut domains = domains::domains(ingress, &annotations, &mut expressions, &mut findings);
     let mut canary_routes = Vec::new();
     if annotations.routing.canary.is_some() {
         for (domain, claim) in std::mem::take(&mut domains).iter().filter(|(_, claim)| !claim.weak) {
@@ -297,6 +300,7 @@ pub(crate) fn read(
         domains,
         unclaimed: BTreeSet::new(),
         canary_routes: canary_routes.into(),
+        regex_work: expressions.work(),
         tls: tls.collect(),
         acme: None,
         annotations,

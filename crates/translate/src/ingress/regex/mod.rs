@@ -46,6 +46,11 @@ impl Expressions {
         Expressions(PatternCompiler::new(if is_stand_in { 0 } else { INGRESS_PATTERN_BYTES_MAX }))
     }
 
+    /// Returns the cost of all compiling so far, in bytes.
+    pub(crate) fn work(&self) -> usize {
+        self.0.used()
+    }
+
     pub(crate) fn read(&mut self, written: &str) -> Expression {
         let too_long = written.len() > MATCH_TEXT_BYTES_MAX;
         let text = format!("(?i){}", if too_long { written.to_owned() } else { pcre::convert(written) });

@@ -142,6 +142,21 @@ fn no_route_costs_much_more_than_its_charge() {
     search("GRPCRoute");
 }
 
+/// The nightly search found these, which are too large for the short one.
+#[test]
+fn regexes_that_are_implied_or_dropped_are_charged() {
+    let surroundings: Vec<_> = objects::surroundings().into_iter().map(object).collect();
+    let methods_without_service = vec![("matches", 4), ("path length", 9), ("rules", 4)];
+    let too_many_regexes = vec![("path", 3), ("paths", 7), ("rewrite-target", 1), ("segments", 8)];
+    for (kind, genome) in [("GRPCRoute", methods_without_service), ("Ingress", too_many_regexes)] {
+        let json = Builder::new(&Genome::from_iter(genome), 1_000).object(kind).to_string();
+        let cost = measure(&surroundings, &json).unwrap();
+        for (goal, score, limit) in GOALS {
+            assert!(score(&cost) <= limit, "{kind}, {goal}: {cost:?}");
+        }
+    }
+}
+
 #[test]
 fn no_gateway_costs_much_more_than_its_charge() {
     search("Gateway");
