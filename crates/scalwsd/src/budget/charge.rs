@@ -334,16 +334,28 @@ tokio::task_local! {
 /// Spawns a task whose CPU time counts for the same client and namespace as that of the current task.
 pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(future: F) -> JoinHandle<F::Output> {
     match CURRENT.try_with(Spawner::clone) {
-        Ok(spawner) => spawner.spawn(future),
+        Ok(spawner) => tokio::spawn(spawner.in_turns(future)),
         Err(_) => tokio::spawn(future),
     }
 }
 
 impl Spawner {
-    /// Spawns `future`. While the threads are overloaded, it waits for a turn before each poll.
+    /// Spawns the task that owns the charge. An eviction wakes it, even while it waits for its first turn.
     pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(self, future: F) -> JoinHandle<F::Output> {
+        let holder = Arc::clone(&self.0);
+        let task = self.in_turns(future);
+        tokio::spawn(async move {
+            let waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+            holder.owner.register(&waker);
+            drop((holder, waker));
+            task.await
+        })
+    }
+
+    /// Wraps `future`, so that it waits for a turn before each poll while the threads are overloaded.
+    fn in_turns<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         let mut future = Box::pin(future);
-        tokio::spawn(CURRENT.scope(self.clone(), async move {
+        CURRENT.scope(self.clone(), async move {
             let Holder { budget, state, namespace, is_evicted, .. } = &*self.0;
             let mut waiting = None;
             let mut estimate = Estimate::NEW_TASK;
@@ -368,7 +380,7 @@ impl Spawner {
                 turn.run(&mut estimate, || future.as_mut().poll(cx))
             })
             .await
-        }))
+        })
     }
 }
 

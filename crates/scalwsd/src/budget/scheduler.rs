@@ -249,6 +249,24 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_connection_that_is_evicted_before_its_first_turn_ends_without_waiting() {
+        let budget = Budget::new(Limits::new(1 << 30, 10_000), Arc::default());
+        budget.scheduler.overloaded_from_ns.store(0, Ordering::Relaxed);
+        let polls = Arc::new(AtomicU64::new(0));
+        (0..500).for_each(|_| spin(&budget, (1, 0), true, &polls));
+        let charge = Arc::new(budget.accept(Ipv4Addr::from_bits(1).into()));
+        charge.set_backend(BackendId::new("0", ""));
+        let of_task = Arc::clone(&charge);
+        let task = charge.spawner().spawn(async move { of_task.evicted().await });
+        while polls.load(Ordering::Relaxed) < 20 {
+            tokio::task::yield_now().await;
+        }
+        let _memory = charge.reserve(1 << 30);
+        task.await.unwrap();
+        assert!(polls.load(Ordering::Relaxed) < 250, "{polls:?} other tasks came first");
+    }
+
+    #[tokio::test]
     async fn an_overload_starts_even_if_the_monitor_gets_no_thread() {
         let scheduler = Scheduler::default();
         assert!(!scheduler.is_overloaded());
