@@ -121,8 +121,8 @@ pub struct ReplicaArgs {
     /// with a ProxyFleet.
     #[arg(long, value_name = "NAMESPACE/NAME", requires = "ca_secret")]
     pub ca_configmap: Option<Named>,
-    /// The ConfigMap in which the leader stores who claims each host. Without it, a restart can give a host to an
-    /// older object that was edited to claim it. Replicas also share their quarantined objects through it.
+    /// The ConfigMap in which the leader stores the owner of each host. Without it, a restart gives each host to its
+    /// oldest claim. Replicas also share their quarantined objects through it.
     #[arg(long, value_name = "NAMESPACE/NAME")]
     pub claims_configmap: Option<Named>,
     /// The validity of a generated CA.

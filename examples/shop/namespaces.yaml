@@ -1,4 +1,4 @@
-# One namespace per team. A host belongs to the namespace of its oldest Ingress.
+# One namespace per team. A host belongs to the namespace that claimed it first.
 apiVersion: v1
 kind: Namespace
 metadata:

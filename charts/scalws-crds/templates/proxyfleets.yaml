@@ -656,6 +656,81 @@ spec:
                           Allow other namespaces to add paths to a host. The owner still controls
                           certificates, TLS mode and regex mode.
                         type: boolean
+                      domains:
+                        description: >-
+                          Which namespaces may own which hosts. A `host` entry comes first, and then the
+                          longest `domain`. Without an entry, a host belongs to the namespace that claimed
+                          it first.
+                        items:
+                          properties:
+                            domain:
+                              description: A name with everything below it, or `*` for all hosts.
+                              maxLength: 253
+                              pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
+                              type: string
+                            host:
+                              description: One name, one wildcard, or `*` for the catch-all.
+                              maxLength: 253
+                              pattern: >-
+                                ^([*]|([*][.])?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
+                              type: string
+                            namespaceSelector:
+                              description: Selects further namespaces by their labels.
+                              minProperties: 1
+                              properties:
+                                matchExpressions:
+                                  description: Further requirements.
+                                  items:
+                                    properties:
+                                      key:
+                                        description: The key of the label.
+                                        maxLength: 317
+                                        type: string
+                                      operator:
+                                        description: How the label relates to the values.
+                                        enum:
+                                        - In
+                                        - NotIn
+                                        - Exists
+                                        - DoesNotExist
+                                        type: string
+                                      values:
+                                        description: The values for In and NotIn.
+                                        items:
+                                          maxLength: 317
+                                          type: string
+                                        maxItems: 256
+                                        type: array
+                                    required:
+                                    - key
+                                    - operator
+                                    type: object
+                                  maxItems: 64
+                                  type: array
+                                matchLabels:
+                                  additionalProperties:
+                                    maxLength: 317
+                                    type: string
+                                  description: Labels that must have these values.
+                                  maxProperties: 64
+                                  type: object
+                              type: object
+                            namespaces:
+                              description: The namespaces that may own it; `*` matches all.
+                              items:
+                                maxLength: 63
+                                pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                                type: string
+                              maxItems: 4096
+                              type: array
+                          type: object
+                          x-kubernetes-validations:
+                          - message: must have either domain or host, and namespaces or namespaceSelector
+                            rule: >-
+                              has(self.domain) != has(self.host) && (has(self.namespaces) ||
+                              has(self.namespaceSelector))
+                        maxItems: 10000
+                        type: array
                       externalNames:
                         description: >-
                           Namespaces whose Ingresses may use ExternalName Services. One can point at
@@ -683,6 +758,40 @@ spec:
                           pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
                           type: string
                         maxItems: 4096
+                        type: array
+                      requireAssignment:
+                        description: Refuse every host that no entry of `domains` matches, including the catch-all.
+                        type: boolean
+                      requiredPolicies:
+                        description: >-
+                          RoutePolicies that apply to all Ingresses and routes of a domain, or to all
+                          routes of a Gateway. These are not served while the policy is missing or invalid.
+                        items:
+                          properties:
+                            domain:
+                              description: A name with everything below it, or `*` for all hosts.
+                              maxLength: 253
+                              pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
+                              type: string
+                            gateway:
+                              description: A Gateway, as NAMESPACE/NAME.
+                              maxLength: 317
+                              pattern: >-
+                                ^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                              type: string
+                            policy:
+                              description: The RoutePolicy, as NAMESPACE/NAME.
+                              maxLength: 317
+                              pattern: >-
+                                ^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                              type: string
+                          required:
+                          - policy
+                          type: object
+                          x-kubernetes-validations:
+                          - message: must have either domain or gateway
+                            rule: has(self.domain) != has(self.gateway)
+                        maxItems: 256
                         type: array
                       subrequestTargets:
                         description: "What every namespace may name in the URL of a mirror, authentication service or key set, in addition to its own Services and public addresses: a Service as `NAMESPACE/NAME` or `NAMESPACE/*`, a host name, an address or a CIDR. Tenants can send any request to these."
@@ -1516,6 +1625,81 @@ spec:
                           Allow other namespaces to add paths to a host. The owner still controls
                           certificates, TLS mode and regex mode.
                         type: boolean
+                      domains:
+                        description: >-
+                          Which namespaces may own which hosts. A `host` entry comes first, and then the
+                          longest `domain`. Without an entry, a host belongs to the namespace that claimed
+                          it first.
+                        items:
+                          properties:
+                            domain:
+                              description: A name with everything below it, or `*` for all hosts.
+                              maxLength: 253
+                              pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
+                              type: string
+                            host:
+                              description: One name, one wildcard, or `*` for the catch-all.
+                              maxLength: 253
+                              pattern: >-
+                                ^([*]|([*][.])?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
+                              type: string
+                            namespaceSelector:
+                              description: Selects further namespaces by their labels.
+                              minProperties: 1
+                              properties:
+                                matchExpressions:
+                                  description: Further requirements.
+                                  items:
+                                    properties:
+                                      key:
+                                        description: The key of the label.
+                                        maxLength: 317
+                                        type: string
+                                      operator:
+                                        description: How the label relates to the values.
+                                        enum:
+                                        - In
+                                        - NotIn
+                                        - Exists
+                                        - DoesNotExist
+                                        type: string
+                                      values:
+                                        description: The values for In and NotIn.
+                                        items:
+                                          maxLength: 317
+                                          type: string
+                                        maxItems: 256
+                                        type: array
+                                    required:
+                                    - key
+                                    - operator
+                                    type: object
+                                  maxItems: 64
+                                  type: array
+                                matchLabels:
+                                  additionalProperties:
+                                    maxLength: 317
+                                    type: string
+                                  description: Labels that must have these values.
+                                  maxProperties: 64
+                                  type: object
+                              type: object
+                            namespaces:
+                              description: The namespaces that may own it; `*` matches all.
+                              items:
+                                maxLength: 63
+                                pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                                type: string
+                              maxItems: 4096
+                              type: array
+                          type: object
+                          x-kubernetes-validations:
+                          - message: must have either domain or host, and namespaces or namespaceSelector
+                            rule: >-
+                              has(self.domain) != has(self.host) && (has(self.namespaces) ||
+                              has(self.namespaceSelector))
+                        maxItems: 10000
+                        type: array
                       externalNames:
                         description: >-
                           Namespaces whose Ingresses may use ExternalName Services. One can point at
@@ -1543,6 +1727,40 @@ spec:
                           pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
                           type: string
                         maxItems: 4096
+                        type: array
+                      requireAssignment:
+                        description: Refuse every host that no entry of `domains` matches, including the catch-all.
+                        type: boolean
+                      requiredPolicies:
+                        description: >-
+                          RoutePolicies that apply to all Ingresses and routes of a domain, or to all
+                          routes of a Gateway. These are not served while the policy is missing or invalid.
+                        items:
+                          properties:
+                            domain:
+                              description: A name with everything below it, or `*` for all hosts.
+                              maxLength: 253
+                              pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
+                              type: string
+                            gateway:
+                              description: A Gateway, as NAMESPACE/NAME.
+                              maxLength: 317
+                              pattern: >-
+                                ^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                              type: string
+                            policy:
+                              description: The RoutePolicy, as NAMESPACE/NAME.
+                              maxLength: 317
+                              pattern: >-
+                                ^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                              type: string
+                          required:
+                          - policy
+                          type: object
+                          x-kubernetes-validations:
+                          - message: must have either domain or gateway
+                            rule: has(self.domain) != has(self.gateway)
+                        maxItems: 256
                         type: array
                       subrequestTargets:
                         description: "What every namespace may name in the URL of a mirror, authentication service or key set, in addition to its own Services and public addresses: a Service as `NAMESPACE/NAME` or `NAMESPACE/*`, a host name, an address or a CIDR. Tenants can send any request to these."

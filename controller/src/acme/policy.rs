@@ -36,9 +36,10 @@ impl DomainPolicy {
         let policy = self.0.as_ref().map_err(|why| {
             format!("no certificate is ordered or renewed until the operator fixes the domain policy: {why}")
         })?;
+        let includes_host = |domain: &Domain| host.enclosing_domains().any(|name| name == domain.as_str());
         let allowed = match policy.get(namespace) {
             _ if policy.is_empty() => return Ok(()),
-            Some(domains) if domains.iter().any(|domain| includes(domain, host)) => return Ok(()),
+            Some(domains) if domains.iter().any(includes_host) => return Ok(()),
             Some(domains) => {
                 format!("only for {}", domains.iter().take(10).map(Domain::as_str).collect::<Vec<_>>().join(", "))
             }
@@ -60,11 +61,6 @@ fn parse_entry(entry: &str) -> Result<(String, Vec<Domain>), String> {
         Err(error) => Err(format!("{error}")),
     });
     Ok((namespace, domains.collect::<Result<_, _>>()?))
-}
-
-fn includes(domain: &Domain, host: &Domain) -> bool {
-    let prefix = host.as_str().strip_suffix(domain.as_str());
-    domain.is_any() || prefix.is_some_and(|prefix| prefix.is_empty() || prefix.ends_with('.'))
 }
 
 #[cfg(test)]

@@ -8,10 +8,12 @@ use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
+use config::Domain;
 use http::{Method, StatusCode, Uri, header};
+use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
-use status::{Excerpts, Failure, Overview, Paused, WaitRequest, WaitResponse};
-use translate::{NamespacedName, ObjectId};
+use status::{Excerpts, Failure, Overview, OwnerStatus, Paused, WaitRequest, WaitResponse};
+use translate::{HostOwner, NamespacedName, ObjectId};
 
 use super::access::Access;
 use super::wait::{self, WaitError};
@@ -62,6 +64,7 @@ pub(super) fn router(api: Api, access: Access) -> Router {
         .route(OBJECTS, get(object))
         .route("/v1/objects/{*object}", get(object))
         .route("/v1/search", get(search))
+        .route("/v1/owners", get(owners))
         .route(HOSTS, get(host))
         .route("/v1/hosts/{*name}", get(host))
         .route("/v1/wait", post(wait))
@@ -155,6 +158,32 @@ async fn search(State(api): State<Api>, uri: Uri) -> Response {
         return failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING);
     }
     blocking(move || json(StatusCode::OK, &api.status.search(&text))).await
+}
+
+async fn owners(State(api): State<Api>) -> Result<Response, Stopped> {
+    if !api.status.report.read(Report::leads) {
+        return Ok(api.not_leading());
+    }
+    if !api.status.fleets.is_published() {
+        return Ok(failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING));
+    }
+    let hosts = api.worker.host_owners().await?;
+    Ok(blocking(move || json(StatusCode::OK, &Vec::from_iter(hosts.into_iter().map(owner_status)))).await)
+}
+
+fn owner_status(host: HostOwner) -> OwnerStatus {
+    OwnerStatus {
+        fleet: host.fleet.to_string(),
+        host: host.host.as_ref().map(Domain::as_written).unwrap_or_default().to_owned(),
+        port: host.port.map(|port| port.to_string()),
+        routes: host.is_for_routes,
+        owner: host.owner.clone().ok(),
+        refusal: host.owner.err(),
+        assigned: host.is_assigned,
+        since: host.since.and_then(|since| Timestamp::from_second(since.into()).ok()).map(|time| time.to_string()),
+        shared_with: host.shared_with.into_iter().collect(),
+        waiting: host.waiting.iter().map(ToString::to_string).collect(),
+    }
 }
 
 async fn host(State(api): State<Api>, uri: Uri) -> Response {

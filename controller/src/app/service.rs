@@ -72,7 +72,7 @@ impl Service {
             Some(named) => Some(Arc::new(ClaimStore::new(args.api_server.connections().await?, named))),
             None => None,
         };
-        let (dates, record) = OptionFuture::from(claims.as_deref().map(ClaimStore::load)).await.unwrap_or_default();
+        let owners = OptionFuture::from(claims.as_deref().map(ClaimStore::load)).await.unwrap_or_default();
         let entries = OptionFuture::from(claims.as_deref().map(ClaimStore::load_quarantine)).await.unwrap_or_default();
         let source = open_source(args, &metrics.watches, tasks).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);
@@ -81,8 +81,7 @@ impl Service {
             Worker::new(source, settings, saved_counts.clone(), args.allow_empty, publisher.clone())
                 .context("failed to start the pipeline")?;
         worker.queue(acme.map(|acme| acme.attach(&handle)).transpose()?.unwrap_or_default());
-        worker.restore_claim_record(record);
-        worker.restore_claim_dates(dates);
+        worker.restore_owner_table(&owners);
         let quarantine = Quarantine::open(args.state.join("quarantine.json"), entries.clone());
         if let Some(claims) = &claims {
             tasks.spawn("shared quarantine", Arc::clone(claims).share_quarantine(entries, quarantine.subscribe()));

@@ -26,7 +26,7 @@ use crate::leader::election::{self, ElectionState, Elector, Lease, Prober, Signa
 use crate::leader::epoch::{Counter, Epochs};
 use crate::leader::leadership::{self, Leadership};
 use crate::leader::readiness::step_down_unless_publishing;
-use crate::pipeline::{self, Publisher};
+use crate::pipeline::Publisher;
 use crate::provision::Provisioner;
 use crate::report::SharedReport;
 use crate::status_writer::{Writer, field_manager};
@@ -149,12 +149,10 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
         let metrics = service.metrics.acme.clone();
         tasks.spawn("ACME", acme.run(service.publisher.status(), metrics, Arc::clone(&term), role.subscribe()));
     }
-    let worker = service.worker.clone();
-    let claims_term = Arc::clone(&term);
-    match service.claims.clone() {
-        Some(store) => tasks.spawn("claims", store.save_changes(worker, role.subscribe(), move || claims_term.holds())),
-        None => tasks.spawn("claims", pipeline::warn_without_store(worker.claim_dates())),
-    };
+    if let Some(store) = service.claims.clone() {
+        let term = Arc::clone(&term);
+        tasks.spawn("claims", store.save_changes(service.worker.clone(), role.subscribe(), move || term.holds()));
+    }
     let (method, membership) = match replica.agent_auth {
         AgentAuth::JoinToken => {
             let ca = Arc::clone(&ca);

@@ -112,12 +112,13 @@ pub async fn apply_election(
     }
 }
 
-/// Verifies the cache, and then adds the previous leader's claim dates, whose edits this replica may not have seen.
+/// Verifies the cache, and then applies the previous leader's owner table. This replica may have seen the claims in
+/// another order.
 async fn catch_up(worker: &WorkerHandle, claims: Option<&ClaimStore>) -> Result<(), Stopped> {
     let Some(claims) = claims else { return worker.rescan().await.map(drop) };
-    let (scan, (dates, _)) = tokio::join!(worker.rescan(), claims.load());
+    let (scan, table) = tokio::join!(worker.rescan(), claims.load());
     scan?;
-    worker.restore_claim_dates(dates).await
+    worker.restore_owner_table(table).await
 }
 
 fn set(report: &SharedReport, role: &watch::Sender<Role>, new: Role) {

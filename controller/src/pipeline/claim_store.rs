@@ -1,4 +1,4 @@
-//! Stores the dates and the record of claims in `--claims-configmap`, for the next start (ADRs 0087 and 0088).
+//! Stores the owner table in `--claims-configmap`, for the next leader (ADR 0101).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,42 +12,27 @@ use kube::api::{ObjectMeta, Patch, PatchParams};
 use parking_lot::Mutex;
 use push::server_session::Role;
 use tokio::sync::watch;
-use translate::{ClaimDates, ClaimRecord};
+use translate::OwnerTable;
 
 use super::handle::WorkerHandle;
 use crate::source::api_server::{Connections, Named};
 
-const DATES_KEY: &str = "dates";
-const RECORD_KEY: &str = "record";
+const KEY: &str = "owners";
 /// A ConfigMap holds at most 1 MiB. The rest is for the quarantine.
 const SIZE_MAX: usize = 1000 * 1024;
-const DATES_SIZE_MAX: usize = 256 * 1024;
 /// Limits the load on etcd: after a write, the next waits for one second, and one more per this many bytes.
 const BYTES_PER_SECOND: usize = 32 * 1024;
 const TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The encoded dates and record.
-type Contents = (String, Vec<u8>);
-
-/// The ConfigMap with the dates and record. It is read directly, so `--namespace` and `--config-map-selector` do not apply.
+/// The ConfigMap with the owner table. It is read directly, so `--namespace` and `--config-map-selector` do not apply.
 pub struct ClaimStore {
     connections: Mutex<Connections>,
     pub(super) named: Named,
     /// What was last read or written, if it is known.
-    stored: Mutex<Option<Contents>>,
+    stored: Mutex<Option<Vec<u8>>>,
     was_forbidden: AtomicBool,
-}
-
-/// Warns once, at the first date, that no ConfigMap stores it. Never returns.
-pub(crate) async fn warn_without_store(mut dates: watch::Receiver<Option<Arc<ClaimDates>>>) {
-    if dates.wait_for(|dates| dates.as_ref().is_some_and(|dates| !dates.is_empty())).await.is_ok() {
-        tracing::warn!(
-            "an edit claims a host of another namespace; without --claims-configmap, a restart gives the host to the edited object"
-        );
-    }
-    std::future::pending().await
 }
 
 impl std::fmt::Debug for ClaimStore {
@@ -84,7 +69,7 @@ impl ClaimStore {
                     tracing::warn!(
                         config_map,
                         error,
-                        "not allowed to get, create or patch --claims-configmap; a restart can give a contested host to an edited object"
+                        "not allowed to get, create or patch --claims-configmap; a restart gives each host to its oldest claim"
                     );
                 }
                 return Err(Failure::Forbidden);
@@ -96,54 +81,51 @@ impl ClaimStore {
         Err(Failure::Other)
     }
 
-    /// Reads the dates and record, and retries until the API server responds. Returns none if reading is forbidden.
-    pub(crate) async fn load(&self) -> (ClaimDates, ClaimRecord) {
+    /// Reads the table, and retries until the API server responds. It is empty if reading is forbidden.
+    pub(crate) async fn load(&self) -> OwnerTable {
         loop {
             match self.call(self.api().get_opt(&self.named.name)).await {
                 Ok(map) => {
-                    let ConfigMap { data, binary_data, .. } = map.unwrap_or_default();
-                    let dates = data.and_then(|mut data| data.remove(DATES_KEY)).unwrap_or_default();
-                    let record = binary_data.and_then(|mut data| data.remove(RECORD_KEY)).unwrap_or_default().0;
-                    let decoded = (ClaimDates::decode(&dates), ClaimRecord::decode(&record));
-                    *self.stored.lock() = Some((dates, record));
-                    return decoded;
+                    let bytes = map.and_then(|map| map.binary_data?.remove(KEY)).unwrap_or_default().0;
+                    return OwnerTable::decode(self.stored.lock().insert(bytes));
                 }
-                Err(Failure::Forbidden) => return (ClaimDates::default(), ClaimRecord::default()),
+                Err(Failure::Forbidden) => return OwnerTable::default(),
                 Err(Failure::Other) => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
     }
 
-    /// Writes the dates and record whenever they change while this replica leads. `holds_term` is checked before each write.
+    /// Writes the table whenever it changes while this replica leads. `holds_term` is checked before each write.
     pub(crate) async fn save_changes(
         self: Arc<Self>,
         worker: WorkerHandle,
         mut role: watch::Receiver<Role>,
         holds_term: impl Fn() -> bool,
     ) {
-        let (mut dates, mut was_whole) = (worker.claim_dates(), true);
+        let mut version = worker.owner_table_version();
+        let mut was_whole = true;
         loop {
             let leads = *role.borrow_and_update() == Role::Leading;
-            let announced = dates.borrow_and_update().clone();
-            if leads && announced.is_some() {
-                let Ok((current, record)) = worker.claims().await else { return };
-                let text = current.encode(DATES_SIZE_MAX);
-                let (record, is_whole) = record.encode(SIZE_MAX.saturating_sub(text.len()));
-                if std::mem::replace(&mut was_whole, is_whole) && !is_whole {
+            let has_published = version.borrow_and_update().is_some();
+            if leads && has_published {
+                let Ok(table) = worker.owner_table().await else { return };
+                let (bytes, is_whole) = table.encode(SIZE_MAX);
+                if was_whole && !is_whole {
                     tracing::warn!(
-                        "--claims-configmap is full; a restart can give a host of the largest namespaces to an edited object"
+                        "--claims-configmap is full; a restart gives some hosts of the largest namespaces to their oldest claims"
                     );
                 }
-                let pause = Duration::from_secs(1 + ((text.len() + record.len()) / BYTES_PER_SECOND) as u64);
-                if !(holds_term() && self.save((text, record)).await) {
+                was_whole = is_whole;
+                let pause = Duration::from_secs(1 + (bytes.len() / BYTES_PER_SECOND) as u64);
+                if !(holds_term() && self.save(bytes).await) {
                     tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
-                // New dates wait too, or a tenant could rewrite the whole ConfigMap with each edit.
+                // Otherwise a tenant could rewrite the whole ConfigMap with each edit.
                 tokio::time::sleep(pause).await;
             }
             let changed = tokio::select! {
-                changed = dates.changed() => changed,
+                changed = version.changed() => changed,
                 changed = role.changed() => changed,
                 // The next write restores the ConfigMap if it was deleted or changed.
                 () = tokio::time::sleep(CHECK_INTERVAL), if leads => {
@@ -158,16 +140,15 @@ impl ClaimStore {
     }
 
     /// Returns `false` if the write must be retried. A forbidden write is retried at the next change.
-    async fn save(&self, contents: Contents) -> bool {
+    async fn save(&self, contents: Vec<u8>) -> bool {
         if self.stored.lock().as_ref() == Some(&contents) {
             return true;
         }
         let Named { namespace, name } = &self.named;
         let metadata =
             ObjectMeta { namespace: Some(namespace.clone()), name: Some(name.clone()), ..ObjectMeta::default() };
-        let data = Some(BTreeMap::from([(DATES_KEY.to_owned(), contents.0.clone())]));
-        let binary_data = Some(BTreeMap::from([(RECORD_KEY.to_owned(), ByteString(contents.1.clone()))]));
-        let map = ConfigMap { metadata, data, binary_data, ..ConfigMap::default() };
+        let binary_data = Some(BTreeMap::from([(KEY.to_owned(), ByteString(contents.clone()))]));
+        let map = ConfigMap { metadata, binary_data, ..ConfigMap::default() };
         let by = PatchParams::apply("scalws-controller").force();
         let (api, params) = (self.api(), PatchParams::default());
         let write = async {

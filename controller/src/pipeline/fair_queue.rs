@@ -3,7 +3,7 @@
 //! This is start-time fair queuing: the queues that have used the least time go first, and the time of a step is
 //! charged afterwards. It does no I/O and reads no clock.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use translate::{Change, ObjectId};
@@ -33,8 +33,6 @@ struct Entry {
     change: Change,
     seen: Seen,
     is_listed: bool,
-    /// Whether an earlier version with the same UID was waiting when this one arrived.
-    is_edit: bool,
     /// What the entry adds to [`Queue::superseded_bytes`].
     superseded_bytes: usize,
 }
@@ -54,9 +52,6 @@ struct Queue {
 #[derive(Debug, Default)]
 pub(super) struct Step {
     pub(super) changes: Vec<Change>,
-    /// Objects that were edited, even if translation has not seen an earlier version. Otherwise a namespace could keep
-    /// a new object waiting, and add a host to it that another namespace has claimed since.
-    pub(super) edited: BTreeSet<ObjectId>,
     /// The oldest observation; `None` if the step is empty.
     pub(super) seen: Option<Seen>,
 }
@@ -79,23 +74,20 @@ impl FairQueue {
         let id = change.object_id();
         let queue = self.queues.entry(queue_key(id.as_ref())).or_default();
         queue.used = queue.used.max(self.now);
-        let mut is_edit = false;
         if let Some(previous) = id.as_ref().and_then(|id| queue.entries.get_mut(queue.newest.get(id)?)) {
             let mut bytes = ENTRY_BYTES;
             if let Change::Put(old) = &previous.change {
                 bytes += old.size();
-                is_edit = matches!(&change, Change::Put(new) if new.metadata().uid == old.metadata().uid);
             }
             if queue.superseded_bytes + bytes > SUPERSEDED_BYTES_MAX {
                 previous.change = change;
-                previous.is_edit = is_edit;
                 return;
             }
             previous.superseded_bytes = bytes;
             queue.superseded_bytes += bytes;
         }
         queue.newest.extend(id.map(|id| (id, self.next_sequence)));
-        queue.entries.insert(self.next_sequence, Entry { change, seen, is_listed, is_edit, superseded_bytes: 0 });
+        queue.entries.insert(self.next_sequence, Entry { change, seen, is_listed, superseded_bytes: 0 });
         self.next_sequence += 1;
     }
 
@@ -121,14 +113,13 @@ impl FairQueue {
                     break;
                 }
                 total += added;
-                let (sequence, Entry { change, seen, is_listed, is_edit, superseded_bytes }) = next.remove_entry();
+                let (sequence, Entry { change, seen, is_listed, superseded_bytes }) = next.remove_entry();
                 is_in_list = is_listed;
                 queue.superseded_bytes -= superseded_bytes;
-                if let Some(id) = change.object_id() {
-                    if queue.newest.get(&id) == Some(&sequence) {
-                        queue.newest.remove(&id);
-                    }
-                    step.edited.extend(is_edit.then_some(id));
+                if let Some(id) = change.object_id()
+                    && queue.newest.get(&id) == Some(&sequence)
+                {
+                    queue.newest.remove(&id);
                 }
                 step.seen = Some(step.seen.map_or(seen, |oldest| oldest.with(seen)));
                 step.changes.push(change);
@@ -284,18 +275,6 @@ mod tests {
             add(&mut queue, [delete("ConfigMap", "a", "x")]);
             let step = queue.take(|_| 1);
             assert!(matches!(&step.changes[..], [Change::Put(_), _, _, Change::Delete(_)]), "{}", step.changes.len());
-        }
-    }
-
-    #[test]
-    fn an_edit_of_a_waiting_object_is_an_edit_and_a_new_object_of_its_name_is_not() {
-        // The larger versions replace each other.
-        for text in [String::new(), "x".repeat(SUPERSEDED_BYTES_MAX)] {
-            let mut queue = FairQueue::default();
-            add(&mut queue, [put("a", "edited", "1", &text), put("a", "edited", "1", "")]);
-            add(&mut queue, [put("a", "new", "2", &text), delete("ConfigMap", "a", "new"), put("a", "new", "3", "")]);
-            let edited = queue.take(|_| 1).edited;
-            assert_eq!(Vec::from_iter(edited.iter().map(ObjectId::to_string)), ["ConfigMap/a/edited"]);
         }
     }
 

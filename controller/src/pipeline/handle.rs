@@ -7,7 +7,7 @@ use std::sync::mpsc::Sender;
 use serde_json::Value;
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 use translate::webhook::{Lookup, References};
-use translate::{Change, ClaimDates, ClaimRecord};
+use translate::{Change, HostOwner, OwnerTable};
 
 use crate::fleets::Target;
 
@@ -37,8 +37,9 @@ pub(super) enum Command {
     Confirm(oneshot::Sender<Scan>),
     Debug(DebugView, oneshot::Sender<Value>),
     Apply(Change),
-    RestoreClaimDates(ClaimDates, oneshot::Sender<()>),
-    Claims(oneshot::Sender<(Arc<ClaimDates>, ClaimRecord)>),
+    RestoreOwnerTable(OwnerTable, oneshot::Sender<()>),
+    OwnerTable(oneshot::Sender<OwnerTable>),
+    HostOwners(oneshot::Sender<Vec<HostOwner>>),
     LookUp(Box<References>, OwnedSemaphorePermit, oneshot::Sender<Option<Lookup>>),
 }
 
@@ -52,7 +53,7 @@ pub struct Stopped;
 pub struct WorkerHandle {
     pub(super) commands: Sender<Command>,
     pub(super) wake: Arc<OwnedFd>,
-    pub(super) claim_dates: watch::Receiver<Option<Arc<ClaimDates>>>,
+    pub(super) owner_table_version: watch::Receiver<Option<u64>>,
 }
 
 impl WorkerHandle {
@@ -72,19 +73,22 @@ impl WorkerHandle {
         self.send(Command::Apply(change))
     }
 
-    /// Adds the dates that another replica has stored, and publishes the result.
-    pub(crate) async fn restore_claim_dates(&self, dates: ClaimDates) -> Result<(), Stopped> {
-        self.request(|reply| Command::RestoreClaimDates(dates, reply)).await
+    /// Applies the owner table that another replica has stored, and publishes the result.
+    pub(crate) async fn restore_owner_table(&self, table: OwnerTable) -> Result<(), Stopped> {
+        self.request(|reply| Command::RestoreOwnerTable(table, reply)).await
     }
 
-    /// Returns the dates and the record of claims, from the same step.
-    pub(crate) async fn claims(&self) -> Result<(Arc<ClaimDates>, ClaimRecord), Stopped> {
-        self.request(Command::Claims).await
+    pub(crate) async fn owner_table(&self) -> Result<OwnerTable, Stopped> {
+        self.request(Command::OwnerTable).await
     }
 
-    /// Returns the dates of claims, which are `None` before the first publication. A change of the record also notifies.
-    pub(crate) fn claim_dates(&self) -> watch::Receiver<Option<Arc<ClaimDates>>> {
-        self.claim_dates.clone()
+    /// Returns the version of the owner table, which is `None` before the first publication.
+    pub(crate) fn owner_table_version(&self) -> watch::Receiver<Option<u64>> {
+        self.owner_table_version.clone()
+    }
+
+    pub(crate) async fn host_owners(&self) -> Result<Vec<HostOwner>, Stopped> {
+        self.request(Command::HostOwners).await
     }
 
     /// Looks up the references of an Ingress between two batches. `permit` is held while the command is queued.

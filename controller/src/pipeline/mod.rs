@@ -1,5 +1,5 @@
 //! Turns source changes into the fleets' desired state: `worker` reads and takes commands from `handle`, `fair_queue`
-//! orders, `translator` translates and `publisher` publishes. `claim_store` keeps the claims for hosts across restarts.
+//! orders, `translator` translates and `publisher` publishes. `claim_store` keeps the owners of hosts across restarts.
 //! `quarantine` replaces the objects that crash translation, which `step_file` and `watchdog` help to find, and
 //! `shared_quarantine` tells the other replicas.
 
@@ -15,7 +15,6 @@ mod watchdog;
 mod worker;
 
 pub use claim_store::ClaimStore;
-pub(crate) use claim_store::warn_without_store;
 pub use handle::{DebugView, Scan, Stopped, WorkerHandle};
 pub use publisher::Publisher;
 pub(crate) use quarantine::Quarantine;

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use k8s_openapi::jiff::Timestamp;
-use translate::{Change, ClaimDates, ClaimRecord, ClusterState, Delta, Engine, Object, ObjectId, Settings};
+use translate::{Change, ClusterState, Delta, Engine, Object, ObjectId, OwnerTable, Settings};
 
 use super::quarantine::{BACKOFF_SECONDS, Quarantine};
 use super::step_file::{Step, StepFile};
@@ -33,8 +33,6 @@ pub struct Translator {
     engine: Engine,
     has_started: bool,
     is_cluster: bool,
-    /// The objects in the next changes whose previous version could not be decoded, or had to wait.
-    pub(super) edited: BTreeSet<ObjectId>,
     pub(super) quarantine: Quarantine,
     step_file: StepFile,
     /// When this process started, if the previous one died during a step.
@@ -52,7 +50,6 @@ impl Translator {
             engine: Engine::new(settings),
             has_started: false,
             is_cluster: false,
-            edited: BTreeSet::new(),
             quarantine: Quarantine::default(),
             step_file: StepFile::default(),
             restarted: None,
@@ -60,8 +57,7 @@ impl Translator {
         }
     }
 
-    /// Sets whether the changes come from a cluster. The claims that edits add are then dated, so the result depends on
-    /// the order of changes, not only on the objects.
+    /// Sets whether the changes come from a cluster.
     pub(super) fn for_cluster(self, is_cluster: bool) -> Translator {
         Translator { is_cluster, ..self }
     }
@@ -79,14 +75,14 @@ impl Translator {
         self.watchdog.clone()
     }
 
-    /// See [`Engine::restore_claim_dates`].
-    pub(super) fn restore_claim_dates(&mut self, dates: ClaimDates) -> Delta {
-        self.engine.restore_claim_dates(dates)
+    /// See [`Engine::restore_owner_table`].
+    pub(super) fn restore_owner_table(&mut self, table: &OwnerTable) -> Delta {
+        self.set_time();
+        self.engine.restore_owner_table(table)
     }
 
-    /// See [`Engine::restore_claim_record`].
-    pub(super) fn restore_claim_record(&mut self, record: ClaimRecord) {
-        self.engine.restore_claim_record(record);
+    fn set_time(&mut self) {
+        self.engine.set_time(u32::try_from(Timestamp::now().as_second()).unwrap_or_default());
     }
 
     /// See [`Engine::take_changed_references`].
@@ -115,15 +111,14 @@ impl Translator {
         let mut applied: Vec<_> = changes.into_iter().map(filter).collect();
         self.quarantine.prune();
         let before = self.has_started.then(|| self.before(&applied));
-        let dates = Arc::clone(self.cluster().claim_dates());
         let deltas = if !self.has_started && self.restarted.is_some() {
             tracing::warn!("the previous process ended during translation; translating one object at a time");
-            vec![self.recover(None, &dates, &mut applied)]
+            vec![self.recover(None, &mut applied)]
         } else if let Some(deltas) = self.attempt_batch(&applied) {
             deltas
         } else {
             tracing::error!("translation panicked; translating one object at a time");
-            vec![self.recover(before, &dates, &mut applied)]
+            vec![self.recover(before, &mut applied)]
         };
         self.has_started = true;
         let faults = applied.iter().filter_map(Change::object_id).filter(|id| self.quarantine.contains(id)).collect();
@@ -153,14 +148,11 @@ impl Translator {
         };
         self.step_file.set(Some(&Step { entry }));
         self.watchdog.arm(limit.unwrap_or_else(|| watchdog::limit(self.cluster().len() + changes.len())));
+        self.set_time();
         let delta = catch_unwind(AssertUnwindSafe(|| {
             #[cfg(all(feature = "poison", debug_assertions))]
             crate::poison::trigger(&changes);
-            if self.is_cluster {
-                self.engine.apply_and_date_claims(changes, &self.edited, Timestamp::now().as_second())
-            } else {
-                self.engine.apply(changes)
-            }
+            self.engine.apply(changes)
         }));
         self.watchdog.disarm();
         self.step_file.set(None);
@@ -169,8 +161,8 @@ impl Translator {
 
     /// Replaces the engine as a restart would, after a search for the objects that crash it. Appends their replacements
     /// to `changes`, and returns the difference from what is published. `before` is `None` if nothing is.
-    fn recover(&mut self, before: Option<Before>, dates: &ClaimDates, changes: &mut Vec<Change>) -> Delta {
-        let record = self.engine.claim_record().clone();
+    fn recover(&mut self, before: Option<Before>, changes: &mut Vec<Change>) -> Delta {
+        let owners = self.cluster().owner_table().clone();
         let failed = self.engine.cluster();
         let mut state = ClusterState::new(failed.settings().clone());
         let waiting = failed.waiting_objects().clone();
@@ -181,7 +173,7 @@ impl Translator {
             objects.iter().for_each(|change| state.apply(change));
             // Translation is deterministic, so this is what was published.
             self.engine = Engine::new(state.settings().clone());
-            self.engine.restore_claim_dates(dates.clone());
+            self.restore_owner_table(&owners);
             self.engine.restore_waiting_objects(waiting.clone());
             self.engine.apply(objects);
             published = Some(self.engine.translation());
@@ -191,16 +183,15 @@ impl Translator {
             state.apply(&replacement);
             changes.push(replacement);
         }
-        // The stored dates and record apply only to a first step that has all objects.
+        // The search has given hosts to whichever object it added first.
         self.engine = Engine::new(state.settings().clone());
-        self.engine.restore_claim_dates(dates.clone());
-        self.engine.restore_claim_record(record);
+        self.restore_owner_table(&owners);
         self.engine.restore_waiting_objects(waiting);
         // Each object has kept its limit. If all together take long, another restart would not help.
         let Some(whole) = self.attempt(puts(state.iter()), Some(Duration::MAX)) else {
             // Only the full translation panics, so keep the engine of a search.
             changes.extend(self.search(&state));
-            self.engine.restore_claim_dates(dates.clone());
+            self.restore_owner_table(&owners);
             return published.unwrap_or_default().difference(&self.engine.translation());
         };
         published.map_or(whole, |published| published.difference(&self.engine.translation()))

@@ -16,7 +16,7 @@ use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use serde_json::{Value, json};
 use tokio::sync::{oneshot, watch};
 use translate::objects::NO_TIME;
-use translate::{Change, ClaimDates, ClaimRecord, ClusterState, FleetName, NamespacedName, Object, ObjectId, Settings};
+use translate::{Change, ClusterState, FleetName, NamespacedName, Object, ObjectId, OwnerTable, Settings};
 
 use super::fair_queue::{FairQueue, Step};
 use super::handle::{Command, DebugView, Scan, WorkerHandle};
@@ -61,8 +61,7 @@ pub struct Worker {
     resolved: BTreeSet<PathBuf>,
     /// Changes that are not from the source, for the next publication.
     queued: Vec<Change>,
-    claim_dates: watch::Sender<Option<Arc<ClaimDates>>>,
-    announced_record: u64,
+    owner_table_version: watch::Sender<Option<u64>>,
     created: Instant,
     published: bool,
     /// Whether the declared fleets have been published once.
@@ -114,15 +113,14 @@ impl Worker {
             backlog: FairQueue::default(),
             resolved: BTreeSet::new(),
             queued: Vec::new(),
-            claim_dates: watch::Sender::new(None),
-            announced_record: 0,
+            owner_table_version: watch::Sender::new(None),
             created: Instant::now(),
             published: false,
             declared: false,
             fleet_services: HashSet::new(),
         };
-        let claim_dates = worker.claim_dates.subscribe();
-        Ok((worker, WorkerHandle { commands: sender, wake, claim_dates }))
+        let owner_table_version = worker.owner_table_version.subscribe();
+        Ok((worker, WorkerHandle { commands: sender, wake, owner_table_version }))
     }
 
     /// Adds objects that are not from the source to the next publication.
@@ -130,18 +128,13 @@ impl Worker {
         self.queued.extend(changes);
     }
 
-    /// Adds stored dates. Before the first publication, they become part of it.
-    pub(crate) fn restore_claim_dates(&mut self, dates: ClaimDates) {
-        let delta = self.translator.restore_claim_dates(dates);
+    /// Applies a stored owner table. Before the first publication, it becomes part of that.
+    pub(crate) fn restore_owner_table(&mut self, table: &OwnerTable) {
+        let delta = self.translator.restore_owner_table(table);
         if !delta.is_empty() {
             self.publisher.publish_timed(delta, None);
         }
-        self.announce_claim_dates();
-    }
-
-    /// Sets the stored record, before the first publication.
-    pub(crate) fn restore_claim_record(&mut self, record: ClaimRecord) {
-        self.translator.restore_claim_record(record);
+        self.announce_owner_table();
     }
 
     /// See [`Translator::track_crashes`].
@@ -149,13 +142,9 @@ impl Worker {
         self.translator.track_crashes(quarantine, step_file)
     }
 
-    fn announce_claim_dates(&mut self) {
-        let record = self.translator.engine().claim_record_version();
-        let has_new_record = std::mem::replace(&mut self.announced_record, record) != record;
-        let dates = Some(self.translator.cluster().claim_dates()).filter(|_| self.published);
-        // Comparing equal `Arc`s of an `Eq` type compares only the pointers.
-        self.claim_dates
-            .send_if_modified(|known| std::mem::replace(known, dates.cloned()).as_ref() != dates || has_new_record);
+    fn announce_owner_table(&self) {
+        let version = self.published.then(|| self.translator.cluster().owner_table().version());
+        self.owner_table_version.send_if_modified(|known| std::mem::replace(known, version) != version);
     }
 
     /// Runs until all handles are dropped.
@@ -248,14 +237,12 @@ impl Worker {
             Command::Rescan(reply) => self.waiting.push(Waiter::Scan(reply)),
             Command::CatchUp(reply) => self.waiting.push(Waiter::CatchUp(reply)),
             Command::Apply(change) => self.queued.push(change),
-            Command::RestoreClaimDates(dates, reply) => {
-                self.restore_claim_dates(dates);
+            Command::RestoreOwnerTable(table, reply) => {
+                self.restore_owner_table(&table);
                 let _ = reply.send(());
             }
-            Command::Claims(reply) => {
-                let engine = self.translator.engine();
-                drop(reply.send((Arc::clone(engine.cluster().claim_dates()), engine.claim_record().clone())));
-            }
+            Command::OwnerTable(reply) => drop(reply.send(self.translator.cluster().owner_table().clone())),
+            Command::HostOwners(reply) => drop(reply.send(self.translator.engine().hosts())),
             Command::LookUp(references, _permit, reply) => {
                 // The lookup only reads, so a panic on a tenant's request leaves the engine intact.
                 let look_up = AssertUnwindSafe(|| references.look_up(self.translator.engine()));
@@ -337,7 +324,7 @@ impl Worker {
     fn run_step(&mut self) {
         let started = Instant::now();
         let state = self.translator.cluster();
-        let Step { changes, mut edited, seen } = self.backlog.take(|change| {
+        let Step { changes, seen } = self.backlog.take(|change| {
             // Removing the previous version is work too.
             let old = change.object_id().and_then(|id| state.object(&id));
             let new = if let Change::Put(new) = change { Some(new) } else { None };
@@ -346,10 +333,7 @@ impl Worker {
             catch_unwind(AssertUnwindSafe(estimate)).map_or(u32::MAX.into(), Option::unwrap_or_default)
         });
         let Some(seen) = seen else { return };
-        edited.extend(self.publisher.report.read(|report| report.undecodable(&changes)));
-        self.translator.edited = edited;
         self.publish(changes, seen);
-        self.translator.edited.clear();
         self.backlog.charge(started.elapsed());
         self.report_findings(self.resolved.iter().map(|path| (path.clone(), Vec::new())).collect());
     }
@@ -374,7 +358,7 @@ impl Worker {
             }
         }
         let outcome = self.translator.apply(passed);
-        self.announce_claim_dates();
+        self.announce_owner_table();
         let mut timer = timed.then(|| self.publisher.timeline.translated(seen.at, seen.after_write, &outcome.applied));
         self.publisher.changed(&outcome.applied, &outcome.faults);
         let changed: Vec<_> = outcome.applied.iter().filter_map(Change::object_id).collect();

@@ -126,14 +126,6 @@ impl Report {
         next.into_iter().take(count).cloned().collect()
     }
 
-    /// Returns the objects of `changes` whose last reported version could not be decoded.
-    pub(crate) fn undecodable(&self, changes: &[translate::Change]) -> Vec<ObjectId> {
-        if self.files_about.is_empty() {
-            return Vec::new();
-        }
-        changes.iter().filter_map(translate::Change::object_id).filter(|id| self.files_about.contains_key(id)).collect()
-    }
-
     /// Returns a pseudo-object for each file with a finding.
     pub fn file_objects(&self) -> Vec<ObjectStatus> {
         self.files.iter().map(|(path, findings)| file_object(path, findings)).collect()

@@ -152,7 +152,7 @@ impl Server {
         if let Some(references) = references.filter(|_| is_authenticated)
             && let Some(lookup) = self.look_up(references).await
         {
-            response.warn(lookup);
+            response.complete(lookup);
         }
         self.metrics.duration.observe(began.elapsed().as_secs_f64());
         match (response.faults.is_empty(), response.warnings.is_empty()) {

@@ -411,12 +411,12 @@ async fn an_edit_takes_no_host_across_a_failover_and_a_restart() {
     let first = start("first");
     until("the first leads", &[&first], || first.leads()).await;
     until("the first has synced", &[&first], || async { first.get("/debug/config").await.contains("shop.test") }).await;
+    let stored = || fixture.send("GET", CLAIMS, &Value::Null);
+    until("the owners are stored", &[&first], || async { stores_owner(&stored().await, "shop") }).await;
     fixture.send("PUT", &format!("{}/i", ingresses("blog")), &ingress("blog", &["shop.test", "new.test"])).await;
     assert_shop_keeps_its_host(&first).await;
-    let stored = || fixture.send("GET", CLAIMS, &Value::Null);
-    until("the date is stored", &[&first], || async { stored().await.to_string().contains("shop.test") }).await;
 
-    // The second replica has missed the edit, and finds the date only when it takes over.
+    // The second replica has missed the edit, and finds the table only when it takes over.
     let mut claims = stored().await;
     claims["metadata"] = json!({ "name": "claims" });
     drop(first);
@@ -443,6 +443,12 @@ async fn an_edit_takes_no_host_across_a_failover_and_a_restart() {
     assert_shop_keeps_its_host(&start("third")).await;
 }
 
+/// Returns whether the owner table in a ConfigMap has a row of `namespace`.
+fn stores_owner(config_map: &Value, namespace: &str) -> bool {
+    let table = serde_json::from_value::<k8s_openapi::ByteString>(config_map["binaryData"]["owners"].clone());
+    table.is_ok_and(|table| String::from_utf8_lossy(&table.0).contains(namespace))
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_edit_takes_no_host_while_no_controller_runs() {
     let fixture = Fixture::start().await;
@@ -461,17 +467,13 @@ async fn an_edit_takes_no_host_while_no_controller_runs() {
     fixture.send("POST", "/apis/networking.k8s.io/v1/ingressclasses", &class).await;
     fixture.send("POST", "/api/v1/namespaces/scalws/configmaps", &json!({ "metadata": { "name": "claims" } })).await;
     let flags = ["--source=cluster", "--claims-configmap=scalws/claims"];
-    let record_size = async || {
-        let claims = fixture.send("GET", "/api/v1/namespaces/scalws/configmaps/claims", &Value::Null).await;
-        claims["binaryData"]["record"].as_str().unwrap_or_default().len()
-    };
+    let stored = || fixture.send("GET", "/api/v1/namespaces/scalws/configmaps/claims", &Value::Null);
 
     put("blog", 2020, &["blog.test"]);
     let first = fixture.replica_with("first", &flags);
-    until("the first claim is stored", &[&first], || async { record_size().await > 0 }).await;
-    let before = record_size().await;
+    until("the first claim is stored", &[&first], || async { stores_owner(&stored().await, "blog") }).await;
     put("shop", 2021, &["shop.test"]);
-    until("the second claim is stored", &[&first], || async { record_size().await > before }).await;
+    until("the second claim is stored", &[&first], || async { stores_owner(&stored().await, "shop") }).await;
     drop(first);
 
     put("blog", 2020, &["shop.test", "new.test"]);

@@ -33,6 +33,10 @@ pub struct Claims {
     /// Whether requests for `hostname` may fall through only to fragments of the same namespace.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exclusive: bool,
+    /// Whether the matches are for gRPC. Such a fragment is tried before the others of its hostname for a gRPC call, and
+    /// after them for any other request.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub grpc: bool,
     /// The matches, in the same order as the body's actions.
     pub matches: Vec<Match>,
 }

@@ -24,7 +24,14 @@ fn fragment(n: usize, domain: &str, paths: [PathMatch; 2]) -> Fragment<usize> {
     });
     let host: Domain = domain.parse().expect("a domain");
     let listeners = vec![ListenerName::tcp(80), ListenerName::tcp(443)];
-    let claims = Claims { listeners, host: host.clone(), hostname: None, exclusive: false, matches: matches.collect() };
+    let claims = Claims {
+        listeners,
+        host: host.clone(),
+        hostname: None,
+        exclusive: false,
+        grpc: false,
+        matches: matches.collect(),
+    };
     let source = ObjectRef { kind: "Ingress".into(), namespace: "demo".into(), name };
     Fragment::new(FragmentName { source, domain: host, variant: String::new() }, claims, n)
 }

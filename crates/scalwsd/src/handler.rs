@@ -158,7 +158,9 @@ impl Handler {
             return finish(response);
         }
         let is_other_host = |host: &MatchedHost<'_>| sni_host.as_ref().map(MatchedHost::name) != Some(host.name());
-        if peer.tls && (is_gateway || is_gateway_sni) && host.as_ref().is_some_and(is_other_host) {
+        // A client without SNI has not chosen the catch-all listener.
+        let needs_own_sni = is_gateway || (is_gateway_sni && !peer.server_name.is_empty());
+        if peer.tls && needs_own_sni && host.as_ref().is_some_and(is_other_host) {
             // No GOAWAY: the connection still serves its own SNI, and some clients discard a response that follows one.
             record.set_reason("the SNI selects another Gateway listener");
             let response = local_response(record, StatusCode::MISDIRECTED_REQUEST);
@@ -244,7 +246,9 @@ fn check_connection(
     let (peer, state) = (&record.peer, host.host().map_or(&Host::NotLive, |state| state));
     match state.handshake() {
         Some(Handshake::Terminate { client_auth: required, .. }) => {
-            let of_sni = sni_host.and_then(client_auth_of);
+            // A client without SNI has not chosen the catch-all, whose settings must not affect other hosts.
+            let ignores_catch_all = peer.server_name.is_empty() && required.is_none();
+            let of_sni = if ignores_catch_all { None } else { sni_host.and_then(client_auth_of) };
             let admitted = client_auth::admit(required.as_deref(), of_sni, peer.client_auth.as_deref());
             admitted.map_err(|error| reject(record, error.why, error.status))
         }

@@ -6,16 +6,18 @@
 //! | `GET /v1/overview` | [`Overview`]: fleets, agents and the first objects with warnings |
 //! | `GET /v1/objects/KIND/NAMESPACE/NAME` | [`Why`], or 404 with a [`Failure`] |
 //! | `GET /v1/search?q=TEXT` | [`SearchResults`] |
+//! | `GET /v1/owners` | a list of [`OwnerStatus`], which grows with the cluster |
 //! | `GET /v1/hosts/NAME` | [`Excerpts`], or 503 when they changed while they were read |
 //! | `POST /v1/wait` with a [`WaitRequest`] | [`WaitResponse`]: 200 live, 408 timeout, 409 updates paused |
 //!
-//! A follower responds to the last four with 421 and a [`Failure`]. In responses, missing keys take their default and
+//! A follower responds to the last five with 421 and a [`Failure`]. In responses, missing keys take their default and
 //! unknown keys are ignored, so that adjacent releases are compatible.
 
 mod certificate;
 mod fleet;
 mod host;
 mod object;
+mod owner;
 mod wait;
 
 use serde::{Deserialize, Serialize};
@@ -27,6 +29,7 @@ pub use object::{
     AgentLiveness, BackendStatus, ConditionStatus, Event, EventType, FileFindingStatus, FileStatus, ListenerStatus,
     Liveness, ObjectStatus, Served, Why,
 };
+pub use owner::OwnerStatus;
 pub use wait::{Lagging, Paused, WaitRequest, WaitResponse};
 
 /// The status API's loopback port in a controller pod. Access requires permission to port-forward.

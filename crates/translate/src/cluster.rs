@@ -4,15 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use compact_str::CompactString;
-use config::ObjectRef;
+use config::{Domain, ObjectRef};
 
-use crate::claim_dates::{ClaimDates, ObjectDates};
 use crate::collections::{SmallSet, Table};
+use crate::detached_policies::DetachedPolicies;
 pub use crate::fleet_name::FleetName;
 use crate::objects::{
     ConfigMap, EndpointSlice, GatewayObject, GatewayObjectSpec, Ingress, IngressClass, Namespace, NamespacedName,
     Object, ObjectId, ProxyFleet, Secret, Service,
 };
+use crate::owner_table::OwnerTable;
 pub use crate::settings::{BUILTIN_CLASS, BUILTIN_GATEWAY_CLASSES, FleetSettings, INGRESS_CONTROLLER, Settings};
 use crate::waiting_objects::WaitingObjects;
 
@@ -44,7 +45,12 @@ type Objects = Table<NamespacedName, Arc<Object>>;
 #[derive(Clone, Debug)]
 pub struct ClusterState {
     settings: Arc<Settings>,
-    claim_dates: Arc<ClaimDates>,
+    /// In Unix seconds.
+    time: u32,
+    owner_table: OwnerTable,
+    /// The hosts that each oversized Ingress claims first.
+    pinned_hosts: Table<NamespacedName, BTreeSet<Domain>>,
+    detached_policies: DetachedPolicies,
     waiting_objects: WaitingObjects,
     ingresses: Objects,
     classes: Objects,
@@ -64,8 +70,6 @@ pub struct ClusterState {
     grants: Table<NamespacedName, SmallSet<ObjectId>>,
     /// The RoutePolicies and BackendTLSPolicies, by namespace.
     policies: Table<CompactString, SmallSet<ObjectId>>,
-    /// The number of objects in each namespace that count for [`ClusterState::has_objects_in`].
-    object_counts: Table<CompactString, u32>,
 }
 
 impl ClusterState {
@@ -73,7 +77,10 @@ impl ClusterState {
     pub fn new(settings: Settings) -> ClusterState {
         ClusterState {
             settings: Arc::new(settings),
-            claim_dates: Arc::default(),
+            time: 0,
+            detached_policies: DetachedPolicies::default(),
+            owner_table: OwnerTable::default(),
+            pinned_hosts: Table::default(),
             waiting_objects: WaitingObjects::default(),
             ingresses: Objects::default(),
             classes: Objects::default(),
@@ -91,42 +98,35 @@ impl ClusterState {
             gateways: BTreeSet::new(),
             grants: Table::default(),
             policies: Table::default(),
-            object_counts: Table::default(),
         }
     }
 
     /// Applies a change in amortized constant time.
     pub fn apply(&mut self, change: &Change) {
+        if let Some(id) = change.object_id() {
+            let new = if let Change::Put(new) = change { Some(&**new) } else { None };
+            let mut detached = std::mem::take(&mut self.detached_policies);
+            detached.update(self.object(&id).map(Arc::as_ref), new, self.time, |target| self.object(target).is_some());
+            self.detached_policies = detached;
+        }
         match change {
             Change::Settings(settings) => self.settings = Arc::new(settings.clone()),
             Change::Put(object) => {
                 self.unlink(object.kind(), object.key());
                 self.link(object);
-                let old = match self.table(object.kind()) {
+                match self.table(object.kind()) {
                     Some(table) => table.insert(object.key().clone(), Arc::clone(object)),
                     None => self.gateway.insert(object.id(), Arc::clone(object)),
                 };
-                if old.is_none() {
-                    self.count(object, true);
-                }
             }
             Change::Delete(reference) => {
                 let id = ObjectId::from(reference);
                 self.unlink(id.kind(), id.key());
-                let old = match self.table(id.kind()) {
+                match self.table(id.kind()) {
                     Some(table) => table.remove(id.key()),
                     None => self.gateway.remove(&id),
                 };
-                old.iter().for_each(|old| self.count(old, false));
             }
-        }
-    }
-
-    fn count(&mut self, object: &Object, add: bool) {
-        if matches!(object, Object::Ingress(_) | Object::Gateway(_)) && !object.kind().ends_with("Policy") {
-            let namespace = &object.key().namespace;
-            let count = self.object_counts.get(namespace).copied().unwrap_or(0);
-            self.object_counts.set(namespace, Some(if add { count + 1 } else { count - 1 }).filter(|count| *count > 0));
         }
     }
 
@@ -203,13 +203,22 @@ impl ClusterState {
         &self.settings
     }
 
-    /// Returns the dates of edited claims. The pointer of a clone stays equal for as long as they do not change.
-    pub fn claim_dates(&self) -> &Arc<ClaimDates> {
-        &self.claim_dates
+    /// Returns the time that was last set, in Unix seconds.
+    pub(crate) fn time(&self) -> u32 {
+        self.time
     }
 
-    pub(crate) fn claim_dates_mut(&mut self) -> &mut ClaimDates {
-        Arc::make_mut(&mut self.claim_dates)
+    pub(crate) fn set_time(&mut self, time: u32) {
+        self.time = time;
+    }
+
+    /// Returns which namespace holds each host.
+    pub fn owner_table(&self) -> &OwnerTable {
+        &self.owner_table
+    }
+
+    pub(crate) fn owner_table_mut(&mut self) -> &mut OwnerTable {
+        &mut self.owner_table
     }
 
     /// Returns the objects that wait for room in a full fleet.
@@ -221,13 +230,23 @@ impl ClusterState {
         &mut self.waiting_objects
     }
 
-    pub(crate) fn dates_of_ingress(&self, key: &NamespacedName) -> Option<Arc<ObjectDates>> {
-        self.claim_dates.of(self.ingresses.get(key)?)
+    pub(crate) fn detached_policies(&self) -> &DetachedPolicies {
+        &self.detached_policies
     }
 
-    /// Returns whether a namespace has Ingresses or Gateway API objects, except policies, which a forbidden namespace keeps.
-    pub(crate) fn has_objects_in(&self, namespace: &str) -> bool {
-        self.object_counts.contains_key(&namespace.into())
+    /// See [`DetachedPolicies::pop_expired`].
+    pub(crate) fn pop_expired_warning(&mut self) -> Option<ObjectId> {
+        self.detached_policies.pop_expired(self.time)
+    }
+
+    pub(crate) fn pinned_hosts(&self, ingress: &NamespacedName) -> Option<&BTreeSet<Domain>> {
+        self.pinned_hosts.get(ingress)
+    }
+
+    /// Returns whether the hosts changed.
+    pub(crate) fn pin_hosts(&mut self, ingress: &NamespacedName, hosts: BTreeSet<Domain>) -> bool {
+        let new = (!hosts.is_empty()).then_some(hosts);
+        self.pinned_hosts.set(ingress, new.clone()) != new
     }
 
     fn tables(&self) -> [&Objects; 9] {

@@ -142,6 +142,7 @@ fn fleets(cluster: &ClusterState, stages: &mut Stages, translation: &mut Transla
         if state.settings().is_some() {
             translation.fleets.entry(name.clone()).or_default();
         }
+        state.required_policies().iter().for_each(|key| stages.filter_policies.count(&key.namespace, key, true));
         stages.fleets.insert(name, state);
     }
 }
@@ -215,9 +216,10 @@ fn claim_all(cluster: &ClusterState, stages: &mut Stages) {
     let keys = stages.claims.host_keys().chain(stages.gateway.claims.host_keys());
     for unit in keys.cloned().map(Unit::host).collect::<BTreeSet<_>>() {
         let Unit::Host(_, key) = &unit else { continue };
-        let DecidedHost { ingress, owners, listeners } = View::new(cluster, stages, &unit).decide_host(key);
+        let DecidedHost { owners, served, ingress, listeners } = View::new(cluster, stages, &unit).decide_host(key);
         stages.hosts.set(key, ingress.map(Arc::new));
-        stages.gateway.owners.set(key, owners);
+        stages.owners.set(key, owners);
+        stages.gateway.served_routes.insert(key.clone(), served);
         stages.gateway.hosts.set(key, listeners);
     }
 }

@@ -6,9 +6,8 @@
 //! - [`collections`]: maps with a deterministic order.
 //! - [`spelling`]: suggestions for misspelled names.
 //! - [`objects`]: Kubernetes types, their validation, and our CRDs.
-//! - `fleet_name`, `settings`, `claim_dates`, `waiting_objects` and `cluster`: the input, which is all objects, the
-//!   settings, the dates of edited claims and the objects that wait for room in a fleet.
-//! - `claim_record`: who claimed each host before a restart, from which the engine derives dates.
+//! - `fleet_name`, `settings`, `owner_table`, `detached_policies`, `waiting_objects` and `cluster`: the input, which is
+//!   all objects, the settings, and what is remembered of earlier changes.
 //! - `model`: host claims, findings, drafts and the output.
 //! - `references`: Services and Secrets as pools, certificates and policies.
 //! - `tenancy`: host ownership and budgets, across both inputs.
@@ -21,10 +20,9 @@
 //! - [`webhook`]: reviews one object for the validating webhook.
 //! - `work`: estimates the work of translating an object.
 
-mod claim_dates;
-mod claim_record;
 mod cluster;
 pub mod collections;
+mod detached_policies;
 mod engine;
 mod fleet;
 mod fleet_name;
@@ -33,6 +31,7 @@ mod gateway;
 mod ingress;
 mod model;
 pub mod objects;
+mod owner_table;
 mod references;
 mod route_policy;
 mod settings;
@@ -43,13 +42,11 @@ mod waiting_objects;
 pub mod webhook;
 mod work;
 
-pub use claim_dates::ClaimDates;
-pub use claim_record::ClaimRecord;
 pub use cluster::{
     BUILTIN_CLASS, BUILTIN_GATEWAY_CLASSES, Change, ClusterState, FleetName, FleetSettings, INGRESS_CONTROLLER,
     Settings,
 };
-pub use engine::Engine;
+pub use engine::{Engine, HostOwner};
 pub use fleet::{Addresses, default_backend_fragment};
 pub use full::translate;
 pub use gateway::placement::GATEWAY_CLASS_LABEL;
@@ -62,6 +59,7 @@ pub use model::{
     Served, Severity, Translation, reasons,
 };
 pub use objects::{DecodeError, NamespacedName, Object, ObjectId, SecretBytes};
+pub use owner_table::OwnerTable;
 pub use references::certificate::leaf_of;
 pub use references::pool::set_name;
 pub use references::route_policy::route_policy_resources;

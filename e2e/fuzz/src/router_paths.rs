@@ -25,6 +25,7 @@ fn router(lines: &[&str]) -> Option<(Router<(), ()>, Vec<Match>)> {
         host: domain.clone(),
         hostname: None,
         exclusive: false,
+        grpc: false,
         matches: matches.collect(),
     };
     let source = ObjectRef { kind: "Ingress".into(), namespace: "demo".into(), name: "shop".into() };

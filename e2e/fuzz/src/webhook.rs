@@ -35,7 +35,7 @@ fn respond(body: &[u8]) -> Option<Response> {
     let (classes, engine) = &*CLUSTER;
     let (mut response, references) = review(classes, body)?;
     if let Some(lookup) = references.and_then(|references| references.look_up(engine)) {
-        response.warn(lookup);
+        response.complete(lookup);
     }
     Some(response)
 }

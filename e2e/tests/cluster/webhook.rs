@@ -159,6 +159,22 @@ fn only_the_api_server_is_told_what_is_missing(plane: &ControlPlane, pod: &Pod) 
     unauthenticated()
 }
 
+/// The Ingress `default/live` has the host until the fleet assigns it by a label.
+fn a_host_outside_the_domains_of_a_namespace_is_denied(plane: &ControlPlane, pod: &Pod) -> Result<()> {
+    let assign = |domains: Value| {
+        let patch = json!({ "spec": { "ingress": { "tenancy": { "domains": domains } } } });
+        kubectl(plane, &format!("patch proxyfleet default -n scalws-system --type=merge -p {patch}"))
+    };
+    fails_with(assign(json!([{ "domain": "shop.test" }])), &["must have either domain or host"])?;
+    assign(json!([{ "domain": "shop.test", "namespaceSelector": { "matchLabels": { "team": "shop" } } }]))?;
+    let is_denied = || dry_run_in_blog(plane).contains("does not assign host shop.test to this namespace");
+    pod.until(TIMEOUT, "the host is denied", || Ok(is_denied()))?;
+    kubectl(plane, "label ingress live a=b").context("an Ingress that has the host can be edited")?;
+    kubectl(plane, "label namespace blog team=shop")?;
+    pod.until(TIMEOUT, "the host is admitted", || Ok(!is_denied()))?;
+    assign(Value::Null).map(drop)
+}
+
 #[test]
 fn a_typo_is_refused_at_kubectl_apply() -> Result<()> {
     let Some(plane) = ControlPlane::start("the validating webhook", &Settings::default())? else { return Ok(()) };
@@ -174,6 +190,7 @@ fn a_typo_is_refused_at_kubectl_apply() -> Result<()> {
     pod.until(TIMEOUT, "the typo is denied", || Ok(typo_is_denied(&plane)))?;
     only_added_faults_are_denied(&plane)?;
     only_the_api_server_is_told_what_is_missing(&plane, &pod)?;
+    a_host_outside_the_domains_of_a_namespace_is_denied(&plane, &pod)?;
     the_controller_may_change_nothing_else(&plane)?;
 
     let generation = || kubectl(&plane, &format!("get {CONFIGURATION} -o jsonpath={{.metadata.generation}}"));

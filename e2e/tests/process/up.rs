@@ -79,6 +79,30 @@ fn collapse(text: &str) -> String {
 }
 
 #[test]
+fn hosts_lists_the_owners_and_its_pinned_block_keeps_them_across_a_restart() -> Result<()> {
+    let shop = Shop::copy()?;
+    shop.write("shop/more.yaml", &ingress("shop", "more", "more.test", "web", 80))?;
+    let up = shop.up(&Options::default())?;
+    // It sorts first, so only the owner table keeps it from the host.
+    shop.write("blog/more.yaml", &ingress("blog", "more", "more.test", "web", 80))?;
+    run(&shop, "wait")?;
+    let (_, text) = run(&shop, "hosts -n blog")?;
+    let line = text.lines().find(|line| line.contains("more.test shop held since 20"));
+    assert!(line.is_some_and(|line| line.ends_with("Ingress/blog/more")) && !text.contains("assets."), "{text}");
+
+    let state = shop.state().display().to_string();
+    let pinned = String::from_utf8(scalwsctl(["hosts", "--pin", "--state", &state])?.stdout)?.replace('\n', "\n    ");
+    up.stop()?;
+    let fleet = "apiVersion: scalws.io/v1alpha1\nkind: ProxyFleet\nmetadata: {name: default, namespace: scalws}\n\
+        spec:\n  workload: {kind: Deployment, name: local}\n  ingress:\n    ";
+    shop.write("fleet.yaml", &format!("{fleet}{pinned}  requireAssignment: true\n"))?;
+    let up = shop.up(&Options::default())?;
+    let (_, text) = run(&shop, "hosts")?;
+    assert!(text.contains("more.test shop assigned Ingress/blog/more") && !text.contains(" none "), "{text}");
+    up.stop()
+}
+
+#[test]
 fn a_taken_port_affects_only_the_gateway_that_asks_for_it() -> Result<()> {
     let taken = TcpListener::bind("0.0.0.0:0")?;
     let port = taken.local_addr()?.port();

@@ -130,6 +130,7 @@ impl Converter<'_> {
             host: Domain::any(),
             hostname: None,
             exclusive: false,
+            grpc: false,
             matches: vec![Match::stream(key)],
         };
         let actions = vec![RouteAction::of(Action::Stream(vec![Share::Pool { name: pool, weight: 1 }]))];
@@ -227,6 +228,7 @@ impl Converter<'_> {
             host: domain,
             hostname: None,
             exclusive: false,
+            grpc: false,
             matches,
         };
         self.put(Kind::Fragment, name.to_name(), Some(claims), &Body::Fragment(FragmentBody { actions }))

@@ -29,6 +29,17 @@ impl Domain {
         &self.0
     }
 
+    /// Returns the domain as a manifest has it, where both kinds of wildcard start with `*.`.
+    pub fn as_written(&self) -> &str {
+        if self.0.starts_with("**") { &self.0[1..] } else { &self.0 }
+    }
+
+    /// Returns the domains that hold every name of this one, longest first: `a.x`, `x` and `*` for `a.x` or `*.a.x`.
+    pub fn enclosing_domains(&self) -> impl Iterator<Item = &str> {
+        let suffixes = std::iter::successors(Some(&*self.0), |name| Some(name.split_once('.')?.1));
+        suffixes.filter(|name| !name.starts_with('*')).chain(["*"])
+    }
+
     /// Returns the normalized domain without copying it.
     pub fn shared(&self) -> Arc<str> {
         Arc::clone(&self.0)

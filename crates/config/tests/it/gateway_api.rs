@@ -14,7 +14,15 @@ fn a_hostname_must_be_narrower_than_its_host() {
     let chain = ["a.x.io", "*.x.io", "**.x.io", "**.io", "*"];
     let is_valid = |host, hostname| {
         let (host, hostname) = (domain(host), Some(domain(hostname)));
-        check_claims(&Claims { listeners: Vec::new(), host, hostname, exclusive: false, matches: Vec::new() }).is_ok()
+        check_claims(&Claims {
+            listeners: Vec::new(),
+            host,
+            hostname,
+            exclusive: false,
+            grpc: false,
+            matches: Vec::new(),
+        })
+        .is_ok()
     };
     for (i, host) in chain.into_iter().enumerate() {
         for (j, hostname) in chain.into_iter().enumerate() {

@@ -10,7 +10,7 @@ use super::access::Access;
 use super::ambiguity;
 use super::fragment::Fragment;
 use super::request::Request;
-use super::table::{Entry, Found, HostTable, HostnameTable};
+use super::table::{Entry, Found, HostTable, HostnameTable, Index};
 
 /// The host that serves a name, and the routes that apply to that name.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ pub enum MatchError {
     OverBudget(#[from] OverBudget),
 }
 
-/// A matching entry, and the number of indexes that were tried before its own.
+/// A matching entry, and a number that grows with the searches before the one that found it.
 struct Candidate<'t, F> {
     depth: usize,
     entry: &'t Entry<F>,
@@ -179,7 +179,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
 
     fn first(&self, request: &Request<'_>) -> Option<Candidate<'t, F>> {
         let Some(narrowest) = self.hostnames.first() else {
-            return self.table.index().first(request, |_| true).map(|entry| Candidate { depth: 0, entry });
+            return search(self.table.index(), 0, request, |_| true);
         };
         let is_shared = |entry: &Entry<F>| {
             let exclusive = &narrowest.exclusive;
@@ -187,8 +187,24 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
                 || exclusive.iter().any(|(namespace, _)| namespace.as_deref() == Some(entry.namespace()))
         };
         let indexes = self.hostnames.iter().map(|table| &table.index).chain([self.table.index()]);
-        indexes.enumerate().find_map(|(depth, index)| {
-            index.first(request, |entry| depth == 0 || is_shared(entry)).map(|entry| Candidate { depth, entry })
-        })
+        indexes.enumerate().find_map(|(at, index)| search(index, at, request, |entry| at == 0 || is_shared(entry)))
     }
+}
+
+/// Searches the index at position `at`. The ranks of gRPC and HTTP matches cannot be compared, so those of the request's
+/// own kind come first.
+fn search<'t, F>(
+    index: &'t Index<F>,
+    at: usize,
+    request: &Request<'_>,
+    is_eligible: impl Fn(&Entry<F>) -> bool,
+) -> Option<Candidate<'t, F>> {
+    if !index.has_grpc() {
+        return Some(Candidate { depth: 2 * at, entry: index.first(request, is_eligible)? });
+    }
+    let is_grpc = request.is_grpc();
+    [(2 * at, is_grpc), (2 * at + 1, !is_grpc)].into_iter().find_map(|(depth, wants_grpc)| {
+        let entry = index.first(request, |entry| entry.fragment.is_grpc() == wants_grpc && is_eligible(entry))?;
+        Some(Candidate { depth, entry })
+    })
 }

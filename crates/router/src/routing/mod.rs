@@ -291,7 +291,7 @@ mod tests {
         let name = FragmentName { source, domain: domain.clone(), variant: String::new() };
         Change::Fragment(Fragment::new(
             name,
-            Claims { listeners, host: domain, hostname: None, exclusive: false, matches },
+            Claims { listeners, host: domain, hostname: None, exclusive: false, grpc: false, matches },
             (),
         ))
     }
@@ -331,7 +331,8 @@ mod tests {
             let source = ObjectRef { kind: "HTTPRoute".into(), namespace: "demo".into(), name: hostname.into() };
             let name = FragmentName { source, domain: Domain::any(), variant: String::new() };
             let (listeners, hostname) = (vec![ListenerName::tcp(80), ListenerName::tcp(443)], hostname.parse().ok());
-            let claims = Claims { listeners, host: Domain::any(), hostname, exclusive: false, matches: Vec::new() };
+            let claims =
+                Claims { listeners, host: Domain::any(), hostname, exclusive: false, grpc: false, matches: Vec::new() };
             Change::Fragment(Fragment::new(name, claims, ()))
         };
         let before = Router::default().update([narrowed("a.x"), narrowed("b.x")]);

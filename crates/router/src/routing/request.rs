@@ -5,7 +5,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use config::{MatchBudget, Pattern};
-use http::header::COOKIE;
+use http::header::{CONTENT_TYPE, COOKIE};
 use http::{HeaderMap, HeaderName};
 
 /// A request being matched.
@@ -55,6 +55,14 @@ impl<'r> Request<'r> {
     /// Returns false once the budget is spent, so the budget must be checked before a route is used.
     pub(crate) fn is_match(&self, pattern: &Pattern, text: &[u8]) -> bool {
         pattern.is_match(text, self.budget) == Ok(true)
+    }
+
+    /// Returns whether any gRPC server could take this for a call, including gRPC-Web. Servers differ in case
+    /// sensitivity and in which of several values they read.
+    pub(crate) fn is_grpc(&self) -> bool {
+        const GRPC: &[u8] = b"application/grpc";
+        let mut types = self.headers.get_all(CONTENT_TYPE).iter();
+        types.any(|value| value.as_bytes().get(..GRPC.len()).is_some_and(|start| start.eq_ignore_ascii_case(GRPC)))
     }
 
     /// Returns the normalized path.

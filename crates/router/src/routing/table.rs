@@ -38,6 +38,8 @@ pub(crate) type NamespaceCount = (Option<Box<str>>, usize);
 pub(crate) struct Index<F> {
     /// For a host, this includes the fragments of its hostnames.
     fragments: usize,
+    /// The fragments for gRPC, without those of hostnames.
+    grpc_fragments: usize,
     /// Keyed by the [`config::compared`] form of the path.
     exact: SharedMap<List<F>>,
     prefix: SharedMap<List<F>>,
@@ -82,7 +84,13 @@ impl<F> Clone for HostnameTable<F> {
 
 impl<F> Default for Index<F> {
     fn default() -> Index<F> {
-        Index { fragments: 0, exact: SharedMap::default(), prefix: SharedMap::default(), unindexed: None }
+        Index {
+            fragments: 0,
+            grpc_fragments: 0,
+            exact: SharedMap::default(),
+            prefix: SharedMap::default(),
+            unindexed: None,
+        }
     }
 }
 
@@ -205,6 +213,10 @@ impl<F> Index<F> {
         self.fragments == 0
     }
 
+    pub(crate) fn has_grpc(&self) -> bool {
+        self.grpc_fragments > 0
+    }
+
     /// Returns the first matching entry among those that `is_eligible` accepts.
     ///
     /// Regexes run last and in key order, so a route can spend the budget only of requests that it could take.
@@ -259,7 +271,11 @@ impl<F> Index<F> {
         removed: &[Arc<Fragment<F>>],
         added: &[Arc<Fragment<F>>],
     ) -> Index<F> {
+        let grpc = |fragments: &[Arc<Fragment<F>>]| {
+            fragments.iter().filter(|fragment| fragment.is_grpc() && fragment.hostname() == hostname).count()
+        };
         let mut index = Index {
+            grpc_fragments: self.grpc_fragments + grpc(added) - grpc(removed),
             fragments: self.fragments + added.len() - removed.len(),
             exact: self.exact.clone(),
             prefix: self.prefix.clone(),

@@ -185,7 +185,14 @@ fn step() -> impl Strategy<Value = (FragmentName, Option<Claims>)> {
         let claims = claims.map(|(listeners, mut matches, hostname, exclusive)| {
             matches.iter_mut().for_each(|one| one.key.tie.0.clone_from(&namespace));
             let hostname = hostname.filter(|hostname| *hostname != host && host.includes(hostname));
-            Claims { listeners, host: host.clone(), exclusive: exclusive && hostname.is_some(), hostname, matches }
+            Claims {
+                listeners,
+                host: host.clone(),
+                exclusive: exclusive && hostname.is_some(),
+                grpc: false,
+                hostname,
+                matches,
+            }
         });
         let source = ObjectRef { kind: "Ingress".into(), namespace, name: format!("i{object}") };
         (FragmentName { source, domain: host, variant: String::new() }, claims)
@@ -262,6 +269,7 @@ fn a_change_leaves_the_tables_of_other_hosts_as_they_are() {
         host: domain.parse().expect("a legal text"),
         hostname: None,
         exclusive: false,
+        grpc: false,
         matches: vec![Match {
             path: PathMatch::Prefix("/".to_owned()),
             method: None,
@@ -326,6 +334,7 @@ fn a_prefix_covers_its_normal_form_whatever_its_spelling() {
         host: host.clone(),
         hostname: None,
         exclusive: false,
+        grpc: false,
         matches,
     };
     let fragment = Fragment::new(FragmentName { source, domain: host, variant: String::new() }, claims, 0);
@@ -362,7 +371,14 @@ fn narrowed(
     let source = ObjectRef { kind: "HTTPRoute".into(), namespace: namespace.into(), name: "r".into() };
     let name = FragmentName { source, domain: Domain::any(), variant: hostname.unwrap_or_default().into() };
     let hostname = hostname.map(|text| text.parse().expect("a domain"));
-    let claims = Claims { listeners: vec![ListenerName::tcp(80)], host: Domain::any(), hostname, exclusive, matches };
+    let claims = Claims {
+        listeners: vec![ListenerName::tcp(80)],
+        host: Domain::any(),
+        hostname,
+        exclusive,
+        grpc: false,
+        matches,
+    };
     Change::Fragment(Fragment::new(name, claims, namespace))
 }
 
@@ -384,6 +400,36 @@ fn an_exclusive_hostname_falls_through_only_to_its_namespace() {
             narrowed("own", None, false, "/b"),
         ]);
         assert_eq!(["/a", "/b", "/c"].map(|path| namespace_for(&router, path).expect("a plain path")), expected);
+    }
+}
+
+#[test]
+fn a_request_tries_the_fragments_of_its_own_kind_first() {
+    let fragment = |name: &'static str, grpc: bool, prefix: &str| {
+        let key = OrderKey { rank: vec![prefix.len() as u32], created: 0, tie: ("own".into(), name.into(), 0) };
+        let path = PathMatch::Prefix(prefix.to_owned());
+        let matches = vec![Match { path, method: None, headers: Vec::new(), query: Vec::new(), key }];
+        let source = ObjectRef { kind: "Route".into(), namespace: "own".into(), name: name.into() };
+        let listeners = vec![ListenerName::tcp(80)];
+        let claims = Claims { listeners, host: Domain::any(), hostname: None, exclusive: false, grpc, matches };
+        let id = FragmentName { source, domain: Domain::any(), variant: String::new() };
+        Change::<_, ()>::Fragment(Fragment::new(id, claims, name))
+    };
+    let router = Router::default().update([
+        fragment("grpc", true, "/a"),
+        fragment("grpc-long", true, "/a/b/c"),
+        fragment("http", false, "/a/b"),
+    ]);
+    let host = router.find_host(ListenerName::tcp(80), "a.x.io").expect("the host");
+    for (types, path, expected) in [
+        (&["application/grpc"][..], "/a/b", "grpc"),
+        (&["text/plain", "Application/GRPC+proto"], "/a/b", "grpc"),
+        (&[], "/a/b/c", "http"),
+        (&["text/plain"], "/a", "grpc"),
+    ] {
+        let headers = types.iter().map(|value| (http::header::CONTENT_TYPE, value.parse().expect("a value"))).collect();
+        let found = host.route("POST", path, &headers, None, &Default::default()).expect("a plain path");
+        assert_eq!(found.map(|found| *found.fragment.payload()), Some(expected), "{types:?} {path}");
     }
 }
 

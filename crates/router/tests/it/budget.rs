@@ -38,7 +38,14 @@ fn find(routes: Vec<Match>) -> (Result<Option<String>, MatchError>, usize) {
         let source = ObjectRef { kind: "HTTPRoute".into(), namespace: namespace.as_str().into(), name: "r".into() };
         let name = FragmentName { source, domain: Domain::any(), variant: String::new() };
         let listeners = vec![ListenerName::tcp(80)];
-        let claims = Claims { listeners, host: Domain::any(), hostname: None, exclusive: false, matches: vec![one] };
+        let claims = Claims {
+            listeners,
+            host: Domain::any(),
+            hostname: None,
+            exclusive: false,
+            grpc: false,
+            matches: vec![one],
+        };
         Change::Fragment(Fragment::new(name, claims, namespace))
     }));
     let long = "a".repeat(6_000);

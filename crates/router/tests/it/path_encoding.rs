@@ -170,6 +170,7 @@ fn router_of(routes: Vec<(&'static str, PathMatch)>) -> Router<&'static str, ()>
             host: host.clone(),
             hostname: None,
             exclusive: false,
+            grpc: false,
             matches: vec![one],
         };
         Change::Fragment(Fragment::new(FragmentName { source, domain: host, variant: String::new() }, claims, name))

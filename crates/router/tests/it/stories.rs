@@ -117,6 +117,7 @@ fn fragment(place: usize, route: &Route) -> Fragment<&Route> {
         host: host.clone(),
         hostname: None,
         exclusive: false,
+        grpc: false,
         matches: vec![one],
     };
     Fragment::new(FragmentName { source, domain: host, variant: String::new() }, claims, route)

@@ -15,8 +15,8 @@ pub use acme::{ACME_NAMESPACE, AcmeArguments};
 pub use explain::ExplainArguments;
 pub use migrate::{MigrateArguments, TargetApi};
 pub use query::{
-    AgentsArguments, CheckArguments, DumpArguments, Format, Namespaces, StatusArguments, TargetArguments,
-    WaitArguments, WhyArguments,
+    AgentsArguments, CheckArguments, DumpArguments, Format, HostsArguments, Namespaces, StatusArguments,
+    TargetArguments, WaitArguments, WhyArguments,
 };
 
 /// The parsed command line.
@@ -105,6 +105,16 @@ Examples:
 Exit codes: 0 success, 1 the controller is unreachable, or no fleet or node matches."
     )]
     Agents(AgentsArguments),
+    /// List each host with the namespace that owns it and the claims that wait for it.
+    #[command(after_help = "A Gateway with its own fleet has no owners, so its hosts are not listed.
+
+Examples:
+  scalwsctl hosts
+  scalwsctl hosts -n shop -o wide
+  scalwsctl hosts --pin
+
+Exit codes: 0 success, 1 the controller is unreachable, or no fleet matches.")]
+    Hosts(HostsArguments),
     /// Monitor agents and push lag in the terminal.
     #[command(
         after_help = "Refreshes every second and reconnects if the leader changes. Arrow keys select an agent; q quits.

@@ -122,6 +122,26 @@ pub struct AgentsArguments {
     pub target: TargetArguments,
 }
 
+/// Arguments of `scalwsctl hosts`.
+#[derive(Debug, Args)]
+pub struct HostsArguments {
+    /// Show only the hosts that this namespace owns, shares or waits for.
+    #[arg(short, long, value_name = "NS", value_parser = reference::name)]
+    pub namespace: Option<String>,
+    /// Show only this fleet.
+    #[arg(long, value_name = "NS/NAME", value_parser = fleet)]
+    pub fleet: Option<(String, String)>,
+    /// Print a tenancy.domains block for the ProxyFleet that assigns each host to the namespaces that have it now.
+    #[arg(long, conflicts_with_all = ["output", "namespace"])]
+    pub pin: bool,
+    /// Output format; `wide` lists every waiting claim.
+    #[arg(short, long, value_enum, default_value_t)]
+    pub output: Format,
+    /// The controller to query.
+    #[command(flatten)]
+    pub target: TargetArguments,
+}
+
 /// Arguments of `scalwsctl why`.
 #[derive(Debug, Args)]
 pub struct WhyArguments {

@@ -9,7 +9,7 @@ mod target;
 use std::time::Duration;
 
 use http::{Method, StatusCode};
-use status::{Overview, WaitRequest, WaitResponse};
+use status::{Overview, OwnerStatus, WaitRequest, WaitResponse};
 use tokio::time::Instant;
 
 pub use connection::{Connection, Response};
@@ -192,6 +192,14 @@ impl Controller {
             None => NoLeader::Election.to_error(),
         };
         Err(self.diagnose(error, true).await)
+    }
+
+    /// Returns the owners of all hosts.
+    ///
+    /// # Errors
+    /// Fails like [`Controller::get`].
+    pub async fn owners(&mut self) -> Result<Vec<OwnerStatus>, ClientError> {
+        self.get("/v1/owners").await?.read()
     }
 
     /// Sends `POST /v1/wait` with the deadline `end`. Under `up`, waits for all of its agents.

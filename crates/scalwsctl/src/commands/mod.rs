@@ -7,6 +7,7 @@ mod confirm;
 mod crds;
 mod dump;
 mod explain;
+mod hosts;
 mod join_token;
 mod lint;
 mod status;
@@ -39,6 +40,9 @@ pub fn run(arguments: Arguments) -> ExitCode {
         Command::Explain(arguments) => explain::run(arguments),
         Command::Agents(arguments) => {
             run_with_target(&arguments.target, FAILED, async |at| agents::run(at, arguments).await)
+        }
+        Command::Hosts(arguments) => {
+            run_with_target(&arguments.target, FAILED, async |at| hosts::run(at, arguments).await)
         }
         Command::Top(at) => run_with_target(at, FAILED, top::run),
         Command::Check(arguments) => {

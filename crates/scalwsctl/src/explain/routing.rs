@@ -103,6 +103,7 @@ impl<'a> Explainer<'a> {
             host: host.domain.clone(),
             hostname: None,
             exclusive: false,
+            grpc: false,
             matches: vec![one.clone()],
         };
         let alone = Router::default().update([Change::Fragment(Fragment::new(fragment.id.name.clone(), claims, ()))]);

@@ -52,7 +52,10 @@ enum Established {
     Passthrough(Box<Stream>, MeteredStream, Vec<u8>),
 }
 
-/// Returns `None` to reject the handshake with an alert. Without SNI, the catch-all host applies.
+/// Returns `None` to reject the handshake with an alert.
+///
+/// Without SNI, the catch-all host applies. But the requests may be for any host, so the owner of the catch-all can
+/// neither fail the handshake nor replace the default certificate.
 fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &str) -> Option<Decision> {
     let snapshot = proxy.snapshot.load();
     let Protocol::Tls(termination, unknown) = &snapshot.listeners.get(&accepted.listener)?.protocol else {
@@ -62,12 +65,24 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
     let host = host.filter(|host| !matches!(unknown, Handshake::Terminate { .. }) || !is_unrouted_stream(host));
     let handshake = match &host {
         None => unknown,
+        Some(host) if name.is_empty() => match host.host().and_then(|host| host.handshake()) {
+            None | Some(Handshake::Refuse | Handshake::Close) => unknown,
+            Some(handshake) => handshake,
+        },
         // Never fall back to another host.
         Some(host) => host.host()?.handshake()?,
     };
     let server = match handshake {
         Handshake::Terminate { certificates, client_auth } => {
-            let server = termination.server(certificates.as_ref(), client_auth.as_ref())?;
+            let mut certificates = certificates.as_ref();
+            let mut verifier = client_auth.clone();
+            if name.is_empty() {
+                verifier = verifier.map(|auth| Arc::new(auth.deferred()));
+                if termination.has_configured_default() {
+                    certificates = None;
+                }
+            }
+            let server = termination.server(certificates, verifier.as_ref())?;
             return Some(Decision::Http { server: Arc::new(server), client_auth: client_auth.clone() });
         }
         Handshake::Stream { terminate: Some(certificates) } => {

@@ -102,6 +102,12 @@ impl ClientAuth {
         Ok(ClientAuth { config: config.clone(), ca_bundle, subject })
     }
 
+    /// Returns a copy that lets every handshake succeed. Requests are still checked.
+    pub(crate) fn deferred(&self) -> ClientAuth {
+        let config = config::ClientAuth { fail_handshake: false, ..self.config.clone() };
+        ClientAuth { config, ca_bundle: Arc::clone(&self.ca_bundle), subject: self.subject.clone() }
+    }
+
     /// Verifies the chain of a client that has proven possession of the leaf's key.
     pub(crate) fn verify_chain(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> ClientAuthResult {
         let depth = self.config.depth.unwrap_or(1);

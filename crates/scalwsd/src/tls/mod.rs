@@ -34,6 +34,7 @@ pub struct Termination {
     /// The configuration for hosts without client authentication, minus the certificates.
     template: ServerConfig,
     default: Option<Arc<Candidates>>,
+    is_default_configured: bool,
 }
 
 impl Tls {
@@ -78,7 +79,7 @@ impl Tls {
         template.send_tls13_tickets = 2;
         // Early data could be replayed (RFC 8446 section 8).
         template.max_early_data_size = 0;
-        Ok(Termination { versions, template, default })
+        Ok(Termination { versions, template, default, is_default_configured: body.default_certificate.is_some() })
     }
 
     /// Returns the self-signed default certificate, generating it on first use.
@@ -102,6 +103,11 @@ impl Termination {
         let offered = hello.alpn().into_iter().flatten();
         server.alpn_protocols = offered.filter(|protocol| *protocol == b"postgresql").map(<[u8]>::to_vec).collect();
         server
+    }
+
+    /// Returns whether the default certificate is live and is not the self-signed one.
+    pub(crate) fn has_configured_default(&self) -> bool {
+        self.is_default_configured && self.default.is_some()
     }
 
     /// Returns the configuration for one handshake, or `None` if there is no certificate.

@@ -342,7 +342,14 @@ pub(crate) fn claims(ports: &[u16], domain: &str, paths: &[PathMatch]) -> Claims
         };
         Match { path: path.clone(), method: None, headers: Vec::new(), query: Vec::new(), key }
     });
-    Claims { listeners, host: domain.parse().unwrap(), hostname: None, exclusive: false, matches: matches.collect() }
+    Claims {
+        listeners,
+        host: domain.parse().unwrap(),
+        hostname: None,
+        exclusive: false,
+        grpc: false,
+        matches: matches.collect(),
+    }
 }
 
 /// A fragment whose matches are prefixes.

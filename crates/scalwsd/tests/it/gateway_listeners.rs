@@ -6,7 +6,9 @@ use http_body_util::Full;
 use serde_json::json;
 
 use crate::client::{H2, Reply, Tls, connect, get, send, served};
-use crate::fixture::{Edit, Fixture, act, claims, fragment, fragment_id, gateway_listener, host, raw, terminate};
+use crate::fixture::{
+    Edit, Fixture, act, certificate_name, claims, fragment, fragment_id, gateway_listener, host, raw, terminate,
+};
 
 fn responding(port: u16, domain: &str, path: &str, status: u16) -> Edit {
     fragment(&[port], domain, vec![(path, act(Action::Respond(status)))])
@@ -113,6 +115,40 @@ async fn the_certificate_that_covers_the_sni_is_preferred() {
         [(Some("a.test"), &first), (Some("x.b.test"), &second), (Some("c.test"), &first), (None, &first)]
     {
         assert_eq!(&served(&Tls::default().connect(fixture.https, sni).await.unwrap()), expected, "{sni:?}");
+    }
+}
+
+#[tokio::test]
+async fn no_catch_all_breaks_a_client_without_sni() {
+    let mut fixture = Fixture::new().await;
+    let port = fixture.https;
+    let default = fixture.self_signed("default").await;
+    fixture.self_signed("any").await;
+    let ca_bundle = fixture.write_key(&rcgen::generate_simple_self_signed([]).unwrap().cert.pem());
+    let listener = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(port).to_name() };
+    let body = json!({"protocol": "tls", "defaultCertificate": certificate_name("default")});
+    let edits = [
+        raw(listener, None, &body.to_string()),
+        host(port, "a.test", terminate(&["any"])),
+        responding(port, "a.test", "/", 200),
+        responding(port, "*", "/", 201),
+    ];
+    assert_eq!(fixture.commit(edits).await.not_live, []);
+    let validating = |fail_handshake: bool| {
+        let auth = json!({"caBundle": ca_bundle, "verify": "required", "failHandshake": fail_handshake});
+        let tls = json!({"terminate": {"certificates": [certificate_name("any")], "clientAuth": auth}});
+        Some(serde_json::from_value(tls).unwrap())
+    };
+    for (catch_all, own_status) in [
+        (gateway_listener(port, "*", terminate(&["any"])), 201),
+        (gateway_listener(port, "*", terminate(&[])), 421),
+        (gateway_listener(port, "*", validating(true)), 400),
+        (host(port, "*", validating(false)), 400),
+    ] {
+        assert_eq!(fixture.commit([catch_all]).await.not_live, []);
+        assert_eq!(served(&Tls::default().connect(port, None).await.unwrap()), default);
+        assert_eq!(over_tls(&fixture, None, "a.test").await.status, 200);
+        assert_eq!(over_tls(&fixture, None, "other.test").await.status, own_status);
     }
 }
 

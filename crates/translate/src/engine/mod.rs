@@ -1,28 +1,28 @@
 //! The incremental engine turns changes into deltas, at a cost proportional to the change.
 
 mod data_references;
-mod edits;
-mod entries;
+mod host_list;
 mod ledger;
-mod pins;
+mod owners;
 mod public_services;
 mod readers;
-mod record;
 mod refcounts;
 mod subdomains;
 mod units;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::claim_record::ClaimRecord;
+use compact_str::CompactString;
+
 use crate::cluster::{Change, ClusterState, Settings};
 use crate::collections::{SmallSet, Table};
 use crate::model::{Delta, Translation};
 use crate::objects::ObjectId;
+use crate::owner_table::RowId;
 use crate::stages::{Key, Stages, Unit};
 use crate::waiting_objects::WaitingObjects;
-use entries::Edits;
+pub use host_list::HostOwner;
 use ledger::Ledger;
 use public_services::PublicServices;
 use refcounts::RefCounts;
@@ -30,8 +30,8 @@ use subdomains::Subdomains;
 
 /// Keeps a cluster state and its translation up to date.
 ///
-/// After every step the result equals that of [`crate::translate`]. A unit of work runs only if a key that it declares
-/// has changed, and an unchanged result invalidates nothing.
+/// After every step the result equals that of [`crate::translate`], with the owner table from before the step or after
+/// it. A unit of work runs only if a key that it declares has changed, and an unchanged result invalidates nothing.
 #[derive(Debug)]
 pub struct Engine {
     cluster: ClusterState,
@@ -44,12 +44,8 @@ pub struct Engine {
     changed_references: BTreeSet<ObjectId>,
     subdomains: Subdomains,
     queue: BTreeSet<Unit>,
-    /// Set during a step that dates claims, until they are dated.
-    edits: Option<Edits>,
-    record: ClaimRecord,
-    record_version: u64,
-    /// The time of the last step that dated claims, in Unix seconds.
-    now: i64,
+    /// The namespaces that this step gives rows of the owner table to, or `None` for rows that it releases.
+    changed_rows: BTreeMap<RowId, Option<CompactString>>,
     started: bool,
     units_run: usize,
 }
@@ -68,10 +64,7 @@ impl Engine {
             changed_references: BTreeSet::new(),
             subdomains: Subdomains::default(),
             queue: BTreeSet::new(),
-            edits: None,
-            record: ClaimRecord::default(),
-            record_version: 0,
-            now: 0,
+            changed_rows: BTreeMap::new(),
             started: false,
             units_run: 0,
         }
@@ -89,11 +82,19 @@ impl Engine {
             changes.into_iter().for_each(|change| self.cluster.apply(&change));
             return self.rebuild();
         }
+        while let Some(target) = self.cluster.pop_expired_warning() {
+            self.invalidate(&Key::PoliciesOf(target));
+        }
         for change in &changes {
             self.apply_change(change);
         }
         self.run();
         self.ledger.finish()
+    }
+
+    /// Sets the time of the following steps, in Unix seconds. It only dates and expires what the engine records.
+    pub fn set_time(&mut self, time: u32) {
+        self.cluster.set_time(time);
     }
 
     /// Makes the objects wait that waited in another engine. Call it before the first step.
@@ -129,8 +130,9 @@ impl Engine {
     fn rebuild(&mut self) -> Delta {
         let old = self.started.then(|| self.translation());
         let cluster = std::mem::replace(&mut self.cluster, ClusterState::new(Settings::local(80, 443)));
-        let (record, record_version, now) = (std::mem::take(&mut self.record), self.record_version, self.now);
-        *self = Engine { cluster, record, record_version, now, started: true, ..Engine::new(Settings::local(80, 443)) };
+        *self = Engine { cluster, started: true, ..Engine::new(Settings::local(80, 443)) };
+        let now = self.cluster.time();
+        self.cluster.owner_table_mut().release_all(now);
         self.cluster.waiting_objects_mut().is_recorded = true;
         self.enqueue_all();
         self.run();
@@ -140,25 +142,15 @@ impl Engine {
     }
 
     fn run(&mut self) {
-        if self.edits.is_some() {
-            self.run_while(Unit::precedes_hosts);
-        }
-        let edits = self.edits.take();
-        edits.iter().for_each(|edits| self.date_claims(edits));
-        self.run_while(|_| true);
-        edits.iter().for_each(|edits| self.record_claims(edits));
-        self.refcounts.flush(&self.stages, &mut self.ledger);
-        self.flush_public_addresses();
-    }
-
-    fn run_while(&mut self, is_due: fn(&Unit) -> bool) {
         // Units invalidate only later units, so each runs once.
-        while self.queue.first().is_some_and(is_due)
-            && let Some(unit) = self.queue.pop_first()
-        {
+        while let Some(unit) = self.queue.pop_first() {
             self.units_run += 1;
             self.run_unit(&unit);
             debug_assert!(self.queue.first().is_none_or(|next| *next > unit), "{unit:?} woke an earlier unit");
         }
+        self.refcounts.flush(&self.stages, &mut self.ledger);
+        self.flush_public_addresses();
+        // Last, so that the table of a step that panics can be used again.
+        self.flush_rows();
     }
 }

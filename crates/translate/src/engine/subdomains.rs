@@ -37,13 +37,8 @@ impl Subdomains {
         }
     }
 
-    /// Returns the other hosts below `*` or `**.x`, and none for any other name.
+    /// Returns the other hosts that a wildcard or the catch-all covers, and none for an exact name.
     pub(super) fn below<'a>(&'a self, wildcard: &'a HostKey) -> impl Iterator<Item = &'a HostKey> {
-        (!is_single_label(&wildcard.domain)).then(|| self.covered_by(wildcard)).into_iter().flatten()
-    }
-
-    /// Like [`Subdomains::below`], and for `*.x` returns the exact names with one more label than `x`.
-    pub(super) fn covered_by<'a>(&'a self, wildcard: &'a HostKey) -> impl Iterator<Item = &'a HostKey> {
         let domain = &wildcard.domain;
         let suffix = domain.is_wildcard().then(|| domain.as_str().trim_start_matches('*'));
         // `*` sorts before every other character of a name.

@@ -24,8 +24,9 @@ use crate::ingress::class;
 use crate::ingress::rules::{FleetView, Rules};
 use crate::model::{Condition, Draft, Finding, Served, reasons};
 use crate::objects::{
-    FleetListener, FleetProtocol, FleetTemplate, Object, ObjectId, ProxyFleet, Workload, WorkloadKind,
+    FleetListener, FleetProtocol, FleetTemplate, NamespacedName, Object, ObjectId, ProxyFleet, Workload, WorkloadKind,
 };
+use crate::tenancy::required_policies;
 
 /// The ports of a ProxyFleet without `spec.listeners`.
 const DEFAULT: FleetSettings = FleetSettings { http_port: 80, https_port: 443 };
@@ -39,6 +40,10 @@ pub(crate) enum FleetState {
 }
 
 impl FleetState {
+    pub(crate) fn required_policies(&self) -> BTreeSet<NamespacedName> {
+        self.rules().into_iter().flat_map(|rules| required_policies::all(&rules.settings.tenancy)).collect()
+    }
+
     pub(crate) fn rules(&self) -> Option<&Rules> {
         match self {
             FleetState::Usable(_, rules, _) => Some(rules),

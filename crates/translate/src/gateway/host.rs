@@ -6,29 +6,41 @@ use config::{Body, Envelope, HostBody, HostTls, ListenerName, Resource, UnknownN
 use crate::collections::SmallMap;
 use crate::model::{HostKey, SharedResources};
 use crate::tenancy::port_claims::{ListenerMode, PortClaims};
-use crate::tenancy::port_owner::{Decision, PortOwner};
+use crate::tenancy::port_owner::{Decision, HostOwners};
 
-/// The host resources of one hostname, one per port that listeners own.
+/// The host resources of one hostname, one per port that listeners own or that is blocked.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ListenerHosts {
     pub(crate) resources: Vec<Resource>,
     pub(crate) shared: SharedResources,
 }
 
-/// Builds the hosts of `key`. Returns `None` if listeners own it on no port.
+/// Builds the hosts of `key`. Returns `None` if it has none.
 pub(crate) fn build(
     key: &HostKey,
     claims: &SmallMap<ListenerName, PortClaims>,
-    owners: &SmallMap<ListenerName, PortOwner>,
+    owners: &HostOwners,
+    https_port: u16,
 ) -> Option<ListenerHosts> {
     let mut hosts = ListenerHosts::default();
-    for (port, owner) in owners.iter().filter(|(_, owner)| owner.is_listener()) {
-        let Some(claims) = claims.get(port) else { continue };
+    for (port, (_, decided)) in owners.ports.iter() {
+        if decided.is_blocked
+            && let Some(owner) = owners.owner()
+        {
+            // A host without routes and certificates responds with 404, and refuses handshakes.
+            let refuse =
+                HostTls::Terminate { certificates: Vec::new(), fallback: UnknownName::Refuse, client_auth: None };
+            let tls = (port.port == https_port).then_some(refuse);
+            let body = Body::Host(HostBody { owner: owner.namespace.to_string(), tls, gateway_listener: false });
+            let origin = vec![owner.claim.source.reference()];
+            hosts.resources.push(Envelope::with_body(key.resource_id(*port), origin, None, &body));
+        }
+        let Some((owner, claims)) = decided.listener().zip(claims.get(port)) else { continue };
         let (mut origin, mut certificates, mut client_auth) = (vec![owner.claim.source.reference()], Vec::new(), None);
         // A Secret of any listener takes precedence over an ACME certificate.
         let using_acme = |acme| claims.listeners().filter(move |(.., listener)| listener.uses_acme == acme);
         for (claim, id, listener) in using_acme(false).chain(using_acme(true)) {
-            if owner.listeners.get(id) != Some(&Decision::Serves) {
+            if decided.listeners.get(id) != Some(&Decision::Serves) {
                 continue;
             }
             // As for Ingresses, only the owning namespace decides how the host handles TLS.

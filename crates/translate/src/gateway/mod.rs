@@ -19,3 +19,4 @@ pub(crate) mod placement;
 pub(crate) mod problem;
 pub(crate) mod route;
 mod selector;
+pub(crate) mod uncovered;

@@ -3,10 +3,7 @@
 use gateway_types::{AllowedNamespaces, LabelRequirement, LabelSelector};
 
 use super::problem::Problem;
-use crate::objects::StringMap;
-
-/// The label that the API server sets on every Namespace.
-const NAME_LABEL: &str = "kubernetes.io/metadata.name";
+use crate::objects::{StringMap, selects};
 
 /// A set of namespaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,21 +58,7 @@ impl Namespaces {
             Namespaces::None => false,
             Namespaces::Same => own == namespace,
             Namespaces::All => true,
-            Namespaces::Selector(selector) => labels().is_some_and(|labels| matches(selector, namespace, &labels)),
+            Namespaces::Selector(selector) => labels().is_some_and(|labels| selects(selector, namespace, &labels)),
         }
     }
-}
-
-fn matches(selector: &LabelSelector, namespace: &str, labels: &StringMap) -> bool {
-    let label = |key: &str| if key == NAME_LABEL { Some(namespace) } else { labels.get(key) };
-    let holds = |LabelRequirement { key, operator, values }: &LabelRequirement| {
-        let is_listed = label(key).is_some_and(|value| values.iter().any(|listed| listed == value));
-        match operator.as_str() {
-            "In" => is_listed,
-            "NotIn" => !is_listed,
-            operator => label(key).is_some() == (operator == "Exists"),
-        }
-    };
-    selector.match_labels.iter().all(|(key, value)| label(key) == Some(value))
-        && selector.match_expressions.iter().all(holds)
 }

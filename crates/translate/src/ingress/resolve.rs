@@ -20,6 +20,7 @@ use crate::references::policy::Policy;
 use crate::references::pool::Server;
 use crate::references::route_policy::Compiled;
 use crate::references::subrequest::SubrequestTarget;
+use crate::tenancy::required_policies;
 
 /// The end of the rejection for a missing Secret, ConfigMap or RoutePolicy.
 pub(crate) const MISSING: &str = "does not exist; create it";
@@ -93,6 +94,10 @@ impl<'a> Resolver<'a> {
         for key in &access.policies {
             match self.route_policy(key) {
                 Ok(policy) => self.found.route_policies.push(policy),
+                Err(why) if required_policies::all(&self.settings.tenancy).any(|required| required == *key) => {
+                    let why = if self.view.route_policy(key).is_none() { required_policies::missing(key) } else { why };
+                    self.found.rejections.push(Rejection { annotation: String::new(), why });
+                }
                 Err(why) => self.found.rejections.push(Rejection { annotation: POLICY.to_owned(), why }),
             }
         }
@@ -168,7 +173,7 @@ impl<'a> Resolver<'a> {
     fn route_policy(&mut self, key: &NamespacedName) -> Result<Arc<Compiled>, String> {
         let view = self.view;
         let policy = view.route_policy(key).ok_or_else(|| format!("RoutePolicy {key} {MISSING}"))?;
-        let policy = policy.bind(&key.namespace, &self.settings.tenancy)?;
+        let policy = policy.bind(&self.parsed.key.namespace, &self.settings.tenancy)?;
         policy
             .response_header_names
             .iter()

@@ -7,6 +7,7 @@ use super::policies::FleetPolicies;
 use crate::cluster::{FleetName, FleetSettings};
 use crate::objects::{BadSetting, IngressSettings, NamespacedName, ObjectId, StringMap};
 use crate::references::grant::GrantView;
+use crate::tenancy::domains::Domains;
 
 /// Read access to fleets.
 pub(crate) trait FleetView: GrantView {
@@ -27,6 +28,7 @@ pub(crate) struct Rules {
     /// The Service and port for unmatched requests and error pages.
     pub(crate) default_backend: Option<(NamespacedName, Option<u16>)>,
     pub(crate) policies: FleetPolicies,
+    pub(crate) domains: Domains,
     /// The service of `globalAuth`.
     pub(crate) global_auth: Option<AuthService>,
     /// The invalid settings.
@@ -68,6 +70,7 @@ impl Rules {
             https_port: settings.public_ports.https.unwrap_or(public.https_port),
             default_backend,
             policies: FleetPolicies::new(&origin.reference(), &settings, global_auth.as_ref()),
+            domains: Domains::new(&settings.tenancy),
             global_auth: global_auth.as_ref().and_then(External::service),
             bad,
             closed,

@@ -77,6 +77,10 @@ reasons! {
     REJECTED = "Rejected";
     /// A host belongs to another namespace.
     HOST_CONFLICT = "HostConflict";
+    /// A RoutePolicy no longer covers the object.
+    POLICY_DETACHED = "PolicyDetached";
+    /// The fleet applies a RoutePolicy to the object.
+    POLICY_REQUIRED = "PolicyRequired";
     /// An older Ingress has the path.
     PATH_CONFLICT = "PathConflict";
     /// Another Ingress has put the host into regex mode.

@@ -7,6 +7,7 @@ use config::{
 
 use crate::cluster::{FleetName, FleetSettings};
 use crate::objects::NamespacedName;
+use crate::owner_table::{RowId, Scope};
 
 /// A host of a fleet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -20,7 +21,7 @@ pub(crate) struct HostKey {
 pub(crate) struct Claimant {
     /// Whether the claim is only implied, by the default backend of an object that also has rules.
     pub(crate) weak: bool,
-    /// The creation time, or the later [date](crate::ClaimDates) of the claim, in seconds since 1970.
+    /// The creation time, in seconds since 1970.
     pub(crate) created: i64,
     pub(crate) source: NamespacedName,
 }
@@ -80,6 +81,10 @@ impl HostKey {
         if self.domain.is_wildcard() { 2 * labels + u16::from(text.starts_with("*.")) } else { u16::MAX }
     }
 
+    pub(crate) fn row(&self, scope: Scope) -> RowId {
+        RowId::new(&self.fleet, &self.domain, scope)
+    }
+
     pub(crate) fn resource_id(&self, listener: ListenerName) -> ResourceId {
         let name = HostName { listener, domain: self.domain.clone() };
         ResourceId { kind: Kind::Host, name: name.to_name() }
@@ -89,7 +94,7 @@ impl HostKey {
     pub(crate) fn describe(&self) -> String {
         match self.domain.is_any() {
             true => "the catch-all host".to_owned(),
-            false => format!("host {}", self.domain.as_str().replace("**", "*")),
+            false => format!("host {}", self.domain.as_written()),
         }
     }
 }
@@ -104,10 +109,6 @@ pub(crate) struct HostPorts {
 impl HostPorts {
     pub(crate) fn of(fleet: FleetSettings) -> HostPorts {
         HostPorts { http: Some(fleet.http_port), https: Some(fleet.https_port) }
-    }
-
-    pub(crate) fn has(self, port: ListenerName) -> bool {
-        self.http.into_iter().chain(self.https).any(|own| ListenerName::tcp(own) == port)
     }
 
     pub(crate) fn is_empty(self) -> bool {

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use config::{ACME_CHALLENGE_PATH, Network};
+use gateway_types::LabelSelector;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,8 @@ use super::listener_settings::{
     PublicPorts, TlsSettings,
 };
 use super::settings_schema::{
-    HEADER, SUBDOMAIN, URL, header_names, namespaces, networks, paths, regexes, retry_conditions, subrequest_targets,
+    HEADER, SUBDOMAIN, URL, domain_assignments, header_names, namespaces, networks, paths, regexes, required_policies,
+    retry_conditions, subrequest_targets,
 };
 
 /// Settings for all Ingresses of the fleet.
@@ -208,6 +210,14 @@ pub struct GlobalAuth {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Tenancy {
+    /// Which namespaces may own which hosts. A `host` entry comes first, and then the longest `domain`. Without an entry, a host belongs to the namespace that claimed it first.
+    #[schemars(schema_with = "domain_assignments")]
+    pub domains: Vec<DomainAssignment>,
+    /// Refuse every host that no entry of `domains` matches, including the catch-all.
+    pub require_assignment: bool,
+    /// RoutePolicies that apply to all Ingresses and routes of a domain, or to all routes of a Gateway. These are not served while the policy is missing or invalid.
+    #[schemars(schema_with = "required_policies")]
+    pub required_policies: Vec<RequiredPolicy>,
     /// Allow other namespaces to add paths to a host. The owner still controls certificates, TLS mode and regex mode.
     pub cross_namespace_paths: bool,
     /// Namespaces whose Ingresses may use ExternalName Services. One can point at another namespace's Service and so bypass its access control.
@@ -233,6 +243,38 @@ pub struct Tenancy {
     /// The fleet's ports for TCPRoutes, from `spec.extraPorts`.
     #[serde(skip)]
     pub(crate) tcp_ports: Vec<u16>,
+}
+
+/// An entry of `tenancy.domains`, which has either `domain` or `host`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DomainAssignment {
+    /// A name with everything below it, or `*` for all hosts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub domain: Option<String>,
+    /// One name, one wildcard, or `*` for the catch-all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// The namespaces that may own it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespaces: Option<Namespaces>,
+    /// Selects further namespaces.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace_selector: Option<LabelSelector>,
+}
+
+/// An entry of `tenancy.requiredPolicies`, which has either `domain` or `gateway`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RequiredPolicy {
+    /// The RoutePolicy, as `NAMESPACE/NAME`.
+    pub policy: String,
+    /// A name with everything below it, or `*` for all hosts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub domain: Option<String>,
+    /// A Gateway, as `NAMESPACE/NAME`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<String>,
 }
 
 /// Namespace names; `*` matches all.

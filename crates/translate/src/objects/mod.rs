@@ -7,8 +7,10 @@ mod gateway;
 mod ingress;
 mod ingress_settings;
 mod kind;
+mod label_selector;
 mod listener_settings;
 mod meta;
+mod policy_targets;
 mod proxy_fleet;
 mod route_policy;
 mod secret;
@@ -38,8 +40,12 @@ pub use ingress::{
     Backend, ClassParameters, HttpPath, HttpRule, Ingress, IngressClass, IngressClassSpec, IngressSpec, IngressTls,
     PortRef, ResourceBackend, Rule, ServiceBackend,
 };
-pub use ingress_settings::{BadSetting, Budget, GlobalAuth, IngressSettings, Namespaces, RouteDefaults, Tenancy};
+pub use ingress_settings::{
+    BadSetting, Budget, DomainAssignment, GlobalAuth, IngressSettings, Namespaces, RequiredPolicy, RouteDefaults,
+    Tenancy,
+};
 pub use kind::supported_kinds;
+pub(crate) use label_selector::selects;
 pub use listener_settings::{
     AccessLog, ClientSettings, CompressionSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts,
     PublicPorts, TlsSettings, TlsVersion,

@@ -12,7 +12,10 @@ use super::{BadSetting, FINDINGS_MAX};
 
 /// Settings that fail closed, including their ingress-nginx names. Without the last three, every client has the address
 /// of the load balancer, which allow lists often contain.
-const GUARDS: [&str; 13] = [
+const GUARDS: [&str; 16] = [
+    "domains",
+    "requireAssignment",
+    "requiredPolicies",
     "annotationsPrefix",
     "blockedSources",
     "blockCidrs",
@@ -109,7 +112,19 @@ fn check(value: &Value, schema: &Value) -> Result<(), String> {
     check_type(value, schema)
         .and_then(|()| check_rules(value, schema))
         .map_err(|why| format!("{} {why}", shown(value, schema)))?;
-    value.as_array().into_iter().flatten().try_for_each(|item| check(item, &schema["items"]))
+    value.as_array().into_iter().flatten().try_for_each(|item| check_item(item, &schema["items"]))
+}
+
+/// Checks an entry of a list with all its fields.
+fn check_item(value: &Value, schema: &Value) -> Result<(), String> {
+    for (name, value) in value.as_object().into_iter().flatten() {
+        let checked = match schema["properties"].get(name).or(schema.get("additionalProperties")) {
+            Some(schema) => check_item(value, schema),
+            None => Err(unknown(name, schema)),
+        };
+        checked.map_err(|why| format!("{}: {why}", sanitize(name, 64)))?;
+    }
+    check(value, schema)
 }
 
 /// Checks `blockedUserAgents` as the rule that it becomes. Other fields pass.

@@ -36,9 +36,20 @@ const NAMES: Rule = Rule {
     message: "each key must be a header name, excluding reserved headers such as Host and Connection",
     holds: |value| value.as_object().is_some_and(|headers| headers.keys().all(|name| is_changeable(name))),
 };
+const ASSIGNMENT: Rule = Rule {
+    message: "must have either domain or host, and namespaces or namespaceSelector",
+    holds: |value| {
+        let has = |field| !value[field].is_null();
+        has("domain") != has("host") && (has("namespaces") || has("namespaceSelector"))
+    },
+};
+const REQUIREMENT: Rule = Rule {
+    message: "must have either domain or gateway",
+    holds: |value| value["domain"].is_null() != value["gateway"].is_null(),
+};
 
 /// All rules. A schema identifies a rule by its message.
-pub(super) const RULES: [Rule; 3] = [NETWORK, NAME, NAMES];
+pub(super) const RULES: [Rule; 5] = [NETWORK, NAME, NAMES, ASSIGNMENT, REQUIREMENT];
 
 fn is_changeable(name: &str) -> bool {
     name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
@@ -94,6 +105,71 @@ pub(super) fn media_types(_: &mut SchemaGenerator) -> Schema {
 
 pub(super) fn namespaces(_: &mut SchemaGenerator) -> Schema {
     list(4096, json!({ "type": "string", "maxLength": 63, "pattern": "^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$" }))
+}
+
+/// Returns a string that is `*`, or a DNS name after what `prefix` matches.
+fn domain(prefix: &str, description: &str) -> Value {
+    let pattern = format!("^([*]|{prefix}{})$", SUBDOMAIN.trim_matches(['^', '$']));
+    json!({ "type": "string", "maxLength": 253, "pattern": pattern, "description": description })
+}
+
+fn described(mut schema: Value, description: &str) -> Value {
+    schema["description"] = json!(description);
+    schema
+}
+
+fn ruled_object(properties: Value, required: &[&str], cel: &str, rule: &Rule) -> Value {
+    let rules = json!([{ "rule": cel, "message": rule.message }]);
+    let mut object = json!({ "type": "object", "properties": properties, "x-kubernetes-validations": rules });
+    if !required.is_empty() {
+        object["required"] = json!(required);
+    }
+    object
+}
+
+pub(super) fn domain_assignments(generator: &mut SchemaGenerator) -> Schema {
+    let text = json!({ "type": "string", "maxLength": 317 });
+    let operator = json!({ "type": "string", "enum": ["In", "NotIn", "Exists", "DoesNotExist"] });
+    let requirement = json!({
+        "type": "object",
+        "required": ["key", "operator"],
+        "properties": {
+            "key": described(text.clone(), "The key of the label."),
+            "operator": described(operator, "How the label relates to the values."),
+            "values": described(list(256, text.clone()).to_value(), "The values for In and NotIn."),
+        },
+    });
+    let labels = json!({ "type": "object", "maxProperties": 64, "additionalProperties": text });
+    // An API server drops a misspelled field, and an empty selector would match every namespace.
+    let selector = json!({
+        "type": "object",
+        "description": "Selects further namespaces by their labels.",
+        "minProperties": 1,
+        "properties": {
+            "matchLabels": described(labels, "Labels that must have these values."),
+            "matchExpressions": described(list(64, requirement).to_value(), "Further requirements."),
+        },
+    });
+    let properties = json!({
+        "domain": domain("", "A name with everything below it, or `*` for all hosts."),
+        "host": domain("([*][.])?", "One name, one wildcard, or `*` for the catch-all."),
+        "namespaces": described(namespaces(generator).to_value(), "The namespaces that may own it; `*` matches all."),
+        "namespaceSelector": selector,
+    });
+    let cel = "has(self.domain) != has(self.host) && (has(self.namespaces) || has(self.namespaceSelector))";
+    list(10_000, ruled_object(properties, &[], cel, &ASSIGNMENT))
+}
+
+pub(super) fn required_policies(_: &mut SchemaGenerator) -> Schema {
+    let pattern = format!("{}/{}", LABEL.trim_end_matches('$'), SUBDOMAIN.trim_start_matches('^'));
+    let reference =
+        |description| json!({ "type": "string", "maxLength": 317, "pattern": pattern, "description": description });
+    let properties = json!({
+        "policy": reference("The RoutePolicy, as NAMESPACE/NAME."),
+        "domain": domain("", "A name with everything below it, or `*` for all hosts."),
+        "gateway": reference("A Gateway, as NAMESPACE/NAME."),
+    });
+    list(256, ruled_object(properties, &["policy"], "has(self.domain) != has(self.gateway)", &REQUIREMENT))
 }
 
 pub(super) fn subrequest_targets(_: &mut SchemaGenerator) -> Schema {

@@ -47,7 +47,7 @@ pub(crate) struct NamespacePolicies {
 }
 
 impl NamespacePolicies {
-    /// Lists the authentication and key URLs of the policies that have targets or are `in_filters` of routes, each for
+    /// Lists the authentication and key URLs of the policies that have targets or are `in_filters` of routes or fleets, each for
     /// its host and for the wildcard that covers it. An Ingress registers those of its policies itself.
     pub(crate) fn find_auth_users(&mut self, in_filters: Option<&SmallMap<NamespacedName, u32>>) {
         for (key, Compilation { object, result, .. }) in &self.compilations {
@@ -138,9 +138,7 @@ pub(crate) fn build(
             servers.map(|(to, _)| SubrequestTarget::new(view, Referrer::route_policy(namespace), to)).collect();
         let result = Arc::new(RoutePolicy { key: key.clone(), compiled, targets });
         // An invalid policy keeps its targets, so that they fail closed.
-        let targets = spec.target_refs.iter();
-        let targets = targets.filter_map(|to| Some((references::target_id(namespace, to)?, to.section_name.clone())));
-        for (target, section) in targets.collect::<BTreeSet<_>>() {
+        for (target, section) in object.policy_targets() {
             all.by_target.entry(target).or_default().entry(section).or_default().push(Arc::clone(&result));
         }
         all.by_name.insert(key.clone(), result);
@@ -180,10 +178,10 @@ fn draft(
 ) -> Arc<Draft> {
     let (namespace, targets) = (whole.metadata.namespace(), &policy.spec.target_refs);
     let missing = targets.iter().enumerate().filter_map(|(at, target)| {
-        let id = references::target_id(namespace, target)?;
+        let id = target.id(namespace)?;
         let what = match (view.target(&id), &target.section_name) {
             (None, _) => "does not exist".to_owned(),
-            (Some(object), Some(name)) if !references::has_section(object, name) => {
+            (Some(object), Some(name)) if !object.has_section(name) => {
                 format!("has no listener or rule named {:?}", shorten(name))
             }
             _ => return None,

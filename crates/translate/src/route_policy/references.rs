@@ -7,9 +7,7 @@ use crate::gateway::problem::Problem;
 use crate::ingress::annotations::policy_values;
 use crate::ingress::resolve::MISSING;
 use crate::model::{Finding, SecretFile, reasons};
-use crate::objects::{
-    GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId, PolicyTarget, PolicyUsersFormat, RoutePolicySpec,
-};
+use crate::objects::{NamespacedName, PolicyUsersFormat, RoutePolicySpec};
 use crate::references::pool::Server;
 use crate::references::{ReferenceView, files};
 
@@ -30,24 +28,6 @@ pub(crate) fn config_map(namespace: &str, spec: &RoutePolicySpec) -> Option<Name
 pub(crate) fn servers(spec: &RoutePolicySpec) -> impl Iterator<Item = Server> {
     let urls = spec.external_auth.iter().map(|auth| &auth.url).chain(spec.jwt.iter().map(|jwt| &jwt.jwks.url));
     urls.filter_map(|url| Some(policy_values::server_url(url).ok()?.0))
-}
-
-/// Returns the object that a target names. The group is ignored, so that a wrong one closes the target.
-pub(crate) fn target_id(namespace: &str, target: &PolicyTarget) -> Option<ObjectId> {
-    let kind = PolicyTarget::KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(&target.kind))?;
-    Some(ObjectId::new(kind, NamespacedName::new(namespace, &target.name)))
-}
-
-/// Returns whether an object has a listener or rule with this name.
-pub(super) fn has_section(object: &GatewayObject, name: &str) -> bool {
-    let is_named = |own: &Option<String>| own.as_deref() == Some(name);
-    match &object.spec {
-        GatewayObjectSpec::Gateway(spec) => spec.listeners.iter().any(|listener| listener.name == name),
-        GatewayObjectSpec::ListenerSet(spec) => spec.listeners.iter().any(|listener| listener.name == name),
-        GatewayObjectSpec::HttpRoute(spec) => spec.rules.iter().flatten().any(|rule| is_named(&rule.name)),
-        GatewayObjectSpec::GrpcRoute(spec) => spec.rules.iter().flatten().any(|rule| is_named(&rule.name)),
-        _ => object.stream_rules().unwrap_or_default().iter().any(|rule| is_named(&rule.name)),
-    }
 }
 
 /// Reads the files of the policies of one namespace.

@@ -32,7 +32,7 @@ fn of_ingresses(stages: &Stages, key: &HostKey) -> Vec<Resource> {
     let tls = passing
         .and_then(|output| output.passthrough_hosts.get(&key.domain).cloned())
         .unwrap_or_else(|| HostTls::Terminate { certificates: state.certificates().to_vec(), fallback, client_auth });
-    let mut resources = state.ports.resources(key, state.namespace(), &origin, tls);
+    let mut resources = state.ports.resources(key, &state.owner.source.namespace, &origin, tls);
     resources.extend(unmatched.and_then(|unmatched| unmatched.fragment(key, state.ports)));
     resources
 }

@@ -78,18 +78,23 @@ pub(super) fn listeners(parent: &Parent) -> Vec<Key> {
 pub(super) fn parent_status(stages: &Stages, id: &ObjectId) -> Vec<Key> {
     let entries = stages.gateway.resolved.get(id).into_iter().flat_map(|resolved| resolved.entries());
     let ports = stages.gateway.parents.get(id).and_then(|parent| parent.fleet.clone()).map(Key::Ports);
-    entries.map(|entry| Key::PortOwners(entry.host.clone())).chain([Key::Attached(id.clone())]).chain(ports).collect()
+    entries
+        .map(|entry| Key::Owners(entry.host.clone()))
+        .chain([Key::Attached(id.clone()), Key::PoliciesOf(id.clone())])
+        .chain(ports)
+        .collect()
 }
 
-pub(super) fn route_output(cluster: &ClusterState, route: &route::Route) -> Vec<Key> {
+pub(super) fn route_output(cluster: &ClusterState, stages: &Stages, route: &route::Route) -> Vec<Key> {
     let mut keys = Vec::new();
     for attachment in &route.attachments {
         keys.extend(attachment.fleet.clone().map(Key::Fleet));
         keys.extend(attachment.has_client_certificate.then(|| Key::ClientCertificate(attachment.gateway.clone())));
     }
     keys.extend(route.policy_references().into_iter().map(Key::RoutePolicy));
+    keys.extend(route.required_policies(|fleet| stages.fleets.get(fleet)?.gateway()).into_iter().map(Key::RoutePolicy));
     keys.extend(route.policy_targets().into_iter().map(Key::PoliciesOf));
-    keys.extend(route.entries().into_iter().map(|entry| Key::PortOwners(entry.host)));
+    keys.extend(route.entries().into_iter().map(|entry| Key::Owners(entry.host)));
     for mut service in route.services().into_iter().filter(|_| !route.attachments.is_empty()) {
         cluster.share_service_name(&mut service);
         keys.extend(grants(route.id.key(), &service));
@@ -113,7 +118,7 @@ pub(super) fn route_policies(cluster: &ClusterState, namespace: &str) -> Vec<Key
     let mut keys = Vec::new();
     for (_, policy) in cluster.route_policies(namespace).into_iter().filter_map(|object| route_policy::decoded(object))
     {
-        let targets = policy.spec.target_refs.iter().filter_map(|target| references::target_id(namespace, target));
+        let targets = policy.spec.target_refs.iter().filter_map(|target| target.id(namespace));
         keys.extend(targets.map(Key::Object));
         keys.extend(references::secrets(namespace, &policy.spec).map(Key::Files));
         keys.extend(references::config_map(namespace, &policy.spec).map(Key::ConfigMap));

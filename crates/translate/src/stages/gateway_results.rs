@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use compact_str::CompactString;
 use config::ListenerName;
 
 use crate::cluster::FleetName;
-use crate::collections::{SmallMap, Table};
+use crate::collections::{SmallMap, SmallSet, Table};
 use crate::gateway::backend_tls::{TlsPolicies, TlsPolicy};
 use crate::gateway::fleet::PortRequest;
 use crate::gateway::host::ListenerHosts;
@@ -18,7 +19,6 @@ use crate::gateway::route::output::RouteOutput;
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, ObjectId};
 use crate::tenancy::port_claims::{Claim, PortClaimIndex};
-use crate::tenancy::port_owner::PortOwner;
 
 /// The listeners that ask for a port, oldest first.
 type PortRequests = SmallMap<(Claim, usize), PortRequest>;
@@ -37,8 +37,8 @@ pub(crate) struct GatewayStages {
     pub(crate) policies_of: Table<NamespacedName, TlsPolicies>,
     port_requests: Table<FleetName, SmallMap<ListenerName, PortRequests>>,
     pub(crate) claims: PortClaimIndex,
-    /// Only hosts that the Gateway API claims have an entry.
-    pub(crate) owners: Table<HostKey, SmallMap<ListenerName, PortOwner>>,
+    /// See [`super::DecidedHost::served`].
+    pub(crate) served_routes: Table<HostKey, SmallSet<(ListenerName, CompactString)>>,
     pub(crate) hosts: Table<HostKey, ListenerHosts>,
     /// The number of accepted routes, by parent and listener.
     pub(crate) attached_routes: Table<ObjectId, SmallMap<usize, u32>>,

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use config::ListenerName;
 
 use super::{Key, View};
-use crate::claim_dates::ObjectDates;
 use crate::cluster::{FleetName, Settings};
 use crate::collections::SmallMap;
 use crate::gateway::backend_tls::{self, TlsPolicies, TlsPolicy, TlsPolicyView};
@@ -20,7 +19,8 @@ use crate::gateway::route::backend::ClientCertificate;
 use crate::gateway::route::output::{self, Fragments, RouteOutput, RouteView};
 use crate::gateway::route::policies::PolicyView;
 use crate::gateway::route::{self, Route};
-use crate::model::{Draft, HostKey};
+use crate::gateway::uncovered;
+use crate::model::{Draft, Finding, HostKey};
 use crate::objects::{FleetTemplate, GatewayObject, NamespacedName, Object, ObjectId, StringMap};
 use crate::references::route_policy::TargetPolicies;
 use crate::route_policy::{self, NamespacePolicies, TargetView};
@@ -56,11 +56,22 @@ impl View<'_> {
     }
 
     pub(crate) fn route_output(&self, id: &ObjectId) -> Option<(RouteOutput, Fragments)> {
-        output::output(self, self.stages.gateway.routes.get(id)?)
+        output::output(self, self.stages.gateway.routes.get(id)?, self.uncovered(id))
     }
 
     pub(crate) fn parent_draft(&self, id: &ObjectId) -> Option<Arc<Draft>> {
-        Some(status::draft(self, &*self.stages.admitted_parent(id)?, self.stages.gateway.resolved.get(id)?))
+        Some(status::draft(
+            self,
+            &*self.stages.admitted_parent(id)?,
+            self.stages.gateway.resolved.get(id)?,
+            self.uncovered(id),
+        ))
+    }
+
+    /// A detached policy is read under [`Key::PoliciesOf`] too.
+    fn uncovered(&self, id: &ObjectId) -> Vec<Finding> {
+        let Some(object) = self.cluster.gateway_object(id) else { return Vec::new() };
+        uncovered::findings(object, self.cluster.detached_policies().get(id), self.policies_of(id))
     }
 
     /// In a cluster, a policy belongs to this controller only while one of its routes uses a Service of the policy.
@@ -114,11 +125,6 @@ impl ParentView for View<'_> {
         self.cluster.namespace(name).map(|namespace| namespace.metadata.labels.clone()).or_else(implicit)
     }
 
-    fn claim_dates(&self, id: &ObjectId) -> Option<Arc<ObjectDates>> {
-        self.reads(|| Key::Object(id.clone()));
-        self.cluster.claim_dates().of(self.cluster.object(id)?)
-    }
-
     fn fleet_addresses(&self, fleet: &FleetName) -> Vec<String> {
         self.cluster.address_sources(fleet).for_each(|source| self.reads(|| Key::Addresses(source)));
         self.cluster.fleet_addresses(fleet).and_then(Result::ok).unwrap_or_default()
@@ -161,8 +167,12 @@ impl PolicyView for View<'_> {
 
 impl OwnerView for View<'_> {
     fn port_owner(&self, host: &HostKey, port: ListenerName) -> Option<&PortOwner> {
-        self.reads(|| Key::PortOwners(host.clone()));
-        self.stages.gateway.owners.get(host)?.get(&port)
+        self.owners(host)?.port(port)
+    }
+
+    fn serves_routes(&self, host: &HostKey, port: ListenerName, namespace: &str) -> bool {
+        self.reads(|| Key::Owners(host.clone()));
+        self.stages.serves_routes(host, port, namespace)
     }
 }
 

@@ -54,7 +54,7 @@ pub(crate) enum Key {
     Decisions(NamespacedName),
     /// The contenders and canary candidates for a path.
     Path(Box<PathSlot>),
-    /// The owner and modes of a host.
+    /// The ports, certificates and modes of a host that Ingresses claim.
     Host(HostKey),
     AliasClaims(HostKey),
     /// The winner of an alias.
@@ -78,8 +78,8 @@ pub(crate) enum Key {
     ClientCertificate(NamespacedName),
     /// The BackendTLSPolicies of a Service.
     TlsPolicies(NamespacedName),
-    /// Who serves a host that the Gateway API claims, on each port.
-    PortOwners(HostKey),
+    /// Who owns a host, and what serves each of its ports.
+    Owners(HostKey),
     /// The routes and ListenerSets of a parent, or the Gateways of a policy.
     Attached(ObjectId),
 }

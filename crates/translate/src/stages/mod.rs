@@ -5,14 +5,14 @@ pub(crate) mod emit;
 mod gateway_reads;
 mod gateway_results;
 mod gateway_view;
+mod host_unit;
 mod key;
 mod results;
-mod shared_units;
 mod unit;
 mod view;
 
+pub(crate) use host_unit::DecidedHost;
 pub(crate) use key::Key;
 pub(crate) use results::{IngressStages, Stages};
-pub(crate) use shared_units::DecidedHost;
 pub(crate) use unit::{Unit, annotation_reads, class_reads, fleet_reads};
 pub(crate) use view::View;

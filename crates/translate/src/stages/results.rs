@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use compact_str::CompactString;
-use config::{Domain, ResourceId};
+use config::{Domain, ListenerName, ResourceId};
 
 use super::Key;
 use super::gateway_results::GatewayStages;
@@ -24,8 +24,10 @@ use crate::references::certificate::CertificateState;
 use crate::references::derived::DerivedSets;
 use crate::references::files::Files;
 use crate::route_policy::NamespacePolicies;
-use crate::tenancy::claims::Claims;
+use crate::tenancy::claims::{Claims, HostClaims};
 use crate::tenancy::fleet_budget::FleetBudget;
+use crate::tenancy::port_claims::PortClaims;
+use crate::tenancy::port_owner::HostOwners;
 
 /// The results of all units.
 #[derive(Clone, Debug, Default)]
@@ -47,9 +49,10 @@ pub(crate) struct Stages {
     pub(crate) auth_users: Table<HostKey, AuthUsers>,
     /// Not by fleet, because a Gateway with its own fleet can use a service on a shared one.
     pub(crate) policy_auth_users: Table<Domain, AuthUsers>,
-    /// By namespace, the number of routes that name each RoutePolicy in a filter.
+    /// By namespace, the number of routes that name each RoutePolicy in a filter, and of fleets that require it.
     pub(crate) filter_policies: Table<CompactString, SmallMap<NamespacedName, u32>>,
     pub(crate) paths: PathClaims,
+    pub(crate) owners: Table<HostKey, HostOwners>,
     pub(crate) hosts: Table<HostKey, Arc<HostState>>,
     pub(crate) alias_claims: Table<HostKey, SmallSet<AliasClaim>>,
     pub(crate) aliases: Table<HostKey, AliasState>,
@@ -93,7 +96,7 @@ impl Stages {
         self.ingresses.get(key)?.tls.as_ref()
     }
 
-    /// Returns the state of a name as an alias, or else as a host. `None` if its owner claims only the wildcard.
+    /// Returns the state of a name as an alias, or else as a host. `None` if no Ingress of its owner claims it.
     pub(crate) fn served(&self, key: &HostKey) -> Option<&Arc<HostState>> {
         match self.aliases.get(key) {
             Some(AliasState::Granted(_, state)) => Some(state),
@@ -104,6 +107,30 @@ impl Stages {
     /// Returns whether an object of either input claims a host.
     pub(crate) fn is_claimed(&self, key: &HostKey) -> bool {
         self.claims.host(key).is_some() || self.gateway.claims.get(key).is_some()
+    }
+
+    /// Returns the namespaces of the objects that claim a host and of their listeners, possibly more than once.
+    pub(crate) fn claiming_namespaces(&self, key: &HostKey) -> impl Iterator<Item = &str> {
+        let ingresses = self.claims.host(key).into_iter().flat_map(HostClaims::oldest_of_each_namespace);
+        let ports = || self.gateway.claims.get(key).into_iter().flat_map(SmallMap::values);
+        let listeners = ports().flat_map(PortClaims::listeners).map(|(claim, ..)| claim.namespace());
+        let routes = ports()
+            .flat_map(PortClaims::route_groups)
+            .flat_map(|(group, _)| [&group.namespace, group.listener.namespace()]);
+        ingresses.map(|claimant| &*claimant.source.namespace).chain(listeners).chain(routes)
+    }
+
+    /// Returns the wildcards that could cover a host, from the most specific to the catch-all.
+    pub(crate) fn wider_hosts(&self, key: &HostKey) -> Vec<HostKey> {
+        let mut wider = Vec::from_iter(key.parent());
+        if !self.gateway.claims.is_empty() {
+            wider.extend(key.wildcards());
+        }
+        wider
+    }
+
+    pub(crate) fn serves_routes(&self, host: &HostKey, port: ListenerName, namespace: &str) -> bool {
+        self.gateway.served_routes.get(host).is_some_and(|served| served.contains(&(port, namespace.into())))
     }
 
     /// Returns all hosts and aliases that Ingresses claim.

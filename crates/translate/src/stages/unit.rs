@@ -124,14 +124,6 @@ impl Unit {
         Unit::Host(key.depth(), key)
     }
 
-    /// Returns whether the unit runs before any host is decided. These units register all claims.
-    pub(crate) fn precedes_hosts(&self) -> bool {
-        use Unit::{Backend, Budget, Certificate, Files, Fleet, Listeners, Parent, Parse, Placements, Route, Tls};
-        matches!(self, Placements | Fleet(_) | Parent(_) | Route(_) | Parse(_) | Budget(_))
-            || matches!(self, Backend(_) | Certificate(_) | Files(_) | Tls(_) | Listeners(_))
-            || matches!(self, Unit::PolicyReads(_) | Unit::Policies(_))
-    }
-
     pub(crate) fn parent_status(id: ObjectId) -> Unit {
         Unit::ParentStatus(id.kind() == "Gateway", id)
     }
@@ -157,7 +149,7 @@ impl Unit {
             }
             Unit::FleetOutput(name) => {
                 keys.extend([Key::ProxyFleet, Key::Consent, Key::Fleet, Key::Ports].map(|key| key(name.clone())));
-                keys.push(Key::PortOwners(HostKey::any(name)));
+                keys.push(Key::Owners(HostKey::any(name)));
                 keys.extend(fleet_reads(name, stages.fleets.get(name)));
             }
             Unit::Parent(id) => keys = gateway_reads::parent(cluster, stages, id),
@@ -168,7 +160,7 @@ impl Unit {
             Unit::TlsPolicy(id) => keys = gateway_reads::policy(cluster, id),
             Unit::RouteOutput(id) => {
                 let route = stages.gateway.routes.get(id);
-                keys = route.map(|route| gateway_reads::route_output(cluster, route)).unwrap_or_default();
+                keys = route.map(|route| gateway_reads::route_output(cluster, stages, route)).unwrap_or_default();
             }
             Unit::ParentStatus(_, id) => keys = gateway_reads::parent_status(stages, id),
             Unit::PolicyStatus(id) => keys = gateway_reads::policy_status(cluster, id),
@@ -218,8 +210,10 @@ impl Unit {
                 keys.push(Key::Fleet(key.fleet.clone()));
                 keys.push(Key::Claims(key.clone()));
                 keys.extend(key.parent().map(Key::Host));
-                if !stages.gateway.claims.is_empty() {
-                    keys.extend(key.wildcards().into_iter().map(Key::PortOwners));
+                keys.extend(stages.wider_hosts(key).into_iter().map(Key::Owners));
+                let rules = stages.fleets.get(&key.fleet).and_then(FleetState::rules);
+                if rules.is_some_and(|rules| rules.domains.find(&key.domain).reads_labels()) {
+                    keys.extend(stages.claiming_namespaces(key).map(|namespace| Key::Namespace(namespace.into())));
                 }
                 if stages.claims.host(key).is_some_and(|claims| claims.is_shared()) {
                     let namespaces = stages.requests.get(key).into_iter().flat_map(SmallMap::values);

@@ -59,14 +59,10 @@ impl<'a> View<'a> {
         backend::read(service, self.cluster.slices_of(key), self.settings().allow_loopback_endpoints)
     }
 
-    /// Also returns [`Parsed::unclaimed`]. The dates of an object's claims are read under the key of the object.
+    /// Also returns [`Parsed::unclaimed`]. The pinned hosts are read under the key of the Ingress.
     pub(crate) fn parse_ingress(&self, key: &NamespacedName) -> Option<(Arc<Parsed>, BTreeSet<Domain>)> {
-        let dates = self.cluster.dates_of_ingress(key);
-        let mut parsed = parse::parse(self, key, dates.as_deref())?;
+        let mut parsed = parse::parse(self, key, self.cluster.pinned_hosts(key))?;
         let unclaimed = std::mem::take(&mut parsed.unclaimed);
-        if let Some((dates, fleet)) = dates.zip(parsed.fleet.as_ref()) {
-            parsed.domains.iter_mut().for_each(|(domain, claim)| claim.date = dates.get(fleet, domain, None));
-        }
         let routes = parsed.domains.iter_mut().flat_map(|(_, claim)| &mut claim.routes);
         routes.filter_map(|route| route.service.as_mut()).for_each(|(name, _)| self.cluster.share_service_name(name));
         Some((Arc::new(parsed), unclaimed))
@@ -88,12 +84,11 @@ impl<'a> View<'a> {
     pub(crate) fn fleet_output(&self, name: &FleetName) -> (Option<FleetOutput>, Option<Arc<Draft>>) {
         self.reads(|| Key::Consent(name.clone()));
         self.reads(|| Key::Ports(name.clone()));
-        self.reads(|| Key::PortOwners(HostKey::any(name)));
-        let owners = self.stages.gateway.owners.get(&HostKey::any(name)).into_iter().flat_map(SmallMap::iter);
+        let owners = self.owners(&HostKey::any(name)).into_iter().flat_map(|owners| owners.ports.iter());
         let port_use = self.fleet_state(name).and_then(FleetState::gateway).map(|gateway| PortUse {
             declared: &gateway.ports,
             requested: self.stages.gateway.requested_ports(name).iter().map(|request| request.port).collect(),
-            catch_all: owners.filter(|(_, owner)| owner.is_listener()).map(|(port, _)| *port).collect(),
+            catch_all: owners.filter(|(_, (_, owner))| owner.listener().is_some()).map(|(port, _)| *port).collect(),
         });
         let consented = self.cluster.shared_fleets_of_classes().contains(name);
         fleet::output(self, name, self.proxy_fleet(name), consented, port_use)

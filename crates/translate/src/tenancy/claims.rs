@@ -110,6 +110,10 @@ impl HostClaims {
         self.all.keys()
     }
 
+    pub(crate) fn oldest_of_each_namespace(&self) -> impl Iterator<Item = &Claimant> {
+        self.by_namespace.values().filter_map(NamespaceClaims::oldest)
+    }
+
     /// Returns the claim if there is exactly one.
     pub(crate) fn only(&self) -> Option<&Claimant> {
         self.first().filter(|_| self.all().nth(1).is_none())

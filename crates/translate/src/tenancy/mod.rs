@@ -1,12 +1,16 @@
 //! Tenancy keeps namespaces apart: each host has one owner, and a budget limits what a namespace can use.
 //!
-//! `claims` and `owner` decide among Ingresses. `port_claims` and `port_owner` then decide across both inputs.
+//! `claims` and `port_claims` index the claims of Ingresses and of the Gateway API. `owner` gives a host to one of the
+//! namespaces that `domains` allows. `port_owner` then applies the grants of that owner on each port.
+//! `required_policies` finds the RoutePolicies that the fleet demands.
 //! `cost` estimates the memory of an object, `admission` applies the budget of a namespace, and `fleet_budget` the total.
 
 pub(crate) mod admission;
 pub(crate) mod claims;
 pub(crate) mod cost;
+pub(crate) mod domains;
 pub(crate) mod fleet_budget;
 pub(crate) mod owner;
 pub(crate) mod port_claims;
 pub(crate) mod port_owner;
+pub(crate) mod required_policies;

@@ -1,95 +1,191 @@
-//! Among Ingresses, the oldest claim decides which namespace owns a host and which certificates it serves.
+//! The first step of ownership gives a host to one namespace, for both APIs and all ports (ADR 0101).
+//!
+//! The namespace in the owner table keeps the host while it has a claim. Otherwise the oldest claim wins, unless a
+//! wildcard of another namespace was there first. Rejected objects count too, so a rejection never hands over a host.
 
-use config::{CertificateName, Domain};
+use std::fmt;
 
-use super::claims::{HostClaims, NamespaceClaims};
-use super::port_owner::Conflict;
-use crate::cluster::FleetSettings;
-use crate::model::{Claimant, HostKey, HostPorts};
-use crate::objects::NamespacedName;
+use compact_str::CompactString;
+use config::Domain;
 
-/// The owner and certificates of a claimed host.
+use super::claims::HostClaims;
+use super::domains::Assignment;
+use super::port_claims::{Claim, ClaimKind, ListenerId, PortClaims};
+use crate::collections::SmallSet;
+use crate::objects::{NamespacedName, ObjectId};
+
+/// The owner of a claimed host, or why no claim gets it.
+pub(crate) type Ownership = Result<Owner, Conflict>;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Ownership {
-    pub(crate) ports: HostPorts,
-    /// The claim of the Gateway API to which a port was lost.
-    pub(crate) lost_to: Option<Box<Conflict>>,
-    /// With ACME: an older claim of another namespace for the host on any port.
-    pub(crate) older_claim: Option<Box<Conflict>>,
-    /// The winning claim, whose namespace owns the host.
-    pub(crate) owner: Claimant,
-    /// Set if the winning claim is for a wildcard that covers this host.
-    pub(crate) covered_by: Option<Domain>,
-    /// The owning namespace's best claim for this exact host, preferring a rule. If `None`, the host is not served.
-    pub(crate) first: Option<NamespacedName>,
-    /// `None` if the host has no TLS configuration and uses the default certificate.
-    pub(crate) tls: Option<HostTlsChoice>,
-    /// Whether the owning namespace has a rule for the host.
-    pub(crate) has_rule: bool,
+pub(crate) struct Owner {
+    pub(crate) namespace: CompactString,
+    /// Its oldest claim.
+    pub(crate) claim: Claim,
+    /// Whether an entry of `tenancy.domains` matches the host.
+    pub(crate) is_assigned: bool,
+    /// The other namespaces whose Gateways and ListenerSets its claims attach to.
+    pub(crate) trusted: SmallSet<CompactString>,
+    /// Its Gateways that have a listener for this wildcard. They let their ListenerSets claim the names below it.
+    gateways: SmallSet<NamespacedName>,
 }
 
-/// The certificates of a host with TLS.
+/// Why a claim is not served.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HostTlsChoice {
-    /// The object that supplies the certificates, if there are any.
-    pub(crate) source: Option<NamespacedName>,
-    pub(crate) certificates: Vec<CertificateName>,
-    /// The wildcard host from which they are inherited.
-    pub(crate) inherited: Option<Domain>,
+pub(crate) enum Conflict {
+    /// Another namespace has the host because of `source`, which may claim only a `wildcard` above it.
+    Owned { namespace: CompactString, source: ObjectId, wildcard: Option<Domain> },
+    /// `tenancy.domains` gives the host to other namespaces.
+    Assigned,
+    /// The fleet has `requireAssignment`, and no entry matches.
+    Unassigned,
+    /// The namespace may use the host, but this object has the port.
+    Older(ObjectId),
 }
 
-impl Ownership {
-    /// Returns the namespace that owns the host.
-    pub(crate) fn namespace(&self) -> &str {
-        &self.owner.source.namespace
+impl fmt::Display for Conflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Conflict::Owned { namespace, source, wildcard } => {
+                write!(f, "it belongs to namespace {namespace}, because {} {} claims ", source.kind(), source.key())?;
+                match wildcard {
+                    Some(wildcard) => write!(f, "{}, which covers it", wildcard.as_written()),
+                    None => f.write_str("it"),
+                }
+            }
+            Conflict::Assigned => f.write_str("the fleet's tenancy.domains assigns it to other namespaces"),
+            Conflict::Unassigned => {
+                f.write_str("the fleet serves only what its tenancy.domains assigns to a namespace")
+            }
+            Conflict::Older(source) => {
+                write!(f, "{} {} claims it and is older or sorts first", source.kind(), source.key())
+            }
+        }
     }
 }
 
-/// Gives a host to the namespace with the oldest claim for it or for its `parent` wildcard. The catch-all is not a
-/// parent. Rejected objects count too, so that a rejection never hands a host to another namespace.
-///
-/// `reserved` is an older wildcard of the Gateway API and its namespace, whose claims are then the only ones that count.
-pub(crate) fn decide(
-    key: &HostKey,
-    listeners: FleetSettings,
-    claims: &HostClaims,
-    parent: Option<&Ownership>,
-    reserved: Option<(&Domain, &str)>,
-) -> Option<Ownership> {
-    let own = claims.first()?;
-    let parent_key = parent.and_then(|_| key.parent());
-    let (owner, covered_by) = match (reserved, parent) {
-        (Some((wildcard, namespace)), _) => (claims.of(namespace)?.oldest()?.clone(), Some(wildcard.clone())),
-        (_, Some(parent)) if parent.owner < *own && parent.namespace() != &*own.source.namespace => {
-            (parent.owner.clone(), parent_key.as_ref().map(|key| key.domain.clone()))
+impl Conflict {
+    /// Returns the conflict of the namespaces that may not use a host.
+    pub(crate) fn of(ownership: &Ownership) -> Conflict {
+        ownership.as_ref().map_or_else(Conflict::clone, |owner| owner.conflict(None))
+    }
+}
+
+impl Owner {
+    pub(crate) fn conflict(&self, wildcard: Option<&Domain>) -> Conflict {
+        let source = self.claim.source.clone();
+        Conflict::Owned { namespace: self.namespace.clone(), source, wildcard: wildcard.cloned() }
+    }
+
+    /// Returns whether the names below this `wildcard` belong to its owner too. Below a public suffix such as `org` or
+    /// `co.uk`, they are registered by unrelated parties.
+    pub(crate) fn covers_names_below(&self, wildcard: &Domain) -> bool {
+        let Some((_, domain)) = wildcard.as_str().split_once('.') else { return false };
+        let is_public = psl::suffix(domain.as_bytes()).is_some_and(|suffix| suffix.is_known() && suffix == domain);
+        self.is_assigned || !is_public
+    }
+}
+
+/// A claim that can make `namespace` the owner.
+pub(crate) struct Candidate<'a> {
+    pub(crate) namespace: &'a str,
+    claim: Claim,
+    listener: Option<&'a ListenerId>,
+}
+
+/// Lists the candidates for a host. A listener with a hostname claims the names of its routes before they do.
+pub(crate) fn candidates<'a>(
+    host: &Domain,
+    ingresses: Option<&'a HostClaims>,
+    ports: impl Iterator<Item = &'a PortClaims>,
+) -> Vec<Candidate<'a>> {
+    let mut all = Vec::new();
+    for oldest in ingresses.into_iter().flat_map(HostClaims::oldest_of_each_namespace) {
+        all.push(Candidate { namespace: &oldest.source.namespace, claim: Claim::of_ingress(oldest), listener: None });
+    }
+    for claims in ports {
+        for (claim, id, _) in claims.listeners() {
+            all.push(Candidate { namespace: id.namespace(), claim: claim.clone(), listener: Some(id) });
         }
-        _ => (own.clone(), None),
+        // The routes of the catch-all have rows of their own.
+        for (group, claim) in claims.route_groups().filter(|_| !host.is_any()) {
+            let candidate = |namespace| Candidate { namespace, claim: claim.clone(), listener: Some(&group.listener) };
+            if !group.host.is_any() {
+                all.push(candidate(group.listener.namespace()));
+            }
+            // Otherwise a Gateway could add a listener for any host of the namespaces that attach to it.
+            if group.names_host {
+                all.push(candidate(&group.namespace));
+            }
+        }
+    }
+    all
+}
+
+/// A wildcard that covers the host.
+pub(crate) struct Wildcard<'a> {
+    pub(crate) domain: &'a Domain,
+    pub(crate) owner: &'a Owner,
+    /// Whether the owner table already has this owner.
+    pub(crate) is_held: bool,
+}
+
+/// Decides the owner. `holder` is from the owner table, and `wildcards` are ordered from the most specific.
+pub(crate) fn decide(
+    mut candidates: Vec<Candidate<'_>>,
+    holder: Option<&str>,
+    wildcards: &[Wildcard<'_>],
+    assignment: Assignment<'_>,
+    is_allowed: &dyn Fn(&str) -> bool,
+) -> Ownership {
+    let is_assigned = matches!(assignment, Assignment::To(_));
+    candidates.retain(|candidate| is_allowed(candidate.namespace));
+    let may_win = |one: &&Candidate<'_>| is_assigned || holder == Some(one.namespace) || !is_covered(one, wildcards);
+    // An explicit claim takes the catch-all from a default backend that only implies it.
+    let winner =
+        candidates.iter().filter(may_win).min_by_key(|one| (one.claim.weak, holder != Some(one.namespace), &one.claim));
+    let Some(winner) = winner else {
+        return Err(match (assignment, wildcards.first()) {
+            (Assignment::Open, Some(wildcard)) => wildcard.owner.conflict(Some(wildcard.domain)),
+            (Assignment::To(_), _) => Conflict::Assigned,
+            _ => Conflict::Unassigned,
+        });
     };
-    let namespace = &owner.source.namespace;
-    let of_owner = claims.of(namespace);
-    let first = of_owner.and_then(NamespaceClaims::first).map(|claimant| claimant.source.clone());
-    let has_rule = of_owner.is_some_and(NamespaceClaims::has_rule);
-    let tls = match of_owner.and_then(NamespaceClaims::tls) {
-        Some((claimant, certificates)) => Some(HostTlsChoice {
-            source: (!certificates.is_empty()).then(|| claimant.source.clone()),
-            certificates: certificates.clone(),
-            inherited: None,
-        }),
-        // As in ingress-nginx, a host without TLS inherits it from its wildcard. This is limited to one namespace, so
-        // that a tenant cannot change the TLS of another.
-        None => parent.filter(|parent| parent.namespace() == &**namespace).and_then(|parent| {
-            let tls = parent.tls.clone()?;
-            Some(HostTlsChoice { inherited: parent_key.map(|key| key.domain), ..tls })
-        }),
+    let mut owner = Owner {
+        namespace: winner.namespace.into(),
+        claim: winner.claim.clone(),
+        is_assigned,
+        trusted: SmallSet::default(),
+        gateways: SmallSet::default(),
     };
-    Some(Ownership {
-        ports: HostPorts::of(listeners),
-        lost_to: None,
-        older_claim: None,
-        owner,
-        covered_by,
-        first,
-        has_rule,
-        tls,
-    })
+    for Candidate { claim, listener, .. } in candidates.iter().filter(|one| one.namespace == winner.namespace) {
+        if *claim < owner.claim {
+            owner.claim = claim.clone();
+        }
+        let Some(listener) = listener else { continue };
+        for namespace in [listener.namespace(), &listener.gateway.namespace] {
+            if namespace != winner.namespace {
+                owner.trusted.insert(namespace.into(), ());
+            }
+        }
+        if claim.kind == ClaimKind::Gateway {
+            owner.gateways.insert(listener.gateway.clone(), ());
+        }
+    }
+    Ok(owner)
+}
+
+/// Returns whether a wildcard of another namespace was there first, with none of its own in between.
+fn is_covered(Candidate { namespace, claim, listener }: &Candidate<'_>, wildcards: &[Wildcard<'_>]) -> bool {
+    for Wildcard { owner, is_held, .. } in wildcards {
+        let admits_set =
+            claim.kind == ClaimKind::ListenerSet && listener.is_some_and(|id| owner.gateways.contains(&id.gateway));
+        if owner.namespace == *namespace || admits_set {
+            return false;
+        }
+        if *is_held || owner.claim < *claim {
+            return true;
+        }
+    }
+    false
 }

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use compact_str::CompactString;
 use config::{CertificateName, ClientAuth, Domain, ListenerName};
 use gateway_types::FrontendValidation;
 
-use crate::claim_dates::ObjectDates;
-use crate::cluster::FleetName;
 use crate::collections::{SmallMap, Table};
 use crate::model::{Claimant, HostKey, SecretFile};
 use crate::objects::{NamespacedName, ObjectId};
@@ -24,7 +23,7 @@ pub(crate) enum ClaimKind {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Claim {
     /// See [`Claimant::weak`].
-    weak: bool,
+    pub(super) weak: bool,
     /// The creation time of the object or, if that is later, of what it attaches to. Otherwise a new Gateway could take
     /// a host by means of an old route.
     since: i64,
@@ -47,28 +46,6 @@ impl Claim {
     /// Returns the claim of an object that attaches to the source of this one.
     pub(crate) fn attached(&self, kind: ClaimKind, source: ObjectId, created: i64) -> Claim {
         Claim { weak: false, since: self.since.max(created), kind, created, source }
-    }
-
-    /// Returns this claim for one host and port, which is newer if an edit added it.
-    pub(crate) fn dated(
-        &self,
-        dates: Option<&ObjectDates>,
-        fleet: &FleetName,
-        host: &Domain,
-        port: ListenerName,
-    ) -> Claim {
-        let date = dates.and_then(|dates| dates.get(fleet, host, Some(port)));
-        // `created` decides between routes that are older than their Gateway.
-        let [since, created] = [self.since, self.created].map(|time| date.map_or(time, |date| date.max(time)));
-        Claim { since, created, ..self.clone() }
-    }
-
-    pub(crate) fn since(&self) -> i64 {
-        self.since
-    }
-
-    pub(crate) fn is_weak(&self) -> bool {
-        self.weak
     }
 
     pub(crate) fn namespace(&self) -> &str {
@@ -152,14 +129,40 @@ pub(crate) struct ListenerClaim {
 pub(crate) struct PortClaims {
     /// Boxed, because most hostnames are only on routes.
     listeners: SmallMap<Box<(Claim, ListenerId)>, Box<ListenerClaim>>,
-    /// The routes that serve exactly this hostname, by their listener and its hostname. See [`ClaimedBy::Route`].
-    pub(crate) routes: SmallMap<(ListenerId, Domain), SmallMap<Claim, Option<u32>>>,
+    /// The routes that serve exactly this hostname, each with the precedence of its own hostname.
+    routes: SmallMap<RouteGroup, SmallMap<Claim, u32>>,
+}
+
+/// What the routes have in common that are admitted or refused together.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RouteGroup {
+    pub(crate) listener: ListenerId,
+    /// The hostname of the listener.
+    pub(crate) host: Domain,
+    pub(crate) namespace: CompactString,
+    /// Whether the routes list the host, and do not only get it from the listener.
+    pub(crate) names_host: bool,
+    pub(crate) is_stream: bool,
 }
 
 impl PortClaims {
     /// Returns the listeners that have exactly this hostname, best first.
     pub(crate) fn listeners(&self) -> impl Iterator<Item = (&Claim, &ListenerId, &ListenerClaim)> {
         self.listeners.iter().map(|(key, listener)| (&key.0, &key.1, &**listener))
+    }
+
+    /// Returns `false` for a TCP or UDP port.
+    pub(crate) fn has_hostnames(&self) -> bool {
+        self.listeners().all(|(.., listener)| listener.mode.has_hostname())
+    }
+
+    /// Returns each group with its oldest route.
+    pub(crate) fn route_groups(&self) -> impl Iterator<Item = (&RouteGroup, &Claim)> {
+        self.routes.iter().filter_map(|(group, routes)| Some((group, routes.first()?.0)))
+    }
+
+    pub(crate) fn routes(&self, group: &RouteGroup) -> impl Iterator<Item = (&Claim, &u32)> + use<'_> {
+        self.routes.get(group).into_iter().flat_map(SmallMap::iter)
     }
 
     /// Returns the objects with a claim, possibly more than once.
@@ -175,19 +178,14 @@ pub(crate) struct PortEntry {
     /// The port that the proxies listen on.
     pub(crate) port: ListenerName,
     pub(crate) claim: Claim,
-    pub(crate) listener: ListenerId,
     pub(crate) claimed_by: ClaimedBy,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ClaimedBy {
-    Listener(Box<ListenerClaim>),
-    Route {
-        /// The hostname of the listener.
-        host: Domain,
-        /// For a stream route, the precedence of its own hostname. Only the highest gets connections.
-        precedence: Option<u32>,
-    },
+    Listener(ListenerId, Box<ListenerClaim>),
+    /// With the precedence of the route's own hostname.
+    Route(RouteGroup, u32),
 }
 
 /// The claims for all hosts, by port.
@@ -209,22 +207,20 @@ impl PortClaimIndex {
     }
 
     pub(crate) fn add(&mut self, entry: &PortEntry) {
-        let PortEntry { host, port, claim, listener, claimed_by } = entry.clone();
+        let PortEntry { host, port, claim, claimed_by } = entry.clone();
         let claims = self.0.or_default(&host).or_default(port);
         match claimed_by {
-            ClaimedBy::Listener(value) => drop(claims.listeners.insert(Box::new((claim, listener)), value)),
-            ClaimedBy::Route { host, precedence } => {
-                claims.routes.or_default((listener, host)).insert(claim, precedence);
-            }
+            ClaimedBy::Listener(id, value) => drop(claims.listeners.insert(Box::new((claim, id)), value)),
+            ClaimedBy::Route(group, precedence) => drop(claims.routes.or_default(group).insert(claim, precedence)),
         }
     }
 
     pub(crate) fn remove(&mut self, entry: &PortEntry) {
-        let PortEntry { host, port, claim, listener, claimed_by } = entry.clone();
+        let PortEntry { host, port, claim, claimed_by } = entry.clone();
         let Some(claims) = self.0.get_mut(&host).and_then(|ports| ports.get_mut(&port)) else { return };
         match claimed_by {
-            ClaimedBy::Listener(_) => drop(claims.listeners.remove(&(claim, listener))),
-            ClaimedBy::Route { host, .. } => claims.routes.remove_nested(&(listener, host), &claim),
+            ClaimedBy::Listener(id, _) => drop(claims.listeners.remove(&(claim, id))),
+            ClaimedBy::Route(group, _) => claims.routes.remove_nested(&group, &claim),
         }
         if claims.listeners.is_empty() && claims.routes.is_empty() {
             self.0.remove_nested(&host, &port);

@@ -1,35 +1,78 @@
-//! The oldest claim of either input owns a host on a port (ADR 0069).
+//! The second step of ownership applies the grants of a host's owner, and decides what serves each port (ADR 0101).
 //!
-//! [`super::owner`] first decides among Ingresses. Its winner competes here with listeners and routes.
+//! An Ingress, a listener, and the routes of a wider listener never share a port of a host. A route's longer path would
+//! bypass the authentication of an Ingress.
 
 use std::cmp::Reverse;
-use std::fmt;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use config::Domain;
+use config::{Domain, ListenerName};
 
-use super::port_claims::{Claim, ClaimKind, ListenerClaim, ListenerId, PortClaims};
+use super::owner::{Conflict, Owner, Ownership};
+use super::port_claims::{Claim, ClaimKind, ListenerClaim, ListenerId, PortClaims, RouteGroup};
 use crate::collections::SmallMap;
 use crate::objects::ObjectId;
+use crate::owner_table::Scope;
 
-/// Who serves a host on one port.
+/// The results of both steps for one host.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HostOwners {
+    pub(crate) scopes: SmallMap<Scope, Arc<Ownership>>,
+    /// Empty for a name that only Ingresses claim.
+    pub(crate) ports: SmallMap<ListenerName, (Scope, PortOwner)>,
+}
+
+impl HostOwners {
+    /// Returns the owner of [`Scope::Host`].
+    pub(crate) fn owner(&self) -> Option<&Owner> {
+        self.scopes.get(&Scope::Host)?.as_ref().as_ref().ok()
+    }
+
+    pub(crate) fn port(&self, port: ListenerName) -> Option<&PortOwner> {
+        Some(&self.ports.get(&port)?.1)
+    }
+
+    /// Returns the rows for the owner table, each with its namespace.
+    pub(crate) fn rows(&self) -> impl Iterator<Item = (Scope, &str)> {
+        let owners =
+            self.scopes.iter().filter_map(|(scope, one)| Some((*scope, &*one.as_ref().as_ref().ok()?.namespace)));
+        let routes = self
+            .ports
+            .iter()
+            .filter_map(|(port, (_, one))| Some((Scope::Routes(*port), one.route_owner.as_ref()?.namespace())));
+        owners.chain(routes)
+    }
+}
+
+/// What serves a host on one port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PortOwner {
-    /// The winning claim.
-    pub(crate) claim: Claim,
-    /// Set if the winning claim is for this wildcard, which covers the host.
-    pub(crate) covered_by: Option<Domain>,
+    /// `None` if no claim is served.
+    pub(crate) winner: Option<Winner>,
     /// The result for every listener that claims the host, itself or through a route.
     pub(crate) listeners: SmallMap<ListenerId, Decision>,
-    /// The oldest route on a winning listener. Only routes of its kind are served.
-    pub(crate) first_route: Option<ObjectId>,
-    /// Whether only the namespace of `first_route` is served. Otherwise the listener delegates the host.
+    /// Why the routes of some namespaces are not served on a listener that is.
+    pub(crate) refusal: Conflict,
+    /// The oldest route of the one namespace whose routes are served, if the host has a row for routes.
+    pub(crate) route_owner: Option<Claim>,
+    /// Whether unmatched requests may fall only to wider routes of the same namespaces.
     pub(crate) is_exclusive: bool,
-    /// Whether the winning claim is that of a route on a listener without a hostname.
-    pub(crate) is_hostless: bool,
     /// The one stream route that gets the connections: that with the most specific hostname, and then the oldest.
     pub(crate) stream_route: Option<ObjectId>,
-    /// With ACME, if a listener owns the port: an older claim of another namespace for the host on any port.
-    pub(crate) older_claim: Option<Box<Conflict>>,
+    /// Whether the port must refuse the host, because another namespace's wildcard or catch-all would get it.
+    pub(crate) is_blocked: bool,
+    /// Up to two of the namespaces that get requests. More would only decide the hosts below more often.
+    recipients: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Winner {
+    /// Whether its namespace only has a grant, and so gets no certificate.
+    pub(crate) is_non_owner: bool,
+    pub(crate) claim: Claim,
+    /// The hostname of the listener that gets the requests; `None` for an Ingress.
+    listener_host: Option<Domain>,
 }
 
 /// Whether a listener serves a host.
@@ -52,207 +95,205 @@ impl Decision {
     }
 }
 
-/// The claim that won against another.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Conflict {
-    pub(crate) winner: ObjectId,
-    pub(crate) wildcard: Option<Domain>,
-}
-
-impl fmt::Display for Conflict {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} claims ", self.winner.kind(), self.winner.key())?;
-        match &self.wildcard {
-            Some(wildcard) => write!(f, "{}, which covers it,", wildcard.as_str().replace("**", "*"))?,
-            None => f.write_str("it")?,
-        }
-        f.write_str(" and is older or sorts first")
-    }
-}
-
 impl PortOwner {
-    /// Returns the owner of a wildcard that only Ingresses claim.
-    pub(crate) fn of_ingress(claim: Claim) -> PortOwner {
-        let listeners = SmallMap::default();
-        PortOwner {
-            claim,
-            covered_by: None,
-            listeners,
-            first_route: None,
-            is_exclusive: false,
-            is_hostless: false,
-            stream_route: None,
-            older_claim: None,
+    /// Returns the winner if it is a listener for exactly this host.
+    pub(crate) fn listener(&self) -> Option<&Winner> {
+        self.winner.as_ref().filter(|winner| matches!(winner.claim.kind, ClaimKind::Gateway | ClaimKind::ListenerSet))
+    }
+}
+
+/// Who may use a host, on all its ports.
+pub(crate) struct Grants<'a> {
+    pub(crate) ownership: &'a Ownership,
+    pub(crate) is_allowed: &'a dyn Fn(&str) -> bool,
+    /// The namespaces whose routes a listener of the owner admits for this host.
+    pub(crate) delegates: BTreeSet<&'a str>,
+    /// `crossNamespacePaths`.
+    pub(crate) shares_hosts: bool,
+    /// Whether the fleet belongs to one Gateway. Every allowed namespace then counts as the owner.
+    pub(crate) has_one_gateway: bool,
+    /// Whether the fleet's `globalAuth.url` names the host. A route that took its path could admit every request.
+    pub(crate) is_auth_host: bool,
+}
+
+impl<'a> Grants<'a> {
+    /// Adds the namespaces to which the listeners of the owner delegate `host` on one port.
+    pub(crate) fn delegate(&mut self, host: &Domain, claims: &'a PortClaims) {
+        for (group, _) in claims.route_groups() {
+            if self.delegates_on(host, group) && (!host.is_any() || (self.is_allowed)(&group.namespace)) {
+                self.delegates.insert(&group.namespace);
+            }
         }
     }
 
-    pub(crate) fn conflict(&self) -> Conflict {
-        Conflict { winner: self.claim.source.clone(), wildcard: self.covered_by.clone() }
+    fn delegates_on(&self, host: &Domain, group: &RouteGroup) -> bool {
+        self.is_owner(group.listener.namespace()) && (host.is_any() || !group.host.is_any())
     }
 
-    pub(crate) fn is_ingress(&self) -> bool {
-        self.covered_by.is_none() && self.claim.kind == ClaimKind::Ingress
+    fn is_owner(&self, namespace: &str) -> bool {
+        if self.has_one_gateway {
+            return (self.is_allowed)(namespace);
+        }
+        self.ownership.as_ref().is_ok_and(|owner| owner.namespace == namespace)
     }
 
-    pub(crate) fn is_listener(&self) -> bool {
-        self.covered_by.is_none() && matches!(self.claim.kind, ClaimKind::Gateway | ClaimKind::ListenerSet)
+    fn is_trusted(&self, namespace: &str) -> bool {
+        self.is_owner(namespace) || self.ownership.as_ref().is_ok_and(|owner| owner.trusted.contains(namespace))
     }
 
-    fn has_namespace_of(&self, claim: &Claim) -> bool {
-        self.claim.namespace() == claim.namespace()
+    /// A stream has no paths that namespaces could share.
+    fn shares_with(&self, namespace: &str, is_stream: bool) -> bool {
+        self.shares_hosts && !is_stream && (self.is_allowed)(namespace)
     }
 
-    /// Returns whether the host is that of a listener with the same namespace or Gateway as `other`.
-    fn is_sibling_of(&self, other: &ListenerId) -> bool {
-        let has_gateway = |own: &ListenerId| own.parent == self.claim.source && own.gateway == other.gateway;
-        self.is_listener() && (self.claim.namespace() == other.namespace() || self.listeners.keys().any(has_gateway))
+    fn is_open_to_all(&self) -> bool {
+        (self.shares_hosts || self.has_one_gateway) && !self.ownership.as_ref().is_ok_and(|owner| owner.is_assigned)
     }
+}
 
-    /// Returns whether the owner of this wildcard owns the names below it. A delegated route does not.
-    fn covers(&self) -> bool {
-        self.covered_by.is_none() && (self.claim.kind != ClaimKind::Route || self.is_exclusive)
+/// A wildcard or catch-all that covers the host, on the same port.
+pub(crate) struct Wider<'a> {
+    domain: &'a Domain,
+    ownership: &'a Ownership,
+    port: &'a PortOwner,
+}
+
+impl<'a> Wider<'a> {
+    pub(crate) fn new(domain: &'a Domain, owners: &'a HostOwners, port: ListenerName) -> Option<Wider<'a>> {
+        let (scope, port) = owners.ports.get(&port)?;
+        Some(Wider { domain, ownership: owners.scopes.get(scope)?, port })
     }
 }
 
 /// The claims for one host on one port, and what decides between them.
 pub(crate) struct Contest<'a> {
     pub(crate) domain: &'a Domain,
+    pub(crate) grants: &'a Grants<'a>,
+    /// The oldest Ingress of the owner.
     pub(crate) ingress: Option<Claim>,
     pub(crate) claims: &'a PortClaims,
-    /// The owners of the wildcards that cover the host, most specific first, including `*`.
-    pub(crate) wildcards: Vec<(&'a Domain, &'a PortOwner)>,
-    /// `crossNamespacePaths`, which lets the listeners and routes of several namespaces share a host.
-    pub(crate) shares_hosts: bool,
-    /// Whether the fleet belongs to one Gateway. Namespaces then own no hosts: its listeners admit every claim.
-    pub(crate) has_one_gateway: bool,
-    /// Whether the fleet's `globalAuth.url` names the host. A route that took its path could admit every request.
-    pub(crate) is_auth_host: bool,
+    /// From the most specific to `*`.
+    pub(crate) wider: Vec<Wider<'a>>,
+    /// The namespace in the owner table for the routes of this port.
+    pub(crate) route_holder: Option<&'a str>,
+    /// Whether this is the HTTP or HTTPS port of the fleet, which clients and CAs try by default.
+    pub(crate) is_default_port: bool,
 }
 
-impl Contest<'_> {
-    /// Returns `None` if nothing that could be served claims the host.
-    pub(crate) fn decide(&self) -> Option<PortOwner> {
-        let inherited: Vec<_> = self.claims.routes.keys().filter_map(|key| Some((key, self.inherited(key)?))).collect();
-        let competing = inherited.iter().filter(|(_, decision)| decision.holds_host());
-        let routes = competing.filter_map(|(key, _)| {
-            let claims = self.claims.routes.get(key)?.keys();
-            let mut covered = claims
-                .map(|claim| (self.cover(claim, |owner| owner.has_namespace_of(claim), &key.1), claim, Some(*key)));
-            let oldest = covered.next()?;
-            Some(if oldest.0.is_some() {
-                covered.find(|(cover, ..)| cover.is_none()).unwrap_or(oldest)
-            } else {
-                oldest
-            })
-        });
-        let ingress = self.ingress.iter().map(|claim| (self.ingress_cover(claim), claim));
-        let listeners = self.claims.listeners().map(|(claim, id, _)| (self.listener_cover(claim, id), claim));
-        let others = ingress.chain(listeners).map(|(cover, claim)| (cover, claim, None));
-        let (cover, claim, route) = others.chain(routes).min_by_key(|(cover, claim, _)| (cover.is_some(), *claim))?;
+impl<'a> Contest<'a> {
+    /// Also returns the namespaces whose routes are served.
+    pub(crate) fn decide(&self) -> (PortOwner, BTreeSet<&'a str>) {
+        let winner = self.winner();
+        let mut port = PortOwner {
+            is_blocked: winner.is_none() && self.is_default_port && self.reaches_another_namespace(),
+            winner,
+            listeners: SmallMap::default(),
+            refusal: Conflict::of(self.grants.ownership),
+            route_owner: None,
+            is_exclusive: false,
+            stream_route: None,
+            recipients: Vec::new(),
+        };
+        self.decide_listeners(&mut port);
+        for (group, _) in self.claims.route_groups() {
+            if let Some(decision) = self.decide_wider_listener(&port, group) {
+                port.listeners.insert(group.listener.clone(), decision);
+            }
+        }
+        let served = self.decide_routes(&mut port);
+        let of_ingress = port.winner.iter().filter(|winner| winner.claim.kind == ClaimKind::Ingress);
+        let recipients = of_ingress.map(|winner| winner.claim.namespace()).chain(served.iter().copied());
+        port.recipients = recipients.take(2).map(str::to_owned).collect();
+        (port, served)
+    }
 
-        let mut owner = PortOwner::of_ingress(claim.clone());
-        if let Some((wildcard, above)) = cover {
-            (owner.claim, owner.covered_by) = (above.claim.clone(), Some(wildcard.clone()));
-        } else if let Some(listener) = route.and_then(|(listener, _)| self.successor(claim, listener)) {
-            owner.claim = listener.clone();
+    /// The oldest claim of the owner wins, or else that of a non-owner. A listener isolates the routes of wider ones.
+    fn winner(&self) -> Option<Winner> {
+        let ingress = self.ingress.clone().map(|claim| Winner { is_non_owner: false, claim, listener_host: None });
+        let is_below_wildcard = self.next_wider().is_some_and(|wider| !wider.domain.is_any());
+        let listeners = self.claims.listeners().filter_map(|(claim, id, listener)| {
+            let is_non_owner = !self.grants.is_trusted(id.namespace());
+            let may_win = !is_non_owner || (self.admits_listener(id, listener) && !is_below_wildcard);
+            may_win.then(|| Winner { is_non_owner, claim: claim.clone(), listener_host: Some(self.domain.clone()) })
+        });
+        let routes = self.claims.route_groups().filter_map(|(group, claim)| {
+            let may_win = self.inherited(group)?.holds_host() && self.admits_routes(group);
+            let is_non_owner = !self.grants.is_trusted(&group.namespace);
+            may_win.then(|| Winner { is_non_owner, claim: claim.clone(), listener_host: Some(group.host.clone()) })
+        });
+        let listener = listeners.min();
+        let best = [ingress, listener.clone(), routes.min()].into_iter().flatten().min()?;
+        match listener {
+            Some(listener) if best.claim.kind == ClaimKind::Route && listener.is_non_owner == best.is_non_owner => {
+                Some(listener)
+            }
+            _ => Some(best),
         }
-        let first_listener = self.claims.listeners().find(|(claim, ..)| **claim == owner.claim);
-        self.decide_listeners(&mut owner, first_listener.map(|(.., listener)| listener));
-        for ((listener, host), decision) in &inherited {
-            let decision = match route {
-                _ if !decision.holds_host() => decision.clone(),
-                _ if owner.is_sibling_of(listener) => Decision::Isolated(self.domain.clone()),
-                Some((_, winning)) if owner.claim == *claim && winning == host => decision.clone(),
-                _ => Decision::Lost(owner.conflict()),
-            };
-            owner.listeners.insert(listener.clone(), decision);
-        }
-        self.decide_routes(&mut owner, route.map(|(_, host)| host));
-        Some(owner)
+    }
+
+    /// Returns what would serve the host if nothing claimed it.
+    fn next_wider(&self) -> Option<&Wider<'a>> {
+        self.wider.iter().find(|wider| wider.port.winner.is_some())
+    }
+
+    /// Returns whether the requests for the host would reach the listener of `group` even without its routes.
+    fn keeps_listener(&self, group: &RouteGroup) -> bool {
+        let winner = self.next_wider().and_then(|wider| wider.port.winner.as_ref());
+        group.host == *self.domain || winner.is_some_and(|winner| winner.listener_host.as_ref() == Some(&group.host))
+    }
+
+    fn admits_listener(&self, id: &ListenerId, listener: &ListenerClaim) -> bool {
+        self.grants.is_trusted(id.namespace()) || self.grants.shares_with(id.namespace(), listener.mode.is_stream())
+    }
+
+    /// A non-owner cannot move a name to another listener, whose wider routes would then get the requests of a wildcard.
+    fn admits_routes(&self, group: &RouteGroup) -> bool {
+        let namespace = &*group.namespace;
+        let is_non_owner =
+            self.grants.delegates.contains(namespace) || self.grants.shares_with(namespace, group.is_stream);
+        self.grants.is_trusted(namespace) || (is_non_owner && self.keeps_listener(group))
     }
 
     /// Returns the decision of a wider listener for this host, before other claims for it are considered.
-    fn inherited(&self, (listener, host): &(ListenerId, Domain)) -> Option<Decision> {
-        let at = self.wildcards.iter().position(|(wildcard, _)| *wildcard == host)?;
-        let decision = self.wildcards[at].1.listeners.get(listener)?;
-        let isolates = |owner: &PortOwner| {
-            owner.is_listener() && (self.has_one_gateway || owner.claim.namespace() == listener.namespace())
-        };
-        let between = self.wildcards[..at].iter().find(|(_, owner)| isolates(owner));
-        let isolated = between.filter(|_| decision.holds_host());
-        Some(isolated.map_or_else(|| decision.clone(), |(wildcard, _)| Decision::Isolated((*wildcard).clone())))
+    fn inherited(&self, group: &RouteGroup) -> Option<Decision> {
+        let at = self.wider.iter().position(|wider| *wider.domain == group.host)?;
+        let decision = self.wider[at].port.listeners.get(&group.listener)?;
+        let isolates =
+            |winner: &Winner| self.grants.has_one_gateway || winner.claim.namespace() == group.listener.namespace();
+        match self.wider[..at].iter().find(|wider| wider.port.listener().is_some_and(isolates)) {
+            Some(between) if decision.holds_host() => Some(Decision::Isolated(between.domain.clone())),
+            _ => Some(decision.clone()),
+        }
     }
 
-    /// Returns the wildcard below `top` that keeps `claim` from the host: an older one that is not its own.
-    fn cover(&self, claim: &Claim, is_own: impl Fn(&PortOwner) -> bool, top: &Domain) -> Option<(&Domain, &PortOwner)> {
-        let below = self.wildcards.iter().take_while(|(wildcard, _)| *wildcard != top);
-        // A shared wildcard stays on its listener. On another, its requests would fall to that listener's wider routes.
-        let covers = |owner: &PortOwner| owner.covers() || owner.is_hostless && !top.is_any();
-        let covering = below.filter(|(_, owner)| covers(owner) && !self.has_one_gateway);
-        let mut foreign = covering.take_while(|(_, owner)| !is_own(owner));
-        foreign.find(|(_, owner)| owner.claim < *claim).copied()
+    /// Returns why a claim is not served. `is_admitted` says whether its namespace may use the host at all.
+    fn lost(port: &PortOwner, is_admitted: bool) -> Decision {
+        Decision::Lost(match &port.winner {
+            Some(winner) if is_admitted => Conflict::Older(winner.claim.source.clone()),
+            _ => port.refusal.clone(),
+        })
     }
 
-    /// Returns the wildcard that keeps an Ingress from the host.
-    pub(crate) fn ingress_cover(&self, claim: &Claim) -> Option<(&Domain, &PortOwner)> {
-        self.cover(claim, |owner| owner.has_namespace_of(claim), &Domain::any())
-    }
-
-    /// The wildcards of a Gateway do not cover the ListenerSets that it admits.
-    fn listener_cover(&self, claim: &Claim, id: &ListenerId) -> Option<(&Domain, &PortOwner)> {
-        let is_gateway = |other: &ListenerId| other.parent.kind() == "Gateway" && other.gateway == id.gateway;
-        let admits = |owner: &PortOwner| {
-            owner.is_listener()
-                && owner.listeners.iter().any(|(other, decision)| is_gateway(other) && decision.holds_host())
-        };
-        self.cover(claim, |owner| owner.has_namespace_of(claim) || admits(owner), &Domain::any())
-    }
-
-    /// Returns the claim on this port that keeps an Ingress or a `listener` from ordering a certificate. `owner` is the
-    /// result of this contest.
-    ///
-    /// A certificate is valid on every port, so owning the host on one of them is not enough.
-    pub(crate) fn older_claim(
-        &self,
-        owner: Option<&PortOwner>,
-        claim: &Claim,
-        listener: Option<&ListenerId>,
-    ) -> Option<Conflict> {
-        let cover = match owner.filter(|owner| owner.covered_by.is_none()) {
-            _ if self.has_one_gateway => return None,
-            Some(owner) if owner.has_namespace_of(claim) => return None,
-            Some(owner) if owner.claim < *claim => return Some(owner.conflict()),
-            _ => listener.map_or_else(|| self.ingress_cover(claim), |id| self.listener_cover(claim, id)),
-        };
-        cover.map(|(wildcard, owner)| Conflict { winner: owner.claim.source.clone(), wildcard: Some(wildcard.clone()) })
-    }
-
-    /// Returns a listener for this hostname that replaces a winning route, because it has the same owner.
-    fn successor(&self, route: &Claim, listener: &ListenerId) -> Option<&Claim> {
-        let same_owner =
-            |namespace| self.has_one_gateway || [route.namespace(), listener.namespace()].contains(&namespace);
-        let mut own = self
-            .claims
-            .listeners()
-            .map(|(claim, id, _)| (claim, id))
-            .filter(|(claim, _)| same_owner(claim.namespace()));
-        own.find(|(claim, id)| self.listener_cover(claim, id).is_none()).map(|(claim, _)| claim)
-    }
-
-    /// Merges the listeners of the owner, at most one per Gateway. `first` is the winning one.
-    fn decide_listeners(&self, owner: &mut PortOwner, first: Option<&ListenerClaim>) {
+    /// Merges the listeners that agree with the winning one, at most one per Gateway.
+    fn decide_listeners(&self, port: &mut PortOwner) {
+        let winner = port.listener().map(|winner| winner.claim.clone());
+        let first = self.claims.listeners().find(|(claim, ..)| Some(*claim) == winner.as_ref());
         let mut merged: Vec<&ListenerId> = Vec::new();
-        for (claim, id, listener) in self.claims.listeners() {
-            // A stream has no paths that namespaces could share.
-            let same_owner =
-                (self.shares_hosts && !listener.mode.is_stream()) || claim.namespace() == owner.claim.namespace();
-            let first = first.filter(|first| same_owner && owner.is_listener() && first.mode == listener.mode);
-            let sibling = merged.iter().find(|other| other.gateway == id.gateway);
-            let decision = match (first, sibling) {
-                (None, _) => Decision::Lost(owner.conflict()),
-                (_, Some(sibling)) => Decision::Lost(Conflict { winner: sibling.parent.clone(), wildcard: None }),
-                (Some(first), _) if first.validation != listener.validation => {
-                    Decision::Incompatible(owner.claim.source.clone())
+        // The winner is not the oldest if a non-owner is older.
+        for (_, id, listener) in first.into_iter().chain(self.claims.listeners()) {
+            if port.listeners.contains(id) {
+                continue;
+            }
+            let joins = |(_, first_id, first): &(_, &ListenerId, &ListenerClaim)| {
+                let may_merge = first_id.namespace() == id.namespace()
+                    || self.grants.shares_with(id.namespace(), listener.mode.is_stream());
+                may_merge && first.mode == listener.mode
+            };
+            let decision = match (first.filter(joins), merged.iter().find(|other| other.gateway == id.gateway)) {
+                (None, _) => Contest::lost(port, self.admits_listener(id, listener)),
+                (_, Some(sibling)) => Decision::Lost(Conflict::Older(sibling.parent.clone())),
+                (Some((claim, _, first)), _) if first.validation != listener.validation => {
+                    Decision::Incompatible(claim.source.clone())
                 }
                 _ if listener.is_valid => Decision::Serves,
                 _ => Decision::Invalid,
@@ -260,27 +301,75 @@ impl Contest<'_> {
             if decision.holds_host() {
                 merged.push(id);
             }
-            owner.listeners.insert(id.clone(), decision);
+            port.listeners.insert(id.clone(), decision);
         }
     }
 
-    /// Decides which routes share the host. `best` is the hostname of the listener of the best route.
-    fn decide_routes(&self, owner: &mut PortOwner, best: Option<&Domain>) {
-        let holds = |listener| owner.listeners.get(listener).is_some_and(Decision::holds_host);
-        let held = || self.claims.routes.iter().filter(|((listener, _), _)| holds(listener));
-        let oldest = held().filter_map(|((_, host), claims)| Some((claims.keys().next()?, host))).min();
-        let Some((oldest, host)) = oldest else { return };
-        let route = best.filter(|_| owner.claim.kind == ClaimKind::Route);
-        // A route that passes a wildcard only because it is in the same namespace must not open the host to others.
-        let is_covered = route.is_some_and(|host| self.cover(&owner.claim, |_| false, host).is_some());
-        let first = if route.is_some() { &owner.claim } else { oldest };
-        let is_exclusive = is_covered || self.is_auth_host || (host.is_any() && !self.shares_hosts);
-        // The routes of one listener are all streams or all not, so this does not scan HTTPRoutes.
+    /// Returns `None` if the listener of `group` is not wider than the host, or if its decision stays as it is.
+    fn decide_wider_listener(&self, port: &PortOwner, group: &RouteGroup) -> Option<Decision> {
+        let decision = self.inherited(group)?;
+        let is_winner = port.winner.as_ref().is_some_and(|winner| winner.listener_host.as_ref() == Some(&group.host));
+        if is_winner || !decision.holds_host() {
+            return Some(decision);
+        }
+        let is_sibling = |winner: &Winner| {
+            let mut own = port.listeners.keys().filter(|id| id.parent == winner.claim.source);
+            winner.claim.namespace() == group.listener.namespace() || own.any(|id| id.gateway == group.listener.gateway)
+        };
+        if port.listener().is_some_and(is_sibling) {
+            return Some(Decision::Isolated(self.domain.clone()));
+        }
+        let is_admitted = self.admits_routes(group);
+        (is_admitted || !port.listeners.contains(&group.listener)).then(|| Contest::lost(port, is_admitted))
+    }
+
+    fn decide_routes(&self, port: &mut PortOwner) -> BTreeSet<&'a str> {
+        let holds = |group: &RouteGroup| port.listeners.get(&group.listener).is_some_and(Decision::holds_host);
+        let mut served: Vec<_> =
+            self.claims.route_groups().filter(|(group, _)| holds(group) && self.admits_routes(group)).collect();
+        let Some(&(any, _)) = served.first() else { return BTreeSet::new() };
+        let Grants { shares_hosts, has_one_gateway, is_auth_host, .. } = *self.grants;
+        let has_row = is_auth_host || (self.domain.is_any() && !has_one_gateway && (any.is_stream || !shares_hosts));
+        let ranked = served.iter().map(|(group, claim)| (self.route_holder != Some(&group.namespace), *claim));
+        if has_row && let Some((_, oldest)) = ranked.min() {
+            served.retain(|(group, _)| group.namespace == oldest.namespace());
+            let source = oldest.source.clone();
+            port.refusal = Conflict::Owned { namespace: oldest.namespace().into(), source, wildcard: None };
+            port.route_owner = Some(oldest.clone());
+        }
+        let is_shared = self.grants.is_open_to_all() || self.grants.delegates_on(self.domain, any);
+        port.is_exclusive = has_row || !is_shared || !(has_one_gateway || self.keeps_listener(any));
         let streams =
-            held().flat_map(|(_, claims)| claims.iter().map_while(|(claim, rank)| Some((Reverse((*rank)?), claim))));
-        let stream = streams.filter(|(_, claim)| !is_exclusive || claim.namespace() == first.namespace()).min();
-        owner.stream_route = stream.map(|(_, claim)| claim.source.clone());
-        owner.is_hostless = owner.covered_by.is_none() && route.is_some_and(Domain::is_any);
-        (owner.first_route, owner.is_exclusive) = (Some(first.source.clone()), is_exclusive);
+            served.iter().filter(|(group, _)| group.is_stream).flat_map(|(group, _)| self.claims.routes(group));
+        let stream = streams.map(|(claim, precedence)| (Reverse(precedence), claim)).min();
+        port.stream_route = stream.map(|(_, claim)| claim.source.clone());
+        served.iter().map(|(group, _)| &*group.namespace).collect()
+    }
+
+    /// Returns whether the requests for an owned host would reach a namespace that has no grant for it.
+    fn reaches_another_namespace(&self) -> bool {
+        let Ok(owner) = self.grants.ownership else { return false };
+        if self.grants.is_open_to_all() {
+            return false;
+        }
+        for Wider { domain, ownership, port } in &self.wider {
+            if port.is_blocked {
+                return false;
+            }
+            let Some(winner) = &port.winner else { continue };
+            // Whoever the fleet gives the catch-all to is trusted like its default backend.
+            let is_granted = ownership.as_ref().is_ok_and(|wider| match domain.is_any() {
+                true => wider.is_assigned,
+                false => wider.namespace == owner.namespace,
+            });
+            let is_trusted = port.recipients.len() < 2 && port.recipients.iter().all(|one| self.grants.is_trusted(one));
+            if !is_granted && !is_trusted {
+                return true;
+            }
+            if port.is_exclusive || winner.claim.kind != ClaimKind::Route {
+                return false;
+            }
+        }
+        false
     }
 }

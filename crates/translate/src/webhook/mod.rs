@@ -1,7 +1,7 @@
 //! The validating webhook turns an AdmissionReview request into its response (ADR 0083).
 //!
 //! Any pod can call the webhook, so [`review`] depends only on the request and on [`Classes`]. For the API server,
-//! [`References::look_up`] and [`Response::warn`] add warnings that depend on other objects.
+//! [`References::look_up`] and [`Response::complete`] add what depends on other objects.
 
 mod checks;
 mod classes;
@@ -54,8 +54,9 @@ pub struct Response {
 }
 
 impl Response {
-    /// Adds the warnings about missing objects and lost hosts.
-    pub fn warn(&mut self, lookup: Lookup) {
+    /// Adds the warnings about missing objects and lost hosts, and denies the hosts of other namespaces' domains.
+    pub fn complete(&mut self, lookup: Lookup) {
+        self.faults.extend(messages(lookup.faults()));
         // The cache may not have an object yet that the same `kubectl apply` has just written.
         let findings = lookup.findings().into_iter().map(|finding| Finding {
             message: format!("as last seen by the controller, {}", finding.message),
@@ -94,7 +95,11 @@ pub fn review(classes: &Classes, body: &[u8]) -> Option<(Response, Option<Refere
     }
     let Checked { faults, warnings, ingress, .. } = checks::check(classes, object.clone());
     let (added, kept) = update::partition(classes, faults, object, &old_object);
-    let references = ingress.filter(|_| added.is_empty()).map(|(ingress, parsed)| References::new(ingress, parsed));
+    let references = ingress.filter(|_| added.is_empty()).map(|(ingress, parsed)| {
+        let previous = checks::check(classes, old_object).ingress;
+        let previous_hosts = previous.iter().flat_map(|(_, parsed)| parsed.domains.keys().cloned());
+        References::new(ingress, parsed, previous_hosts.collect())
+    });
     let (faults, warnings) = (messages(added), messages(kept.into_iter().chain(warnings)));
     Some((Response { uid, faults, warnings }, references))
 }

@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::ListenerName;
+use config::Domain;
 
 use super::MESSAGES_MAX;
 use crate::cluster::{FleetName, FleetSettings, Settings};
 use crate::engine::Engine;
 use crate::fleet::FleetState;
 use crate::ingress::annotations::Rewrite;
-use crate::ingress::parse::{DomainClaim, Field, Parsed, Route};
+use crate::ingress::parse::{Field, Parsed, Route};
 use crate::ingress::rules::{FleetView, Rules};
 use crate::ingress::{class, output, resolve, tls};
 use crate::model::{Finding, HostKey, Severity, reasons};
@@ -27,7 +27,7 @@ use crate::references::files::Files;
 use crate::references::grant::{self, GrantView};
 use crate::references::route_policy::RoutePolicy;
 use crate::stages::{Key, Stages, annotation_reads};
-use crate::tenancy::port_claims::{Claim, ClaimKind};
+use crate::tenancy::domains::Assignment;
 
 /// The maximum number of objects, and of hosts, that are looked up for one Ingress.
 const LOOKUPS_MAX: usize = 256;
@@ -39,6 +39,8 @@ pub struct References {
     parsed: Parsed,
     /// All are in the namespace of the Ingress.
     objects: Vec<ObjectId>,
+    /// The hosts before an update. An Ingress that has them can still be edited.
+    previous_hosts: BTreeSet<Domain>,
 }
 
 /// What the engine has for [`References`].
@@ -52,10 +54,11 @@ pub struct Lookup {
     /// The ReferenceGrants that may allow the client CA and the Services in URLs.
     grants: Vec<GatewayObject>,
     lost_hosts: Vec<(HostKey, Field)>,
+    forbidden_hosts: Vec<(HostKey, Field)>,
 }
 
 impl References {
-    pub(super) fn new(ingress: Ingress, parsed: Parsed) -> References {
+    pub(super) fn new(ingress: Ingress, parsed: Parsed, previous_hosts: BTreeSet<Domain>) -> References {
         let services = parsed.routes().filter_map(|route| Some(Key::Backend(route.service.as_ref()?.0.clone())));
         let direct = services.chain(parsed.secrets().map(Key::Certificate));
         let objects = direct.chain(annotation_reads(&parsed)).filter_map(|key| match key {
@@ -66,7 +69,7 @@ impl References {
             _ => None,
         });
         let objects: BTreeSet<_> = objects.filter(|id| id.key().namespace == parsed.key.namespace).collect();
-        References { ingress, parsed, objects: objects.into_iter().take(LOOKUPS_MAX).collect() }
+        References { ingress, parsed, objects: objects.into_iter().take(LOOKUPS_MAX).collect(), previous_hosts }
     }
 
     /// Does a bounded number of hash table lookups. Returns `None` if the engine does not have the fleet of the
@@ -83,52 +86,70 @@ impl References {
                 None => drop(missing.insert(id.clone())),
             }
         }
-        let (rules, ports) = (state.rules()?, state.settings()?);
-        let claims = self.parsed.domains.iter().take(LOOKUPS_MAX);
-        let lost_hosts =
-            claims.filter(|(_, claim)| !claim.weak && claim.field != Field::Alias).filter_map(|(domain, claim)| {
-                let key = HostKey { fleet: name.clone(), domain: domain.clone() };
-                let is_lost = self.loses_to_ingress(stages, rules, &key, claim)
-                    || self.loses_to_gateway(stages, ports, &key, claim);
-                is_lost.then_some((key, claim.field))
-            });
-        let (lost_hosts, settings) = (lost_hosts.collect(), cluster.settings().clone());
+        let rules = state.rules()?;
+        let namespace = &self.parsed.key.namespace;
+        let labels = |name: &str| cluster.namespace(name).map(|namespace| namespace.metadata.labels.clone());
+        let (mut lost_hosts, mut forbidden_hosts) = (Vec::new(), Vec::new());
+        for (domain, claim) in self.parsed.domains.iter().filter(|(_, claim)| !claim.weak).take(LOOKUPS_MAX) {
+            let key = HostKey { fleet: name.clone(), domain: domain.clone() };
+            let assignment = rules.domains.find(domain);
+            if !assignment.allows(namespace, labels) {
+                // The labels of a Namespace that the same `kubectl apply` has written may not be in the cache yet.
+                let is_certain = !assignment.reads_labels() || labels(namespace).is_some();
+                let is_denied = is_certain && !self.previous_hosts.contains(domain);
+                if is_denied { &mut forbidden_hosts } else { &mut lost_hosts }.push((key, claim.field));
+            } else if claim.field != Field::Alias && loses(stages, rules, &key, namespace) {
+                lost_hosts.push((key, claim.field));
+            }
+        }
+        let settings = cluster.settings().clone();
         let namespaces = annotation_reads(&self.parsed).filter_map(|key| match key {
             Key::Files(name) | Key::Backend(name) => Some(name.namespace.clone()),
             _ => None,
         });
         let grants = namespaces.flat_map(|to| cluster.grants(&self.parsed.key.namespace, &to));
         let grants = grants.take(LOOKUPS_MAX).cloned().collect();
-        Some(Lookup { references: self, settings, fleet: (name, state.clone()), services, missing, grants, lost_hosts })
-    }
-
-    /// Returns whether an older Ingress of another namespace keeps the host, or the wildcard that covers it.
-    fn loses_to_ingress(&self, stages: &Stages, rules: &Rules, key: &HostKey, claim: &DomainClaim) -> bool {
-        let served = |key: &HostKey| stages.hosts.get(key).filter(|host| !host.ports.is_empty());
-        let (host, wildcard, own) =
-            (served(key), key.parent().and_then(|key| served(&key)), self.parsed.claimant(claim));
-        let winner = host.into_iter().chain(wildcard).find(|state| state.owner <= own);
-        winner.is_some_and(|winner| winner.namespace() != &*own.source.namespace)
-            && !host.is_some_and(|host| host.admits_non_owners(rules))
-    }
-
-    /// Returns whether an older listener or route of another namespace has exactly this host on a port of Ingresses.
-    fn loses_to_gateway(&self, stages: &Stages, ports: &FleetSettings, key: &HostKey, claim: &DomainClaim) -> bool {
-        let Some(owners) = stages.gateway.owners.get(key) else { return false };
-        let own = Claim::of_ingress(&self.parsed.claimant(claim));
-        [ports.http_port, ports.https_port].into_iter().filter_map(|port| owners.get(&ListenerName::tcp(port))).any(
-            |owner| {
-                let is_foreign = owner.claim.kind != ClaimKind::Ingress && owner.claim.namespace() != own.namespace();
-                is_foreign && owner.covered_by.is_none() && owner.claim < own
-            },
-        )
+        Some(Lookup {
+            references: self,
+            settings,
+            fleet: (name, state.clone()),
+            services,
+            missing,
+            grants,
+            lost_hosts,
+            forbidden_hosts,
+        })
     }
 }
 
+/// Returns whether another namespace keeps a host, or the wildcard that covers it, from an Ingress.
+fn loses(stages: &Stages, rules: &Rules, key: &HostKey, namespace: &str) -> bool {
+    let owner_of = |key: &HostKey| stages.owners.get(key)?.owner();
+    if let Some(owner) = owner_of(key) {
+        let has_rule = stages.hosts.get(key).is_some_and(|host| host.has_rule);
+        return owner.namespace != namespace && !(rules.settings.tenancy.cross_namespace_paths && has_rule);
+    }
+    let mut wider = stages.wider_hosts(key).into_iter();
+    let wildcard = wider.find_map(|key| owner_of(&key).filter(|owner| owner.covers_names_below(&key.domain)));
+    matches!(rules.domains.find(&key.domain), Assignment::Open)
+        && wildcard.is_some_and(|owner| owner.namespace != namespace)
+}
+
 impl Lookup {
+    /// Returns the hosts that the Ingress adds although `tenancy.domains` does not allow them.
+    pub(super) fn faults(&self) -> impl Iterator<Item = Finding> {
+        self.forbidden_hosts.iter().map(|(key, field)| {
+            let message = format!(
+                "the fleet's tenancy.domains does not assign {} to this namespace; use another host, or ask the fleet owner",
+                key.describe()
+            );
+            Finding::warning(reasons::HOST_CONFLICT, field.to_string(), message)
+        })
+    }
+
     /// Runs the stages of translation that resolve references, and keeps the findings about what is missing.
     pub(super) fn findings(self) -> Vec<Finding> {
-        let Lookup { references, settings, fleet: (name, fleet), services, missing, grants, lost_hosts } = self;
+        let Lookup { references, settings, fleet: (name, fleet), services, missing, grants, lost_hosts, .. } = self;
         let References { ingress, mut parsed, .. } = references;
         let Some(rules) = fleet.rules() else { return Vec::new() };
         parsed.fleet = Some(name);

@@ -84,7 +84,10 @@ fn gateway(namespace: &str, created: usize, listener: &Value) -> Value {
 /// Applies the objects one at a time.
 fn run(objects: &[Value]) -> Translation {
     let mut engine = Engine::new(settings());
-    objects.iter().for_each(|value| drop(engine.apply(vec![Change::Put(object(value.clone()))])));
+    // Claims arrive in the order of their age.
+    let mut objects: Vec<_> = objects.iter().cloned().map(object).collect();
+    objects.sort_by_key(|object| object.metadata().creation_timestamp);
+    objects.into_iter().for_each(|object| drop(engine.apply(vec![Change::Put(object)])));
     assert_eq!(engine.translation(), translate(engine.cluster()));
     assert_consistent(&engine.translation());
     engine.translation()
@@ -207,7 +210,7 @@ fn only_the_namespace_with_the_oldest_claim_on_any_port_orders() {
         without_tls,
         ingress("a", 1, "*.x.io", None),
         gateway("a", 1, &http(HOST)),
-        gateway("a", 1, &http("*.io")),
+        gateway("a", 1, &http("*.x.io")),
         with_secret(HOST),
         with_secret("*.x.io"),
     ];

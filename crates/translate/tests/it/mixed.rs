@@ -1,5 +1,5 @@
 //! In random clusters with both Ingresses and the Gateway API, the engine matches the full translation and the
-//! guarantees of `docs/guides/tenancy.md` hold.
+//! guarantees of `docs/reference/tenancy.md` hold.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use testkit::Rng;
 use translate::{Change, ClusterState, Engine, FleetName, ObjectId, Settings, Translation, translate};
 
-use crate::edits::{NOW, restart_after};
 use crate::fail_closed::{self, REQUEST_PATHS, requests};
+use crate::ownership::restart_after;
 use crate::support::gateway_api::{self, NAMESPACES, manifest};
 use crate::support::proxy::{INTRUDER, Outcome, Proxy, Request, Response};
 use crate::support::{assert_consistent, object, shared_hosts};
@@ -315,9 +315,10 @@ fn the_engine_matches_the_full_translation() {
             cluster.put(template(&mut rng));
         }
         let settings = Settings { opens_ports: is_local, fleets_are_fixed: is_local, ..Settings::local(80, 443) };
-        let (mut engine, mut state) = (Engine::new(settings.clone()), ClusterState::new(settings));
+        let mut engine = Engine::new(settings);
         let (mut follower, mut step) = (Translation::default(), cluster.changes());
         for number in 0..25 {
+            let mut state = engine.cluster().clone();
             step.iter().for_each(|change| state.apply(change));
             let ids: Vec<_> = step.iter().map(Change::object_id).collect();
             follower.apply(&engine.apply(step));
@@ -423,9 +424,16 @@ fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
     assert!(ROUTE_KINDS[2..].iter().all(|kind| streams.get(*kind) > Some(&10)), "too few streams: {streams:?}");
 }
 
+/// Returns whether the objects alone would give another translation.
+fn differs_from_age(engine: &Engine) -> bool {
+    let mut state = ClusterState::new(engine.cluster().settings().clone());
+    engine.cluster().iter().for_each(|object| state.apply(&Change::Put(object.clone())));
+    translate(&state).fleets != engine.translation().fleets
+}
+
 #[test]
 fn editing_old_objects_seen_or_unseen_never_admits_or_diverts_a_request() {
-    let mut dated = 0;
+    let mut against_age = 0;
     for seed in 0..testkit::scaled(60, 2_000) {
         let mut rng = Rng::new(seed);
         let mut cluster = Cluster::random(&mut rng);
@@ -444,7 +452,7 @@ fn editing_old_objects_seen_or_unseen_never_admits_or_diverts_a_request() {
         let routes = ROUTE_KINDS.map(|kind| manifest(kind, INTRUDER, "old", 0, json!({})));
         [ingress, gateway, set].into_iter().chain(routes).for_each(|value| drop(cluster.put(value)));
         let mut engine = Engine::new(Settings::local(80, 443));
-        engine.apply_and_date_claims(cluster.changes(), &[].into(), NOW);
+        engine.apply(cluster.changes());
         let responses = |engine: &Engine| {
             let proxy = Proxy::new(&engine.translation());
             let ports = [ListenerName::tcp(9000), ListenerName::udp(9000)].map(|port| (proxy.connect(port), false));
@@ -455,33 +463,32 @@ fn editing_old_objects_seen_or_unseen_never_admits_or_diverts_a_request() {
             let kind = *rng.pick(&["Ingress", "Route", "Route", "Gateway", "ListenerSet"]);
             let edit = cluster.put(cluster.generate(&mut rng, kind, INTRUDER, "old", 0));
             if rng.index(2) == 0 {
-                engine.apply_and_date_claims(vec![edit], &[].into(), NOW);
+                engine.apply(vec![edit]);
             } else {
                 engine = restart_after(&engine, vec![edit]);
             }
-            dated += usize::from(!engine.cluster().claim_dates().is_empty());
+            against_age += usize::from(differs_from_age(&engine));
             for ((before, is_shared), (after, _)) in before.iter().zip(responses(&engine)) {
                 let Some(kind) = violation(before, &after, *is_shared) else { continue };
-                let dates = engine.cluster().claim_dates().encode(usize::MAX);
-                panic!("seed {seed}: {kind}\n{before:?}\n{after:?}\n{dates}{}", cluster.describe());
+                panic!("seed {seed}: {kind}\n{before:?}\n{after:?}\n{}", cluster.describe());
             }
         }
     }
-    assert!(dated > 50, "only {dated} steps had dated claims");
+    assert!(against_age > 50, "the owner table mattered in only {against_age} steps");
 }
 
 #[test]
-fn the_engine_matches_the_full_translation_while_it_dates_claims() {
-    let mut dated = 0;
+fn a_restart_with_the_stored_table_changes_no_response() {
+    let mut against_age = 0;
     for seed in 0..testkit::scaled(20, 1_000) {
         let mut rng = Rng::new(seed);
         let mut cluster = Cluster::random(&mut rng);
         let mut engine = Engine::new(Settings::local(80, 443));
         let (mut follower, mut step) = (Translation::default(), cluster.changes());
         for number in 0..20 {
-            follower.apply(&engine.apply_and_date_claims(step, &[].into(), NOW));
+            follower.apply(&engine.apply(step));
             assert!(translate(engine.cluster()) == follower, "seed {seed}, step {number}\n{}", cluster.describe());
-            dated += usize::from(!engine.cluster().claim_dates().is_empty());
+            against_age += usize::from(differs_from_age(&engine));
             if number % 5 == 0 && follower.fleets.contains_key(&FleetName::new("scalws", "default")) {
                 let [running, restarted] = [&engine, &restart_after(&engine, Vec::new())].map(|engine| {
                     let proxy = Proxy::new(&engine.translation());
@@ -504,5 +511,5 @@ fn the_engine_matches_the_full_translation_while_it_dates_claims() {
             }
         }
     }
-    assert!(dated > 50, "only {dated} steps had dated claims");
+    assert!(against_age > 50, "the owner table mattered in only {against_age} steps");
 }

@@ -30,9 +30,9 @@ stories:
       hosts: {h.x.io: &ours {owner: demo, certificates: []}, kept.x.io: *ours, one.x.io: &theirs {owner: other, certificates: []}, two.x.io: *theirs, "*.y.io": *theirs}
       findings:
       - "Ingress/demo/a Warning HostConflict: ... one.x.io is not routed to h.x.io: Ingress other/rule"
-      - "Ingress/other/new Warning HostConflict: ... kept.x.io belongs to namespace demo"
+      - "Ingress/other/new Warning HostConflict: ... kept.x.io is not served: it belongs to namespace demo"
       - "Ingress/demo/a Warning HostConflict: ... two.x.io is not routed to h.x.io: Ingress other/old"
-      - "Ingress/demo/a Warning HostConflict: ... a.y.io is not routed to h.x.io: Ingress other/old"
+      - "Ingress/demo/a Warning HostConflict: ... a.y.io is not routed to h.x.io: it belongs to namespace other, because Ingress other/old"
   A www variant in spec.tls redirects with its certificate, stays claimed, and outlives an ACME solver:
     ingresses:
     - name: demo/a

@@ -9,4 +9,4 @@ expect:
     "*": {owner: demo, certificates: [], routes: [prefix / -> demo/a:80, prefix / -> demo/b:80]}
   findings:
   - "Ingress/demo/b Warning PathConflict: spec.defaultBackend: ... demo/a"
-  - "Ingress/other/c Warning HostConflict: ... the catch-all host belongs to namespace demo"
+  - "Ingress/other/c Warning HostConflict: ... the catch-all host is not served: it belongs to namespace demo"

@@ -15,7 +15,7 @@ stories:
       conditions: [HTTPRoute/b/r on g Accepted=false HostnameConflict]
       attached: {Gateway/infra/g#l: 1}
       findings:
-        - "HTTPRoute/b/r Warning Rejected ... HTTPRoute a/r claims *.y.io, which covers it,"
+        - "HTTPRoute/b/r Warning Rejected ... HTTPRoute a/r claims *.y.io, which covers it"
         - "HTTPRoute/b/r Warning HostConflict ... HTTPRoute a/r claims it"
 
   crossNamespacePaths lets routes share a name:
@@ -45,7 +45,7 @@ stories:
       resources: {host/tcp/80/h.x.io: {owner: a}, host/tcp/80/deep.new.x.io: null, host/tcp/443/deep.new.x.io: null}
       findings:
         - "HTTPRoute/a/r Warning Rejected ... Ingress a/old claims it and is older or sorts first; remove the host from the Ingress"
-        - "Ingress/b/new Warning HostConflict ... is not served, because Gateway infra/g claims *.x.io"
+        - "Ingress/b/new Warning HostConflict ... belongs to namespace infra, because Gateway infra/g claims *.x.io"
 
   an Ingress with only a default backend keeps the catch-all from a newer listener:
     ingresses: [{name: a/default, created: 1, default: "web:80"}]
@@ -137,11 +137,11 @@ stories:
     fleet: {tenancy: {crossNamespacePaths: true}}
     gatewayApi:
       Gateway/infra/g: *open
-      Gateway/a/g: {created: 1, gatewayClassName: scalws, listeners: [{name: l, port: 80, protocol: HTTP, hostname: "*.io"}]}
+      Gateway/a/g: {created: 1, gatewayClassName: scalws, listeners: [{name: l, port: 80, protocol: HTTP, hostname: "*.x.io"}]}
       HTTPRoute/b/r: {created: 2, parentRefs: *g, hostnames: [h.x.io], rules: *web}
     expect:
-      hosts: {"*:80": {owner: infra}, "**.io:80": {owner: a}}
-      findings: ["HTTPRoute/b/r Warning Rejected ... Gateway a/g claims *.io"]
+      hosts: {"*:80": {owner: infra}, "**.x.io:80": {owner: a}}
+      findings: ["HTTPRoute/b/r Warning Rejected ... Gateway a/g claims *.x.io"]
 
   crossNamespacePaths does not let a route move a name of an older wildcard route to another listener:
     fleet: {tenancy: {crossNamespacePaths: true}}
@@ -153,13 +153,45 @@ stories:
     expect:
       findings: ["HTTPRoute/b/r Warning Rejected ... HTTPRoute a/r claims *.x.io"]
 
-  an Ingress keeps the port that an older listener for its host does not have:
+  an Ingress gets no port of a host that a listener of another namespace has on one:
     ingresses: [{name: b/i, created: 2, rules: [h.x.io / Prefix web:80]}]
     gatewayApi:
       Gateway/a/g: {created: 1, gatewayClassName: scalws, listeners: [{name: l, port: 80, protocol: HTTP, hostname: h.x.io}]}
     expect:
-      resources: {host/tcp/80/h.x.io: {owner: a}, host/tcp/443/h.x.io: {owner: b}}
-      findings: ["Ingress/b/i Warning HostConflict ... is not served over HTTP, because Gateway a/g claims it"]
+      resources: {host/tcp/80/h.x.io: {owner: a}, host/tcp/443/h.x.io: null}
+      findings: ["Ingress/b/i Warning HostConflict ... it belongs to namespace a, because Gateway a/g claims it"]
+
+  an Ingress keeps the port that an older listener of its namespace does not have:
+    ingresses: [{name: a/i, created: 2, rules: [h.x.io / Prefix web:80]}]
+    gatewayApi:
+      Gateway/a/g: {created: 1, gatewayClassName: scalws, listeners: [{name: l, port: 80, protocol: HTTP, hostname: h.x.io}]}
+    expect:
+      resources: {host/tcp/80/h.x.io: {gatewayListener: true}, host/tcp/443/h.x.io: {gatewayListener: null}}
+      findings: ["Ingress/a/i Warning HostConflict ... is not served over HTTP, because Gateway a/g claims it"]
+
+  merged Gateways say so, and are warned on this machine if they ask for infrastructure:
+    gatewayApi:
+      Gateway/a/external: {created: 1, gatewayClassName: scalws, listeners: &http [{name: l, port: 80, protocol: HTTP}]}
+      Gateway/a/internal: &internal {created: 2, gatewayClassName: scalws, listeners: *http, infrastructure: {annotations: {lb/scheme: internal}}}
+      HTTPRoute/a/admin: &admin {created: 3, parentRefs: [{name: internal}], hostnames: [admin.x.io], rules: *web}
+    expect:
+      findings:
+        - "Gateway/a/internal Warning HostConflict ... is merged with a listener of Gateway a/external"
+        - "Gateway/a/internal Note FieldIgnored: spec.infrastructure"
+
+  a Gateway that asks a shared fleet for infrastructure is not served:
+    inCluster: true
+    fleet: {}
+    gatewayApi:
+      GatewayClass//scalws: {controllerName: scalws.io/gateway-controller, parametersRef: {group: scalws.io, kind: ProxyFleet, namespace: scalws, name: default}}
+      Gateway/a/external: {created: 1, gatewayClassName: scalws, listeners: *http}
+      Gateway/a/internal: *internal
+      HTTPRoute/a/admin: *admin
+    expect:
+      hosts: {"*:80": {owner: a, routes: [only admin.x.io prefix / -> 503]}}
+      findings:
+        - "Gateway/a/internal Warning Rejected: spec.infrastructure ... spec.parametersRef names a ProxyFleetTemplate"
+        - "HTTPRoute/a/admin Warning ListenerInvalid"
 
   Ingresses that a wildcard listener covers do not keep out those of its namespace:
     ingresses:
@@ -172,7 +204,7 @@ stories:
         h.x.io: &own {owner: infra, certificates: [], routes: [prefix / -> infra/web:80]}
         g.x.io: *own
       findings:
-        - "Ingress/b/squatter Warning HostConflict ... a listener or route there claims *.x.io"
+        - "Ingress/b/squatter Warning HostConflict ... host h.x.io is not served: it belongs to namespace infra"
         - "Ingress/b/squatter Warning HostConflict ... Gateway infra/g claims *.x.io"
 
   a ListenerSet passes only the wildcards of its own Gateway:

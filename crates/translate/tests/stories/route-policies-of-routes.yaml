@@ -147,6 +147,7 @@ stories:
       findings:
       - "RoutePolicy/a/p Warning ReferenceInvalid: spec.targetRefs[0]: HTTPRoute a/gone does not exist"
       - RoutePolicy/a/q Warning ReferenceInvalid ... has no listener or rule named "gone"
+      - Gateway/a/g Warning PolicyDetached ... RoutePolicy a/q has no effect
 
   a stream gets address lists, and refuses all traffic with authentication:
     fleet: {blockedUserAgents: [bot]}

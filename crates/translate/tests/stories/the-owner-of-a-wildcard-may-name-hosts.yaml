@@ -8,4 +8,4 @@ expect:
   hosts:
     "*.x.io": {owner: own, certificates: [], routes: [prefix / -> own/w:80]}
     a.x.io: {owner: own, certificates: [], routes: [prefix /e -> own/e:80]}
-  findings: ["Ingress/other/x Warning HostConflict: ... own/wild"]
+  findings: ["Ingress/other/x Warning HostConflict: ... belongs to namespace own"]

@@ -37,6 +37,8 @@ impl Engine {
         if old == new {
             return;
         }
+        let [before, after] = [&old, &new].map(|state| state.iter().flat_map(FleetState::required_policies).collect());
+        self.replace_filter_policies(&before, &after);
         match new {
             Some(FleetState::Usable(..)) => self.ledger.fleet(name),
             Some(FleetState::Refused) | None => self.ledger.end_fleet(name),

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use crate::collections::Table;
 use crate::engine::Engine;
-use crate::engine::entries::Entry;
 use crate::fleet_name::BudgetScope;
 use crate::gateway::class;
 use crate::gateway::parent::Parent;
@@ -88,7 +87,11 @@ impl Engine {
     pub(super) fn route(&mut self, unit: &Unit, id: &ObjectId) {
         self.declare_while(unit, self.cluster.object(id).is_some());
         let new = View::new(&self.cluster, &self.stages, unit).attach_route(id);
-        let Some(old) = replace(&mut self.stages.gateway.requested_routes, id, &new) else { return };
+        let Some(old) = replace(&mut self.stages.gateway.requested_routes, id, &new) else {
+            // The fleet may require other policies now.
+            self.declare_while(&Unit::RouteOutput(id.clone()), new.is_some());
+            return;
+        };
         if let Some(old) = old {
             old.budget_scopes().iter().for_each(|scope| self.request_admission(scope, old.age(), None));
         }
@@ -125,10 +128,6 @@ impl Engine {
 
     fn replace_claims(&mut self, old: &[PortEntry], new: &[PortEntry]) {
         if old != new {
-            if let Some(edits) = &mut self.edits {
-                edits
-                    .record([old, new].map(|of| of.iter().map(|entry| (&entry.host, Entry::of_port(entry))).collect()));
-            }
             old.iter().for_each(|entry| self.stages.gateway.claims.remove(entry));
             new.iter().for_each(|entry| self.stages.gateway.claims.add(entry));
             old.iter().chain(new).for_each(|entry| self.invalidate(&Key::Claims(entry.host.clone())));

@@ -3,8 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use compact_str::CompactString;
+use config::ListenerName;
+
+use crate::collections::{SmallMap, SmallSet};
 use crate::engine::Engine;
-use crate::engine::entries::Entry;
 use crate::fleet;
 use crate::gateway::host::ListenerHosts;
 use crate::ingress::claims::Registration;
@@ -29,11 +32,6 @@ impl Engine {
             made.unwrap_or_default()
         };
         let (old, new) = (registration(&std::mem::replace(&mut ingress.registered, new.clone())), registration(&new));
-        if let Some(edits) = &mut self.edits {
-            edits.record([&old, &new].map(|of| {
-                of.hosts.iter().map(|(host, (claim, _))| (host, Entry::of_ingress(&claim.claimant))).collect()
-            }));
-        }
         let mut hosts = BTreeSet::new();
         for (host, claim) in &old.hosts {
             if new.hosts.get(host) != Some(claim) {
@@ -93,13 +91,29 @@ impl Engine {
         self.declare_while(unit, claimed);
         self.subdomains.set(key, claimed);
         let decided = claimed.then(|| View::new(&self.cluster, &self.stages, unit).decide_host(key));
-        let DecidedHost { ingress, owners, listeners } = decided.unwrap_or_default();
-        if self.stages.gateway.owners.get(key) != owners.as_ref() {
-            self.stages.gateway.owners.set(key, owners);
-            self.invalidate(&Key::PortOwners(key.clone()));
+        let DecidedHost { owners, served, ingress, listeners } = decided.unwrap_or_default();
+        self.queue_rows(key, owners.as_ref());
+        if self.stages.owners.get(key) != owners.as_ref() {
+            self.stages.owners.set(key, owners);
+            self.invalidate(&Key::Owners(key.clone()));
         }
+        self.set_served_routes(key, served);
         self.set_listener_hosts(key, listeners);
         self.set_ingress_host(key, ingress);
+    }
+
+    /// Queues the routes of the namespaces that are newly served or refused.
+    fn set_served_routes(&mut self, key: &HostKey, new: SmallSet<(ListenerName, CompactString)>) {
+        for (port, claims) in self.stages.gateway.claims.get(key).into_iter().flat_map(SmallMap::iter) {
+            for (group, _) in claims.route_groups() {
+                if self.stages.serves_routes(key, *port, &group.namespace)
+                    != new.contains(&(*port, group.namespace.clone()))
+                {
+                    self.queue.extend(claims.routes(group).map(|(claim, _)| Unit::RouteOutput(claim.source.clone())));
+                }
+            }
+        }
+        self.stages.gateway.served_routes.set(key, (!new.is_empty()).then_some(new));
     }
 
     fn set_listener_hosts(&mut self, key: &HostKey, new: Option<ListenerHosts>) {

@@ -20,9 +20,7 @@ impl Engine {
         let declared_reads = if exists { unit.declared_reads(&self.cluster, &self.stages) } else { Vec::new() };
         self.declare(unit, declared_reads);
         let mut new = View::new(&self.cluster, &self.stages, unit).parse_ingress(key);
-        let pins = new.as_ref().map(|(parsed, unclaimed)| self.claims_to_pin(parsed, unclaimed)).unwrap_or_default();
-        if !pins.is_empty() {
-            self.pin_claims(key, pins);
+        if self.pin_hosts(key, new.as_ref().map(|(parsed, unclaimed)| (&**parsed, unclaimed))) {
             new = View::new(&self.cluster, &self.stages, unit).parse_ingress(key);
         }
         let new = new.map(|(parsed, _)| parsed);

@@ -26,6 +26,10 @@ impl Engine {
             return;
         }
         self.cluster.apply(change);
+        let [before, after] = [old.as_ref(), new].map(|one| one.map(|one| one.policy_targets()).unwrap_or_default());
+        for (target, _) in before.symmetric_difference(&after) {
+            self.invalidate(&Key::PoliciesOf(target.clone()));
+        }
         if old.as_ref().or(new).is_some_and(|object| matches!(object.as_ref(), Object::Gateway(_))) {
             self.gateway_object_changed(&id);
         }
@@ -74,7 +78,7 @@ impl Engine {
     }
 
     /// Queues every unit that reads `key`.
-    pub(super) fn invalidate(&mut self, key: &Key) {
+    pub(crate) fn invalidate(&mut self, key: &Key) {
         if let Some(unit) = key.reader() {
             // Unreferenced Services are not translated.
             if unit.product().is_none_or(|product| self.readers.contains_key(&product)) {
@@ -96,8 +100,10 @@ impl Engine {
             Key::Host(host) => {
                 let claimants = self.stages.claims.host(host).into_iter().flat_map(HostClaims::all);
                 self.queue.extend(claimants.map(|claimant| Unit::Output(claimant.source.clone())));
-                let covered = self.hosts_below(host);
-                self.queue.extend(covered.into_iter().map(Unit::host));
+                // A host inherits TLS from the wildcard of an Ingress.
+                if !host.domain.is_any() {
+                    self.queue.extend(self.subdomains.below(host).cloned().map(Unit::host));
+                }
             }
             Key::TlsPolicies(service) => {
                 // The policies of a Service are always read together with the Service.
@@ -112,9 +118,10 @@ impl Engine {
                 });
                 let routes: Vec<_> = sets.chain([parent]).flat_map(|parent| self.routes_of(parent)).cloned().collect();
                 self.queue.extend(routes.into_iter().map(Unit::RouteOutput));
+                self.queue.insert(Unit::parent_status(parent.clone()));
             }
-            Key::PortOwners(host) => {
-                let readers = self.readers_of_port_owners(host);
+            Key::Owners(host) => {
+                let readers = self.readers_of_owners(host);
                 self.queue.extend(readers);
             }
             Key::Alias(name) => {
@@ -169,13 +176,13 @@ impl Engine {
     }
 
     /// Returns the units of the listeners and routes that claim a host, and of the hosts that it covers.
-    fn readers_of_port_owners(&self, host: &HostKey) -> Vec<Unit> {
+    fn readers_of_owners(&self, host: &HostKey) -> Vec<Unit> {
         let claims = self.stages.gateway.claims.get(host).into_iter().flat_map(SmallMap::values);
         let claimants = claims.flat_map(PortClaims::claims).map(|claim| match claim.kind {
             ClaimKind::Route => Unit::RouteOutput(claim.source.clone()),
             _ => Unit::parent_status(claim.source.clone()),
         });
-        // The catch-all covers no Ingress.
+        // The catch-all does not affect a host that only Ingresses claim, since they serve both default ports.
         let is_any = host.domain.is_any();
         let below = self.subdomains.below(host).filter(|key| !is_any || self.stages.gateway.claims.get(key).is_some());
         let fleet = is_any.then(|| Unit::FleetOutput(host.fleet.clone()));

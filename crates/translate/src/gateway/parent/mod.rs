@@ -18,11 +18,13 @@ use super::infrastructure::{self, ADDRESS_NOT_USABLE};
 use super::placement::Placement;
 use super::problem::Problem;
 use super::selector::Namespaces;
-use crate::claim_dates::ObjectDates;
 use crate::cluster::FleetName;
 use crate::model::{Finding, Infrastructure, reasons};
 use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId, StringMap};
 use crate::tenancy::port_claims::{Claim, ClaimKind, ListenerId};
+
+const OWN_FLEET: &str =
+    "use a GatewayClass whose spec.parametersRef names a ProxyFleetTemplate, which gives each Gateway its own fleet";
 
 /// Read access to what Gateways, ListenerSets and routes attach to.
 pub(crate) trait ParentView: GatewayClassView {
@@ -33,14 +35,12 @@ pub(crate) trait ParentView: GatewayClassView {
     /// Returns `None` if the Namespace is not known.
     fn namespace_labels(&self, name: &str) -> Option<StringMap>;
     fn fleet_addresses(&self, fleet: &FleetName) -> Vec<String>;
-    fn claim_dates(&self, id: &ObjectId) -> Option<Arc<ObjectDates>>;
 }
 
 /// A Gateway or ListenerSet of this controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Parent {
     pub(crate) claim: Claim,
-    dates: Option<Arc<ObjectDates>>,
     /// The parent itself, or the Gateway that it attaches to.
     pub(crate) gateway: NamespacedName,
     created: i64,
@@ -58,6 +58,8 @@ pub(crate) struct Parent {
     frontend: Option<FrontendTls>,
     pub(crate) client_certificate: Option<ObjectReference>,
     addresses: Vec<String>,
+    /// Whether a Gateway has `spec.infrastructure`, or `spec.addresses` that are ignored.
+    asks_for_infrastructure: bool,
     /// What to create for a Gateway's own fleet, without the ports.
     infrastructure: Option<Arc<Infrastructure>>,
     findings: Vec<Finding>,
@@ -144,7 +146,6 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
     let tls = spec.tls.clone().unwrap_or_default();
     Some(Parent {
         claim: Claim::of_gateway(id.clone(), object.metadata.creation_timestamp),
-        dates: view.claim_dates(id),
         gateway: id.key().clone(),
         created: object.metadata.creation_timestamp,
         generation: object.metadata.generation,
@@ -155,6 +156,8 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
         closes_listener_sets: invalid.is_some(),
         frontend: tls.frontend,
         client_certificate: tls.backend.and_then(|backend| backend.client_certificate_ref),
+        asks_for_infrastructure: spec.infrastructure.as_ref().is_some_and(|asked| *asked != Default::default())
+            || (view.controller_settings().opens_ports && !spec.addresses.is_empty()),
         addresses: addresses.unwrap_or_default(),
         // Objects that were created again would outlast a foreground deletion.
         infrastructure: infrastructure.filter(|_| !object.metadata.is_terminating),
@@ -163,7 +166,8 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
 }
 
 /// Returns the addresses that a Gateway asks of a shared fleet. A Gateway that asks for another address than the
-/// fleet's is not served, because that address may be meant to be private.
+/// fleet's is not served, because that address may be meant to be private. The labels and annotations of its
+/// infrastructure usually select an address too.
 fn shared_addresses(
     view: &dyn ParentView,
     fleet: &FleetName,
@@ -174,11 +178,18 @@ fn shared_addresses(
     let (asked, is_local) = (spec.infrastructure.clone().unwrap_or_default(), view.controller_settings().opens_ports);
     let template = asked.parameters_ref.as_ref().and_then(|reference| infrastructure::parameters_name("", reference));
     if asked.parameters_ref.is_some() && !(is_local && template.is_some()) {
-        let message = "a Gateway on a shared fleet has no parameters; remove the field";
+        let message = format!("a Gateway on a shared fleet has no parameters; remove the field, or {OWN_FLEET}");
         return Err(Problem::new("InvalidParameters", "spec.infrastructure.parametersRef", message));
     }
     if asked != gateway_types::Infrastructure::default() {
-        ignore("spec.infrastructure", "ignored: the Gateway shares a fleet, so no object is created for it");
+        if !is_local {
+            let message = format!(
+                "the Gateway would be served at the addresses of ProxyFleet {fleet}, which ignores this field; remove it, \
+                 or {OWN_FLEET}"
+            );
+            return Err(Problem::new(ADDRESS_NOT_USABLE, "spec.infrastructure", message));
+        }
+        ignore("spec.infrastructure", "ignored: the proxies run on this machine");
     }
     if is_local && !spec.addresses.is_empty() {
         ignore("spec.addresses", "ignored: the proxies run on this machine");
@@ -189,7 +200,7 @@ fn shared_addresses(
         if view.fleet_addresses(fleet).contains(&value) {
             return Ok(value);
         }
-        let message = format!("{value:?} is not an address of ProxyFleet {fleet}; remove it to use the fleet's");
+        let message = format!("{value:?} is not an address of ProxyFleet {fleet}; remove it, or {OWN_FLEET}");
         Err(Problem::new(ADDRESS_NOT_USABLE, field, message))
     });
     values.collect()
@@ -218,7 +229,6 @@ fn listener_set(
     };
     let parent = Parent {
         claim: gateway.claim.attached(ClaimKind::ListenerSet, id.clone(), object.metadata.creation_timestamp),
-        dates: view.claim_dates(id),
         gateway: name.clone(),
         created: object.metadata.creation_timestamp,
         generation: object.metadata.generation,
@@ -230,6 +240,7 @@ fn listener_set(
         frontend: gateway.frontend.clone().filter(|_| is_allowed),
         client_certificate: gateway.client_certificate.clone().filter(|_| is_allowed),
         addresses: Vec::new(),
+        asks_for_infrastructure: false,
         infrastructure: None,
         findings: Vec::new(),
     };

@@ -129,18 +129,13 @@ fn listener_of(view: &dyn PortView, parent: &Parent, index: usize, listener: &Li
     let is_valid = problem.is_none() && parent.refusal.is_none() && !(terminates_tls && certificates.is_empty());
     let validation = listener.validation.as_ref().map(|(validation, _)| validation.clone());
     let entry = site.map(|(((fleet, port), domain), mode)| PortEntry {
-        claim: parent.claim.dated(parent.dates.as_deref(), fleet, &domain, port),
+        claim: parent.claim.clone(),
         host: HostKey { fleet: fleet.clone(), domain },
         port,
-        listener: parent.listener_id(index),
-        claimed_by: ClaimedBy::Listener(Box::new(ListenerClaim {
-            mode,
-            is_valid,
-            validation,
-            client_auth,
-            certificates,
-            uses_acme,
-        })),
+        claimed_by: ClaimedBy::Listener(
+            parent.listener_id(index),
+            Box::new(ListenerClaim { mode, is_valid, validation, client_auth, certificates, uses_acme }),
+        ),
     });
     ResolvedListener { problem, unresolved, is_valid, entry, request, findings }
 }

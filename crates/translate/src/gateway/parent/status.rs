@@ -21,6 +21,8 @@ use crate::tenancy::port_owner::{Decision, PortOwner};
 /// Read access to the owners of hosts.
 pub(crate) trait OwnerView {
     fn port_owner(&self, host: &HostKey, port: ListenerName) -> Option<&PortOwner>;
+    /// Returns whether the routes of `namespace` are served on the listeners that hold the host.
+    fn serves_routes(&self, host: &HostKey, port: ListenerName, namespace: &str) -> bool;
 }
 
 /// Read access to what is attached to a parent.
@@ -31,8 +33,14 @@ pub(crate) trait AttachedView: OwnerView {
     fn requested_ports(&self, fleet: &FleetName) -> Vec<Port>;
 }
 
-pub(crate) fn draft(view: &dyn AttachedView, parent: &Parent, resolved: &Resolved) -> Arc<Draft> {
-    let mut findings = parent.findings.clone();
+/// `findings` are added to those of the parent.
+pub(crate) fn draft(
+    view: &dyn AttachedView,
+    parent: &Parent,
+    resolved: &Resolved,
+    mut findings: Vec<Finding>,
+) -> Arc<Draft> {
+    findings.extend(parent.findings.iter().cloned());
     let (mut listeners, mut invalid, mut requests) = (Vec::new(), Vec::new(), BTreeSet::new());
     for (index, (listener, own)) in parent.listeners.iter().zip(&resolved.listeners).enumerate() {
         let problem = own.problem.clone().or_else(|| conflict(view, listener, own.entry.as_ref()?));
@@ -69,6 +77,14 @@ pub(crate) fn draft(view: &dyn AttachedView, parent: &Parent, resolved: &Resolve
         let client_certificate = resolved.client_certificate.as_ref().and_then(|found| found.as_ref().err());
         findings.extend(client_certificate.map(|problem| problem.finding(reasons::REFERENCE_INVALID)));
         conditions.extend(gateway_conditions(parent, resolved, client_certificate));
+        if let Some(message) = merged(view, resolved) {
+            // Only `scalwsctl up` serves such a Gateway. A cluster would not.
+            if parent.asks_for_infrastructure {
+                let message = format!("{message}, although it asks for its own address or infrastructure");
+                findings.push(Finding::warning(reasons::HOST_CONFLICT, "spec.listeners", message));
+            }
+            conditions.push(Condition::new("scalws.io/Merged", true, "SharedListener", message));
+        }
         let has_listener = !is_refused || attached_listener_sets > 0;
         let infrastructure = parent.infrastructure.as_ref().filter(|_| parent.refusal.is_none() && has_listener);
         let infrastructure = infrastructure.map(|infrastructure| with_ports(view, infrastructure));
@@ -89,17 +105,29 @@ pub(crate) fn draft(view: &dyn AttachedView, parent: &Parent, resolved: &Resolve
     draft
 }
 
+/// Describes the first listener of a Gateway that is served together with one of another.
+fn merged(view: &dyn OwnerView, resolved: &Resolved) -> Option<String> {
+    resolved.entries().find_map(|entry| {
+        let ClaimedBy::Listener(own, _) = &entry.claimed_by else { return None };
+        let listeners = &view.port_owner(&entry.host, entry.port)?.listeners;
+        let mut served = listeners.iter().filter(|(_, decision)| **decision == Decision::Serves).map(|(id, _)| id);
+        let other = served.find(|id| id.gateway != own.gateway)?;
+        let message = format!(
+            "spec.listeners[{}] is merged with a listener of Gateway {}, so the routes of both are served at one address",
+            own.index, other.gateway
+        );
+        (listeners.get(own) == Some(&Decision::Serves)).then_some(message)
+    })
+}
+
 /// Checks that the namespace of a listener owns its host.
 fn may_order(view: &dyn OwnerView, entry: &PortEntry) -> Result<(), String> {
-    let conflict = match view.port_owner(&entry.host, entry.port) {
-        Some(owner) if owner.is_listener() && owner.claim.namespace() == entry.claim.namespace() => {
-            let Some(older) = &owner.older_claim else { return Ok(()) };
-            older.to_string()
-        }
-        Some(owner) => owner.conflict().to_string(),
-        None => "the host is not served".to_owned(),
-    };
-    Err(format!("no certificate is ordered for {}, because {conflict}; use another hostname", entry.host.describe()))
+    let winner = view.port_owner(&entry.host, entry.port).and_then(PortOwner::listener);
+    if winner.is_some_and(|winner| !winner.is_non_owner && winner.claim.namespace() == entry.claim.namespace()) {
+        return Ok(());
+    }
+    let host = entry.host.describe();
+    Err(format!("no certificate is ordered for {host}, because it belongs to another namespace; use another hostname"))
 }
 
 fn with_ports(view: &dyn AttachedView, infrastructure: &Infrastructure) -> Arc<Infrastructure> {
@@ -117,7 +145,8 @@ fn with_ports(view: &dyn AttachedView, infrastructure: &Infrastructure) -> Arc<I
 
 /// Returns why another object has the host of a listener.
 fn conflict(view: &dyn OwnerView, listener: &Listener, entry: &PortEntry) -> Option<Problem> {
-    let why = match view.port_owner(&entry.host, entry.port)?.listeners.get(&entry.listener)? {
+    let ClaimedBy::Listener(id, _) = &entry.claimed_by else { return None };
+    let why = match view.port_owner(&entry.host, entry.port)?.listeners.get(id)? {
         Decision::Serves | Decision::Invalid | Decision::Isolated(_) => return None,
         Decision::Lost(conflict) => conflict.to_string(),
         Decision::Incompatible(older) => {
@@ -126,15 +155,11 @@ fn conflict(view: &dyn OwnerView, listener: &Listener, entry: &PortEntry) -> Opt
     };
     if listener.mode.is_some_and(|mode| !mode.has_hostname()) {
         let message = format!("port {} is taken: {why}; use another port", listener.port);
-        return Some(Problem::new(
-            "HostnameConflict",
-            format!("spec.listeners[{}].port", entry.listener.index),
-            message,
-        ));
+        return Some(Problem::new("HostnameConflict", format!("spec.listeners[{}].port", id.index), message));
     }
     let host = entry.host.describe();
-    let message = format!("{host} on port {} is taken: {why}; use another hostname or port", listener.port);
-    Some(Problem::new("HostnameConflict", format!("spec.listeners[{}].hostname", entry.listener.index), message))
+    let message = format!("{host} on port {} is taken: {why}; use another hostname", listener.port);
+    Some(Problem::new("HostnameConflict", format!("spec.listeners[{}].hostname", id.index), message))
 }
 
 /// `cause` is why the listener is not served.
@@ -180,7 +205,7 @@ fn overlap(parent: &Parent, listener: &Listener) -> Option<Condition> {
 fn resources(entry: &PortEntry) -> Vec<ResourceId> {
     let listener = ResourceId { kind: Kind::Listener, name: entry.port.to_name() };
     let mut ids = vec![listener, entry.host.resource_id(entry.port)];
-    if let ClaimedBy::Listener(claim) = &entry.claimed_by {
+    if let ClaimedBy::Listener(_, claim) = &entry.claimed_by {
         ids.extend(claim.certificates.iter().map(|name| ResourceId { kind: Kind::Certificate, name: name.to_name() }));
     }
     ids.sort();

@@ -22,21 +22,21 @@ use config::{Domain, ListenerName};
 use gateway_types::{GROUP, ParentReference};
 
 use self::spec::RouteSpec;
+use super::fleet::GatewayFleet;
 use super::parent::listener::{Listener, hostname};
 use super::parent::{Parent, ParentView};
 use super::problem::Problem;
-use crate::claim_dates::ObjectDates;
 use crate::cluster::FleetName;
 use crate::model::HostKey;
-use crate::objects::{GatewayObject, NamespacedName, Object, ObjectId};
-use crate::tenancy::port_claims::{Claim, ClaimKind, ClaimedBy, ListenerId, ListenerMode, PortEntry};
+use crate::objects::{GatewayObject, NamespacedName, Object, ObjectId, Tenancy};
+use crate::tenancy::port_claims::{Claim, ClaimKind, ClaimedBy, ListenerId, ListenerMode, PortEntry, RouteGroup};
+use crate::tenancy::required_policies;
 
 /// A route with a parent of this controller.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Route {
     pub(crate) id: ObjectId,
     object: Arc<Object>,
-    dates: Option<Arc<ObjectDates>>,
     pub(crate) attachments: Box<[Attachment]>,
 }
 
@@ -82,16 +82,21 @@ impl Route {
         for Attachment { fleet, claim, sites, .. } in &self.attachments {
             for Site { listener, port, mode, host, hostnames, .. } in sites.iter().flatten() {
                 let Some((fleet, port)) = fleet.as_ref().zip(*port) else { continue };
-                entries.extend(hostnames.iter().map(|(domain, precedence)| PortEntry {
-                    host: HostKey { fleet: fleet.clone(), domain: domain.clone() },
-                    port,
-                    claim: claim.dated(self.dates.as_deref(), fleet, domain, port),
-                    listener: listener.clone(),
-                    claimed_by: ClaimedBy::Route {
+                for (domain, precedence) in hostnames {
+                    let group = RouteGroup {
+                        listener: listener.clone(),
                         host: host.clone(),
-                        precedence: mode.is_stream().then_some(*precedence),
-                    },
-                }));
+                        namespace: self.id.key().namespace.clone(),
+                        names_host: *precedence == self::precedence(domain),
+                        is_stream: mode.is_stream(),
+                    };
+                    entries.push(PortEntry {
+                        host: HostKey { fleet: fleet.clone(), domain: domain.clone() },
+                        port,
+                        claim: claim.clone(),
+                        claimed_by: ClaimedBy::Route(group, *precedence),
+                    });
+                }
             }
         }
         entries
@@ -109,6 +114,29 @@ impl Route {
         let references =
             rules.iter().flat_map(|rule| rule.filters).filter_map(|filter| filter.extension_ref.as_deref());
         references.filter_map(|reference| filters::route_policy(&self.id, reference)).collect()
+    }
+
+    /// Returns the RoutePolicies that the fleets require on any listener of the route.
+    pub(crate) fn required_policies<'f>(
+        &self,
+        fleet_of: impl Fn(&FleetName) -> Option<&'f GatewayFleet>,
+    ) -> BTreeSet<NamespacedName> {
+        let mut policies = BTreeSet::new();
+        for attachment in &self.attachments {
+            let Some(fleet) = attachment.fleet.as_ref().and_then(&fleet_of) else { continue };
+            policies.extend(attachment.sites.iter().flatten().flat_map(|site| self.required_on(&fleet.tenancy, site)));
+        }
+        policies
+    }
+
+    fn required_on(&self, tenancy: &Tenancy, site: &Site) -> Vec<NamespacedName> {
+        let mut policies = Vec::from_iter(required_policies::of_gateway(tenancy, &site.listener.gateway));
+        if !tenancy.required_policies.is_empty() && site.mode.has_hostname() {
+            let has_backends = self.spec().is_some_and(|spec| !spec.service_references().is_empty());
+            let hosts = site.hostnames.iter().map(|(host, _)| host);
+            policies.extend(hosts.flat_map(|host| required_policies::of_host(tenancy, host, has_backends)));
+        }
+        policies
     }
 
     /// Returns the route and its parents, any of which a RoutePolicy may target.
@@ -149,7 +177,7 @@ pub(crate) fn attach(view: &dyn ParentView, id: &ObjectId, object: &Arc<Object>)
     });
     let attachments: Box<[_]> = attachments.collect();
     let is_ours = !attachments.is_empty() || view.controller_settings().builtin_classes;
-    is_ours.then(|| Route { id: id.clone(), object: Arc::clone(object), dates: view.claim_dates(id), attachments })
+    is_ours.then(|| Route { id: id.clone(), object: Arc::clone(object), attachments })
 }
 
 /// Narrows the listeners of a parent down step by step, so that the error names the step that left none.
@@ -215,6 +243,12 @@ fn sites(
     })
 }
 
+/// An exact name precedes every wildcard, and a longer wildcard a shorter one.
+fn precedence(hostname: &Domain) -> u32 {
+    let length = u32::try_from(hostname.as_str().len()).unwrap_or_default();
+    if hostname.is_wildcard() { length } else { 256 + length }
+}
+
 /// Returns the names that both a listener and a route match (Gateway API, `HTTPRouteSpec.hostnames`).
 fn intersect(listener: &Domain, hostnames: &[Domain]) -> Vec<(Domain, u32)> {
     let mut all: BTreeMap<&Domain, u32> = BTreeMap::new();
@@ -224,10 +258,8 @@ fn intersect(listener: &Domain, hostnames: &[Domain]) -> Vec<(Domain, u32)> {
             (_, true) => listener,
             _ => continue,
         };
-        // An exact name precedes every wildcard, and a longer wildcard a shorter one.
-        let length = u32::try_from(own.as_str().len()).unwrap_or_default();
-        let precedence = all.entry(narrower).or_default();
-        *precedence = (*precedence).max(if own.is_wildcard() { length } else { 256 + length });
+        let best = all.entry(narrower).or_default();
+        *best = precedence(own).max(*best);
     }
     all.into_iter().map(|(domain, precedence)| (domain.clone(), precedence)).collect()
 }

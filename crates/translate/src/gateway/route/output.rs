@@ -23,8 +23,10 @@ use crate::model::{
     BackendRef, Condition, Draft, Finding, GatewayStatus, HostKey, ParentDraft, Severity, SharedResources, reasons,
 };
 use crate::objects::{NamespacedName, ObjectId};
+use crate::tenancy::owner::Conflict;
 use crate::tenancy::port_claims::ListenerMode;
-use crate::tenancy::port_owner::{Conflict, Decision};
+use crate::tenancy::port_owner::Decision;
+use crate::tenancy::required_policies;
 
 /// Read access to the results of all earlier stages.
 pub(crate) trait RouteView: TlsPolicyView + PolicyView + GatewayClassView {
@@ -82,7 +84,8 @@ struct Builder<'a> {
     findings: Vec<Finding>,
 }
 
-pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<(RouteOutput, Fragments)> {
+/// `findings` are added to those of the route.
+pub(crate) fn output(view: &dyn RouteView, route: &Route, findings: Vec<Finding>) -> Option<(RouteOutput, Fragments)> {
     let (spec, policies) = (route.spec()?, ListenerPolicies::new(view, route));
     let mut builder = Builder {
         view,
@@ -92,9 +95,12 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route) -> Option<(RouteOutput
         variants: Vec::new(),
         matches: None,
         placements: BTreeMap::new(),
-        findings: Vec::new(),
+        findings,
     };
     builder.report_spec();
+    for policy in route.required_policies(|fleet| view.gateway_fleet(fleet)) {
+        builder.findings.push(Finding::note(reasons::POLICY_REQUIRED, "spec", required_policies::applied(&policy)));
+    }
     let placed = route.attachments.iter().map(|attachment| {
         let sites = attachment.sites.iter().flatten().map(Some).chain(attachment.sites.is_err().then_some(None));
         let variants: BTreeSet<_> = sites.map(|site| builder.variant(attachment, site)).collect();
@@ -241,7 +247,12 @@ impl<'a> Builder<'a> {
                 _ if is_passthrough => Traffic::Passthrough,
                 _ => Traffic::Tcp,
             };
-            let context = PolicyContext { view, route: &self.route.id, fleet, inherited: key.3.as_deref() };
+            let context = PolicyContext {
+                view,
+                route: &self.route.id,
+                fleet,
+                inherited: key.3.as_deref().map_err(String::as_str),
+            };
             let rules = match route.stream_rules() {
                 Some(specs) => stream::build(&mut backends, route, specs, traffic, context),
                 None => {
@@ -337,36 +348,31 @@ impl<'a> Builder<'a> {
         };
         let taken = |why: String| Problem::new("HostnameConflict", field, format!("{subject} is taken: {why}"));
         let own = &self.route.id;
-        match (decision, &owner.first_route) {
-            (Decision::Lost(conflict), _) if conflict.winner == *parent => {
+        let namespace = &*own.key().namespace;
+        match decision {
+            Decision::Lost(Conflict::Older(winner)) if winner == parent => {
                 self.findings.push(Finding::warning(reasons::LISTENER_INVALID, field, not_served()));
                 Ok(None)
             }
-            (Decision::Lost(conflict), _)
-                if conflict.winner.kind() == "Ingress" && conflict.winner.key().namespace == own.key().namespace =>
+            Decision::Lost(conflict @ Conflict::Older(winner))
+                if winner.kind() == "Ingress" && winner.key().namespace == namespace =>
             {
                 Err(taken(format!("{conflict}; remove the host from the Ingress to move it to this route")))
             }
-            (Decision::Lost(conflict), _) => Err(taken(format!("{conflict}; use {other}"))),
-            (Decision::Isolated(_), _)
-                if owner.is_listener()
-                    && ![&*own.key().namespace, site.listener.namespace()].contains(&owner.claim.namespace()) =>
-            {
-                Err(taken(format!("{}; use another hostname", owner.conflict())))
-            }
-            (Decision::Isolated(by), _) => {
+            Decision::Lost(conflict) => Err(taken(format!("{conflict}; use {other}"))),
+            Decision::Isolated(by) => {
+                if let Some(winner) = owner.listener()
+                    && ![namespace, site.listener.namespace()].contains(&winner.claim.namespace())
+                {
+                    return Err(taken(format!("{}; use {other}", Conflict::Older(winner.claim.source.clone()))));
+                }
                 let other = HostKey { domain: by.clone(), ..key.clone() }.describe();
                 let message = format!("{listener} gets no traffic for {}, because another has {other}", key.describe());
                 self.findings.push(Finding::note(reasons::HOST_CONFLICT, field, message));
                 Ok(None)
             }
-            (_, Some(first)) if owner.is_exclusive && first.key().namespace != own.key().namespace => {
-                let conflict = Conflict { winner: first.clone(), wildcard: None };
-                Err(taken(format!("{conflict}; namespaces cannot share it, so use {other}")))
-            }
-            (_, Some(first)) if first.kind() != own.kind() => {
-                let conflict = Conflict { winner: first.clone(), wildcard: None };
-                Err(taken(format!("{conflict}; an HTTPRoute and a GRPCRoute cannot have the same hostname")))
+            _ if !self.view.serves_routes(&key, slot.3, namespace) => {
+                Err(taken(format!("{}; use {other}", owner.refusal)))
             }
             // The route is accepted and counted, but only one gets traffic (GEP-2644, GEP-2645).
             _ if owner.stream_route.as_ref().is_some_and(|winner| winner != own) => {
@@ -379,7 +385,7 @@ impl<'a> Builder<'a> {
                 self.findings.push(Finding::warning(reasons::HOST_CONFLICT, field, message));
                 Ok(None)
             }
-            (decision, _) => {
+            _ => {
                 let closed = (*decision != Decision::Serves).then(not_served);
                 self.findings.extend(closed.iter().map(|why| Finding::warning(reasons::LISTENER_INVALID, field, why)));
                 Ok(Some((slot, closed, owner.is_exclusive && *domain != site.host)))
@@ -428,7 +434,8 @@ impl<'a> Builder<'a> {
             let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
             ids.extend(ports.iter().map(|port| ((fleet, host, domain, *port), id.clone())));
             let (listeners, exclusive) = (ports, placement.is_exclusive);
-            let claims = Claims { listeners, host: host.clone(), hostname, exclusive, matches: Vec::new() };
+            let grpc = self.route.id.kind() == "GRPCRoute";
+            let claims = Claims { listeners, host: host.clone(), hostname, exclusive, grpc, matches: Vec::new() };
             let (rules, closed) = (&self.variants[placement.variant].rules, placement.closed.as_deref());
             let content = Content { rules, extent, precedence: placement.precedence, closed };
             fragments.push((fleet.clone(), fragment::build(id, &self.route.id, claims, &content)));

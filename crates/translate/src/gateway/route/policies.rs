@@ -1,4 +1,4 @@
-//! A rule gets the RoutePolicies of its listeners and their parents, of its route, and of its own filters.
+//! A rule gets the RoutePolicies that its fleet requires, and those of its listeners and their parents, of its route, and of its own filters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use config::{Domain, ListenerName};
 
 use super::{Route, Site};
 use crate::cluster::FleetName;
+use crate::gateway::class::GatewayClassView;
 use crate::gateway::fleet::GatewayFleet;
 use crate::gateway::parent::status::OwnerView;
 use crate::gateway::problem::Problem;
@@ -16,17 +17,18 @@ use crate::objects::{NamespacedName, ObjectId, Tenancy};
 use crate::references::ReferenceView;
 use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
 use crate::tenancy::port_owner::Decision;
+use crate::tenancy::required_policies;
 
 /// The maximum number of different lists of policies among the listeners of a route. Each builds all rules again.
 const LISTS_MAX: usize = 32;
 
 /// Read access to RoutePolicies.
-pub(crate) trait PolicyView: ReferenceView + OwnerView {
+pub(crate) trait PolicyView: ReferenceView + OwnerView + GatewayClassView {
     fn policies_of(&self, target: &ObjectId) -> Option<&TargetPolicies>;
 }
 
-/// The policies of a listener and its parents, outermost first. `None` if the route exceeds [`LISTS_MAX`].
-pub(super) type Inherited<'a> = Option<Vec<&'a Arc<RoutePolicy>>>;
+/// The policies of the fleet, a listener and its parents, outermost first, or why the route cannot have them.
+pub(super) type Inherited<'a> = Result<Vec<&'a RoutePolicy>, String>;
 
 /// Returns the policies that target an object or a section. One more than a route can have is enough to reject it.
 fn attached<'a>(view: &'a dyn PolicyView, target: &ObjectId, section: Option<&str>) -> &'a [Arc<RoutePolicy>] {
@@ -37,37 +39,51 @@ fn attached<'a>(view: &'a dyn PolicyView, target: &ObjectId, section: Option<&st
 /// The policies that a route inherits, by fleet, port and hostname of the listener.
 ///
 /// Merged Gateways serve the route through one fragment, which gets the policies of all of them.
-pub(super) struct ListenerPolicies<'a>(Option<BTreeMap<ListenerKey<'a>, Vec<&'a Arc<RoutePolicy>>>>);
+pub(super) struct ListenerPolicies<'a>(BTreeMap<ListenerKey<'a>, Inherited<'a>>);
 
 type ListenerKey<'a> = (&'a FleetName, ListenerName, &'a Domain);
 
 impl<'a> ListenerPolicies<'a> {
     pub(super) fn new(view: &'a dyn PolicyView, route: &'a Route) -> ListenerPolicies<'a> {
-        let mut levels: BTreeMap<_, [Vec<&'a Arc<RoutePolicy>>; 3]> = BTreeMap::new();
+        let mut levels: BTreeMap<_, [Vec<&'a RoutePolicy>; 4]> = BTreeMap::new();
+        let mut missing = BTreeMap::new();
         for attachment in &route.attachments {
             let gateway = ObjectId::new("Gateway", attachment.gateway.clone());
             for site in attachment.sites.iter().flatten() {
                 let Some((fleet, port)) = attachment.fleet.as_ref().zip(site.port) else { continue };
+                let key = (fleet, port, &site.host);
+                for name in
+                    view.gateway_fleet(fleet).into_iter().flat_map(|fleet| route.required_on(&fleet.tenancy, site))
+                {
+                    match view.route_policy(&name) {
+                        Some(policy) => levels.entry(key).or_default()[0].push(policy),
+                        None => drop(missing.insert(key, Err(required_policies::missing(&name)))),
+                    }
+                }
                 let parent = &site.listener.parent;
                 let own = [(&gateway, None), (parent, None), (parent, Some(&*site.name))];
                 let own = own.map(|(target, section)| attached(view, target, section));
                 // Otherwise the route's owner could place a policy first, through a Gateway that has lost the host.
                 if own.iter().any(|policies| !policies.is_empty()) && may_serve(view, fleet, port, site) {
-                    let entry = levels.entry((fleet, port, &site.host)).or_default();
-                    entry.iter_mut().zip(own).for_each(|(level, policies)| level.extend(policies));
+                    for (level, policies) in levels.entry(key).or_default()[1..].iter_mut().zip(own) {
+                        level.extend(policies.iter().map(Arc::as_ref));
+                    }
                 }
             }
         }
         let lists = levels.into_iter().map(|(key, levels)| (key, unique(levels.into_iter().flatten())));
         let lists: BTreeMap<_, _> = lists.collect();
         let names = lists.values().map(|list| list.iter().map(|policy| &policy.key).collect::<Vec<_>>());
-        let fits = names.collect::<BTreeSet<_>>().len() <= LISTS_MAX;
-        ListenerPolicies(fits.then_some(lists))
+        if names.collect::<BTreeSet<_>>().len() > LISTS_MAX {
+            let why = format!("the route's listeners have more than {LISTS_MAX} different sets of policies; split it");
+            missing.extend(lists.keys().map(|key| (*key, Err(why.clone()))));
+        }
+        ListenerPolicies(lists.into_iter().map(|(key, list)| (key, Ok(list))).chain(missing).collect())
     }
 
     pub(super) fn of(&self, fleet: Option<&'a FleetName>, site: Option<&'a Site>) -> Inherited<'a> {
         let key = fleet.zip(site).and_then(|(fleet, site)| Some((fleet, site.port?, &site.host)));
-        self.0.as_ref().map(|lists| key.and_then(|key| lists.get(&key)).cloned().unwrap_or_default())
+        key.and_then(|key| self.0.get(&key)).cloned().unwrap_or(Ok(Vec::new()))
     }
 }
 
@@ -80,7 +96,7 @@ fn may_serve(view: &dyn PolicyView, fleet: &FleetName, port: ListenerName, site:
 }
 
 /// Keeps the first occurrence of each policy.
-fn unique<'a>(policies: impl Iterator<Item = &'a Arc<RoutePolicy>>) -> Vec<&'a Arc<RoutePolicy>> {
+fn unique<'a>(policies: impl Iterator<Item = &'a RoutePolicy>) -> Vec<&'a RoutePolicy> {
     let mut seen = BTreeSet::new();
     policies.filter(|policy| seen.insert(policy.key.clone())).take(POLICIES_MAX + 1).collect()
 }
@@ -91,14 +107,14 @@ pub(super) struct PolicyContext<'a> {
     pub(super) view: &'a dyn PolicyView,
     pub(super) route: &'a ObjectId,
     pub(super) fleet: Option<&'a GatewayFleet>,
-    pub(super) inherited: Option<&'a [&'a Arc<RoutePolicy>]>,
+    pub(super) inherited: Result<&'a [&'a RoutePolicy], &'a str>,
 }
 
 /// A valid policy of a rule.
 pub(super) struct BoundPolicy<'a> {
     pub(super) key: &'a NamespacedName,
     pub(super) compiled: Arc<Compiled>,
-    /// Whether the listener or one of its parents has it.
+    /// Whether the fleet, the listener or one of its parents has it.
     pub(super) is_inherited: bool,
     /// Whether the route or the rule has it. `noAuthPaths` then does not apply.
     pub(super) is_own: bool,
@@ -114,13 +130,8 @@ impl<'a> PolicyContext<'a> {
         references: &[(String, NamespacedName)],
     ) -> Result<Vec<BoundPolicy<'a>>, Problem> {
         let invalid = |field: &str, why: String| Problem::new("PolicyInvalid", field, why);
-        let inherited = self.inherited.ok_or_else(|| {
-            invalid(
-                field,
-                format!("the route's listeners have more than {LISTS_MAX} different sets of policies; split it"),
-            )
-        })?;
-        let mut all: Vec<(&str, &'a RoutePolicy, bool)> = inherited.iter().map(|it| (field, &***it, true)).collect();
+        let inherited = self.inherited.map_err(|why| invalid(field, why.to_owned()))?;
+        let mut all: Vec<(&str, &'a RoutePolicy, bool)> = inherited.iter().map(|it| (field, *it, true)).collect();
         let of_rule = rule_name.map_or(&[][..], |name| attached(self.view, self.route, Some(name)));
         all.extend(attached(self.view, self.route, None).iter().chain(of_rule).map(|it| (field, &**it, false)));
         for (field, key) in references {

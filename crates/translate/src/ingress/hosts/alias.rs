@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use config::Domain;
 
-use super::{AliasKind, HostState, HostView, Modes};
+use super::{AliasKind, HostState, HostTlsChoice, HostView, Modes};
 use crate::model::{Claimant, HostKey};
 use crate::objects::NamespacedName;
 use crate::references::certificate;
-use crate::tenancy::owner::{HostTlsChoice, Ownership};
+use crate::tenancy::owner::Conflict;
 
 /// A host's claim to an alias. The best claim sorts first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,6 +25,8 @@ pub(crate) enum AliasState {
     Granted(AliasClaim, Arc<HostState>),
     /// No claim wins, because this Ingress has a rule for the name or gave it to another namespace.
     Taken(NamespacedName),
+    /// No Ingress gets the name.
+    Lost(Conflict),
 }
 
 impl HostState {
@@ -41,7 +43,10 @@ pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<AliasState> {
     let mut alias_claims = view.alias_claims(key)?.keys().peekable();
     alias_claims.peek()?;
     let existing = view.host(key)?;
-    let is_own = |claim: &&AliasClaim| existing.namespace() == &*claim.claimant.source.namespace;
+    if existing.first.is_none() {
+        return Some(AliasState::Lost(existing.conflict()));
+    }
+    let is_own = |claim: &&AliasClaim| existing.belongs_to(&claim.claimant.source.namespace);
     let Some(claim) = alias_claims.find(is_own).filter(|_| !existing.has_rule) else {
         let with_rule = existing.first.as_ref().filter(|_| existing.has_rule);
         return Some(AliasState::Taken(with_rule.unwrap_or(&existing.owner.source).clone()));
@@ -53,17 +58,16 @@ pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<AliasState> {
     let tls = listed.or_else(|| covering(view, host, &key.domain)).or_else(|| existing.tls.clone()).or_else(unusable);
     let copied = claim.kind.copies_routes().then(|| Modes { names: BTreeMap::new(), ..host.modes().clone() });
     let modes = copied.and_then(Modes::boxed);
-    let ownership = Ownership {
+    let state = HostState {
         ports: existing.ports,
         lost_to: existing.lost_to.clone(),
-        older_claim: existing.older_claim.clone(),
         owner: claim.claimant.clone(),
-        covered_by: None,
         first: Some(claim.claimant.source.clone()),
         has_rule: false,
         tls,
+        modes,
     };
-    Some(AliasState::Granted(claim.clone(), Arc::new(HostState { ownership, modes })))
+    Some(AliasState::Granted(claim.clone(), Arc::new(state)))
 }
 
 /// Returns the certificates of `host` that are also valid for `name`.

@@ -1,24 +1,28 @@
-//! Each claimed host gets an owner, host-wide modes and aliases.
+//! The Ingresses of the namespace that owns a host give it certificates, host-wide modes and aliases.
 
 pub(crate) mod alias;
 mod modes;
 mod requests;
 mod reservations;
 
-use config::{CertificateName, Domain, ListenerName};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use config::{CertificateName, Domain};
 
 pub(crate) use alias::{AliasClaim, AliasState};
 pub(crate) use modes::{Closure, Modes, NAMES_MAX, SIZE_MAX};
 pub(crate) use requests::{AliasKind, AuthUsers, HostRequests, Mode, ModeRequest, ProtectedPath, RequestIndex};
 use reservations::Reservations;
 
-use super::rules::{FleetView, Rules};
+use super::rules::FleetView;
 use crate::collections::SmallSet;
-use crate::model::{HostKey, SharedResources};
-use crate::objects::NamespacedName;
+use crate::model::{Claimant, HostKey, HostPorts, SharedResources};
+use crate::objects::{NamespacedName, ObjectId};
 use crate::tenancy::claims::{HostClaims, NamespaceClaims};
-use crate::tenancy::owner::{self, Ownership};
-use crate::tenancy::port_owner::Conflict;
+use crate::tenancy::owner::{Conflict, Ownership};
+use crate::tenancy::port_claims::ClaimKind;
+use crate::tenancy::port_owner::HostOwners;
 
 /// Read access to hosts and the claims for them.
 pub(crate) trait HostView: FleetView {
@@ -34,19 +38,31 @@ pub(crate) trait HostView: FleetView {
     fn covers(&self, secret: &NamespacedName, name: &Domain) -> bool;
 }
 
-/// The ownership of a host, with the modes that annotations have set for it.
+/// How Ingresses serve a host that they claim.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HostState {
-    ownership: Ownership,
+    pub(crate) ports: HostPorts,
+    /// Why a port is missing.
+    pub(crate) lost_to: Option<Box<Conflict>>,
+    /// The oldest Ingress of the owning namespace, or any if `first` is `None`.
+    pub(crate) owner: Claimant,
+    /// The owning namespace's best Ingress, preferring a rule. If it has none, the host has no ports.
+    pub(crate) first: Option<NamespacedName>,
+    /// `None` if the host has no TLS configuration and uses the default certificate.
+    pub(crate) tls: Option<HostTlsChoice>,
+    /// Whether the owning namespace has a rule for the host.
+    pub(crate) has_rule: bool,
     modes: Option<Box<Modes>>,
 }
 
-impl std::ops::Deref for HostState {
-    type Target = Ownership;
-
-    fn deref(&self) -> &Ownership {
-        &self.ownership
-    }
+/// The certificates of a host with TLS.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct HostTlsChoice {
+    /// The object that supplies the certificates, if there are any.
+    pub(crate) source: Option<NamespacedName>,
+    pub(crate) certificates: Vec<CertificateName>,
+    /// The wildcard host from which they are inherited.
+    pub(crate) inherited: Option<Domain>,
 }
 
 impl HostState {
@@ -54,19 +70,27 @@ impl HostState {
         self.modes.as_deref().unwrap_or(Modes::NONE)
     }
 
-    /// Returns whether other namespaces may add paths to the host.
-    pub(crate) fn admits_non_owners(&self, rules: &Rules) -> bool {
-        rules.settings.tenancy.cross_namespace_paths && self.has_rule
+    /// Returns whether `namespace` owns the host.
+    pub(crate) fn belongs_to(&self, namespace: &str) -> bool {
+        self.first.is_some() && self.owner.source.namespace == namespace
     }
 
-    /// Gives a port to the Gateway API.
-    pub(crate) fn lose(&mut self, port: ListenerName, to: Conflict) {
-        self.ownership.ports = self.ports.without(port);
-        self.ownership.lost_to.get_or_insert_with(|| Box::new(to));
+    /// Returns whether the Ingresses of `namespace` may add paths to the host.
+    pub(crate) fn admits(&self, namespace: &str) -> bool {
+        let shared = self.modes().reservations.as_ref();
+        self.belongs_to(namespace)
+            || (self.has_rule && shared.is_some_and(|shared| !shared.excluded.contains(namespace)))
     }
 
-    pub(crate) fn set_older_claim(&mut self, conflict: Option<Box<Conflict>>) {
-        self.ownership.older_claim = conflict;
+    /// Returns the conflict of an Ingress that the host does not admit.
+    pub(crate) fn conflict(&self) -> Conflict {
+        match &self.lost_to {
+            Some(conflict) if self.first.is_none() => Conflict::clone(conflict),
+            _ => {
+                let source = ObjectId::new("Ingress", self.owner.source.clone());
+                Conflict::Owned { namespace: self.owner.source.namespace.clone(), source, wildcard: None }
+            }
+        }
     }
 
     /// Returns the certificates to serve. With TLS passthrough there are none, so no key is sent to the proxies.
@@ -90,32 +114,90 @@ impl HostState {
     }
 }
 
-/// Decides the owner and modes of a host. Returns `None` if it is unclaimed. See [`owner::decide`] for `reserved`.
-pub(crate) fn decide(view: &dyn HostView, key: &HostKey, reserved: Option<(&Domain, &str)>) -> Option<HostState> {
-    let listeners = *view.fleet(&key.fleet)?;
+/// Decides the ports, certificates and modes of a host. Returns `None` if no Ingress claims it.
+pub(crate) fn decide(
+    view: &dyn HostView,
+    key: &HostKey,
+    ownership: &Ownership,
+    owners: &HostOwners,
+    is_allowed: &dyn Fn(&str) -> bool,
+) -> Option<HostState> {
+    let (claims, _) = view.claims(key)?;
+    let Some(own) = ownership.as_ref().ok().and_then(|owner| claims.of(&owner.namespace)) else {
+        return Some(HostState {
+            ports: HostPorts { http: None, https: None },
+            lost_to: Some(Box::new(Conflict::of(ownership))),
+            owner: claims.first()?.clone(),
+            first: None,
+            tls: None,
+            has_rule: false,
+            modes: None,
+        });
+    };
+    let owner = own.oldest()?.clone();
+    let mut state = HostState {
+        ports: HostPorts::of(*view.fleet(&key.fleet)?),
+        lost_to: None,
+        first: own.first().map(|claimant| claimant.source.clone()),
+        tls: choose_tls(view, key, &owner.source.namespace, own),
+        has_rule: own.has_rule(),
+        modes: decide_modes(view, key, &owner.source.namespace, is_allowed),
+        owner,
+    };
+    for port in state.ports.listeners() {
+        if let Some(winner) = owners.port(port).and_then(|port| port.winner.as_ref())
+            && winner.claim.kind != ClaimKind::Ingress
+        {
+            state.ports = state.ports.without(port);
+            state.lost_to = Some(Box::new(Conflict::Older(winner.claim.source.clone())));
+        }
+    }
+    Some(state)
+}
+
+fn choose_tls(view: &dyn HostView, key: &HostKey, namespace: &str, own: &NamespaceClaims) -> Option<HostTlsChoice> {
+    if let Some((claimant, certificates)) = own.tls() {
+        let source = (!certificates.is_empty()).then(|| claimant.source.clone());
+        return Some(HostTlsChoice { source, certificates: certificates.clone(), inherited: None });
+    }
+    // As in ingress-nginx, a host without TLS inherits it from its wildcard. This is limited to one namespace, so that a
+    // tenant cannot change the TLS of another.
+    let parent = key.parent()?;
+    let wildcard = view.host(&parent).filter(|state| state.belongs_to(namespace) && !state.ports.is_empty())?;
+    Some(HostTlsChoice { inherited: Some(parent.domain), ..wildcard.tls.clone()? })
+}
+
+fn decide_modes(
+    view: &dyn HostView,
+    key: &HostKey,
+    namespace: &str,
+    is_allowed: &dyn Fn(&str) -> bool,
+) -> Option<Box<Modes>> {
     let (claims, requests) = view.claims(key)?;
-    let wildcard = key.parent().and_then(|parent| view.host(&parent)).filter(|state| !state.ports.is_empty());
-    let ownership = owner::decide(key, listeners, claims, wildcard.map(|host| &host.ownership), reserved)?;
-    let (namespace, none) = (ownership.namespace(), HostRequests::default());
-    let (of_owner, requests) = (claims.of(namespace), requests.unwrap_or(&none));
+    let none = HostRequests::default();
+    let (of_owner, mut requests) = (claims.of(namespace), Cow::Borrowed(requests.unwrap_or(&none)));
     let rules = view.rules(&key.fleet)?;
     let shared = rules.settings.tenancy.cross_namespace_paths && claims.is_shared();
     let size = if shared { claims.size() } else { of_owner.map_or(0, |claims| claims.size) };
     let mut modes = requests.get(namespace).map(|requests| Modes::of(requests, size)).unwrap_or_default();
     if shared {
         let has_root = of_owner.is_some_and(NamespaceClaims::has_root);
-        let mut reservations = Reservations::new(requests, namespace, has_root, modes.regex.is_some());
+        let namespaces = claims.oldest_of_each_namespace().map(|claimant| &claimant.source.namespace);
+        let excluded: BTreeSet<_> = namespaces.filter(|namespace| !is_allowed(namespace)).cloned().collect();
+        excluded.iter().for_each(|namespace| drop(requests.to_mut().remove(namespace)));
+        let mut reservations = Reservations::new(&requests, namespace, has_root, modes.regex.is_some());
+        reservations.excluded = excluded;
         // An alias serves the paths of non-owners too.
         let aliases = modes.names.iter().filter(|(_, (_, kind))| kind.copies_routes()).map(|(name, _)| key.with(name));
         let names: Vec<_> = aliases.chain([key.clone()]).collect();
         let named = names.iter().filter_map(|name| view.auth_users(name)).flat_map(AuthUsers::keys);
         let policies = names.iter().filter_map(|name| view.policy_auth_users(&name.domain));
         let policies: Vec<_> = policies.flat_map(AuthUsers::keys).collect();
-        reservations.reserve_auth_paths(claims, requests, named, &policies);
+        reservations.reserve_auth_paths(claims, &requests, named, &policies);
         let is_served = |host: HostKey| names.contains(&host) || host.parent().is_some_and(|one| names.contains(&one));
         let global = rules.global_auth.iter().find(|auth| auth.host.iter().all(|host| is_served(key.with(host))));
         reservations.global_auth_path = global.map(|auth| auth.path.clone());
         modes.reservations = Some(Box::new(reservations));
     }
-    Some(HostState { ownership, modes: modes.boxed() })
+    modes.boxed()
 }

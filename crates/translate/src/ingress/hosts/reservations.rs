@@ -16,6 +16,8 @@ pub(crate) struct Reservations {
     pub(crate) owner_has_root: bool,
     /// Whether a non-owner Ingress has access control or is rejected.
     pub(crate) non_owner_protected: bool,
+    /// The namespaces that claim the host although `tenancy.domains` assigns it to others.
+    pub(super) excluded: BTreeSet<CompactString>,
     regex_mode: bool,
     /// The lowercase prefixes, each with its best claim.
     prefixes: BTreeMap<String, Reservation>,

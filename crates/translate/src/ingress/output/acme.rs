@@ -2,27 +2,20 @@
 
 use super::Builder;
 use crate::ingress::hosts::HostState;
-use crate::model::{CertificateRequest, Finding, HostKey, reasons};
+use crate::model::{CertificateRequest, HostKey};
 use crate::objects::NamespacedName;
 use crate::references::certificate;
 
 impl Builder<'_> {
-    pub(super) fn certificate_requests(&mut self) -> Box<[CertificateRequest]> {
+    pub(super) fn certificate_requests(&self) -> Box<[CertificateRequest]> {
         let (view, parsed, mut requests) = (self.view, self.parsed, Vec::new());
         let acme = parsed.acme.as_ref().filter(|acme| acme.may_order);
         let (Some(acme), Some(tls)) = (acme, view.tls(&parsed.key)) else { return Box::default() };
         for (domain, &awaits_secret) in &tls.uncovered {
             let (Some(host), Some(secret)) = (parsed.acme_host(domain), acme.secrets.get(domain)) else { continue };
             let key = HostKey { fleet: host.fleet.clone(), domain: domain.clone() };
-            let is_needed = |state: &&HostState| state.namespace() == host.namespace && would_serve(state, secret);
-            match view.host(&key).filter(is_needed).map(|state| &state.older_claim) {
-                Some(None) => requests.push(CertificateRequest { host, awaits_secret }),
-                Some(Some(conflict)) => {
-                    let message =
-                        format!("no certificate is ordered for host {domain}, because {conflict}; use another host");
-                    self.report(Finding::warning(reasons::HOST_CONFLICT, "spec.tls", message));
-                }
-                None => {}
+            if view.host(&key).is_some_and(|state| state.belongs_to(&host.namespace) && would_serve(state, secret)) {
+                requests.push(CertificateRequest { host, awaits_secret });
             }
         }
         requests.into()

@@ -1,7 +1,5 @@
 //! An Ingress gets a finding when it loses a host, path or certificate to another Ingress.
 
-use config::Domain;
-
 use config::ACME_CHALLENGE_PATH;
 
 use super::Builder;
@@ -10,7 +8,8 @@ use super::order;
 use crate::ingress::hosts::HostState;
 use crate::ingress::parse::{DomainClaim, Route};
 use crate::ingress::path_claims::PathKind;
-use crate::model::{Claimant, Finding, reasons, shorten};
+use crate::model::{Claimant, Finding, HostKey, reasons, shorten};
+use crate::tenancy::owner::Conflict;
 
 /// A route that gets a match on its host.
 pub(super) struct PlacedRoute<'a> {
@@ -22,28 +21,20 @@ pub(super) struct PlacedRoute<'a> {
 }
 
 /// Why a route does not get its path.
-struct Conflict {
+struct PathConflict {
     why: String,
     /// The length of the path that must keep its requests, if there is one.
     yields_to: Option<usize>,
 }
 
 impl Builder<'_> {
-    pub(super) fn host_conflict(&mut self, domain: &Domain, host: &HostState, claim: &DomainClaim) {
-        let source = &host.owner.source;
-        let why = match host.covered_by.as_ref().map(Domain::as_str) {
-            None => format!("Ingress {source} claims it"),
-            Some(wildcard) => match wildcard.strip_prefix("**") {
-                Some(suffix) => format!("a listener or route there claims *{suffix}, which covers it,"),
-                None => format!("Ingress {source} claims {wildcard}, which covers it,"),
-            },
+    pub(super) fn host_conflict(&mut self, key: &HostKey, host: &HostState, claim: &DomainClaim) {
+        let conflict = host.conflict();
+        let fix = match conflict {
+            Conflict::Owned { .. } => "move this Ingress to that namespace",
+            _ => "ask the fleet owner to assign it",
         };
-        let what = if domain.is_any() { "the catch-all host".to_owned() } else { format!("host {domain}") };
-        let message = format!(
-            "{what} belongs to namespace {}, because {why} and is older or sorts first by name; use another host, or \
-             move this Ingress to that namespace",
-            host.namespace(),
-        );
+        let message = format!("{} is not served: {conflict}; use another host, or {fix}", key.describe());
         if claim.weak {
             // The catch-all was claimed only implicitly, so the Ingress is still fully served.
             self.report(Finding::note(reasons::HOST_CONFLICT, claim.field.to_string(), message));
@@ -107,7 +98,7 @@ impl Builder<'_> {
             if !(shadowed && site.non_owner && route.kind == PathKind::Default) {
                 placed.push(PlacedRoute { route, shadowed, yields_to });
             }
-            let Some(Conflict { why, .. }) = conflicts.first().filter(|_| served) else { continue };
+            let Some(PathConflict { why, .. }) = conflicts.first().filter(|_| served) else { continue };
             let what = match route.kind {
                 PathKind::Exact => format!("exact path {:?}", shorten(&route.path)),
                 PathKind::Prefix => format!("path {:?}", shorten(&route.path)),
@@ -125,25 +116,25 @@ impl Builder<'_> {
     }
 
     /// Returns why a route loses its path to another. A route with an invalid path does not compete.
-    fn path_conflict(&self, site: ServedHost<'_>, route: &Route) -> Option<Conflict> {
+    fn path_conflict(&self, site: ServedHost<'_>, route: &Route) -> Option<PathConflict> {
         let winner = self
             .view
-            .path_winner(&route.slot(site.key.clone()), site.host.namespace())
+            .path_winner(&route.slot(site.key.clone()), &site.host.owner.source.namespace)
             .filter(|_| route.fault().is_none())?;
         let other = &winner.claimant.source;
         let why = if *other == self.parsed.key {
             (winner.number != route.number).then(|| "is defined twice; the first one is used".to_owned())?
-        } else if site.non_owner && *other.namespace == *site.host.namespace() {
+        } else if site.non_owner && site.host.belongs_to(&other.namespace) {
             format!("is taken by Ingress {other}, whose namespace owns the host")
         } else {
             format!("is taken by Ingress {other}, which is older or sorts first by name")
         };
         let length = order::length(route.literal_prefix().trim_end_matches('/'), site.host.modes().regex.is_some());
-        Some(Conflict { why, yields_to: Some(length) })
+        Some(PathConflict { why, yields_to: Some(length) })
     }
 
     /// Returns why a non-owner Ingress may not use an otherwise free path (ADR 0060, 0065).
-    fn reserved_path_conflicts(&self, site: ServedHost<'_>, route: &Route) -> Vec<Conflict> {
+    fn reserved_path_conflicts(&self, site: ServedHost<'_>, route: &Route) -> Vec<PathConflict> {
         let (modes, mut conflicts) = (site.host.modes(), Vec::new());
         let Some(reservations) = modes.reservations.as_ref().filter(|_| site.non_owner) else { return conflicts };
         let (path, own, owner) = (route.literal_prefix(), self.parsed.claimant(site.claim), &site.host.owner.source);
@@ -159,7 +150,7 @@ impl Builder<'_> {
             );
             let length =
                 if reservation.has_default { order::BELOW_ALL } else { order::length(above, modes.regex.is_some()) };
-            conflicts.push(Conflict { why, yields_to: reservation.served_by_owner.then_some(length) });
+            conflicts.push(PathConflict { why, yields_to: reservation.served_by_owner.then_some(length) });
         }
         if route.kind != PathKind::Default
             && let Some(other) = reservations.bypassed(&own, &path, route.kind == PathKind::Exact, route.path.len())
@@ -168,7 +159,7 @@ impl Builder<'_> {
                 "would bypass a regex of Ingress {}, which has access control or is rejected; use another path",
                 other.source
             );
-            conflicts.push(Conflict { why, yields_to: None });
+            conflicts.push(PathConflict { why, yields_to: None });
         }
         // The backend that serves the path of an authentication service decides which requests pass.
         let (claimed, namespace) = (order::claimed_prefix(route), &own.source.namespace);
@@ -180,12 +171,12 @@ impl Builder<'_> {
             let why = format!("would receive the authentication requests of {kind} {source}; use another path");
             // The service must stay reachable, unless the path could then fall to a wider route of its own namespace.
             let yields = is_global || user.is_some_and(|user| !reservations.claimed_before(namespace, user));
-            conflicts.push(Conflict { why, yields_to: yields.then_some(order::BELOW_ALL) });
+            conflicts.push(PathConflict { why, yields_to: yields.then_some(order::BELOW_ALL) });
         }
         if path.starts_with(ACME_CHALLENGE_PATH) || (path != "/" && ACME_CHALLENGE_PATH.starts_with(&path)) {
             let why = format!("would intercept the ACME challenges of its owner, Ingress {owner}; use another path");
             // Every path of the owner keeps its requests, but the `/` of a non-owner does not.
-            conflicts.push(Conflict { why, yields_to: Some(if reservations.owner_has_root { 1 } else { 2 }) });
+            conflicts.push(PathConflict { why, yields_to: Some(if reservations.owner_has_root { 1 } else { 2 }) });
         }
         conflicts
     }

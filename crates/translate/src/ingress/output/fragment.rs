@@ -29,7 +29,7 @@ impl Builder<'_> {
         let (claimant, modes) = (self.parsed.claimant(site.claim), site.host.modes());
         let mut whole = true;
         if modes.passthrough.as_ref() == Some(&self.parsed.key) {
-            let tls = self.passthrough(site);
+            let tls = if self.missing_required_policy(site.name).is_none() { self.passthrough(site) } else { None };
             // Otherwise the proxy terminates TLS, which the backends do not expect.
             whole = tls.is_some();
             self.passthrough_hosts.extend(tls.map(|tls| (site.name.clone(), tls)));
@@ -122,7 +122,7 @@ impl Builder<'_> {
             }
             Some(message) => (reasons::PATH_INVALID, message),
             None if route.expression.is_some() && !at.regex_mode && !route.merged => {
-                let (host, owner) = (&site.key.domain, site.host.namespace());
+                let (host, owner) = (&site.key.domain, &site.host.owner.source.namespace);
                 let message = format!(
                     "the path returns 503: only namespace {owner} can enable regex mode on host {host}; remove use-regex and rewrite-target"
                 );
@@ -224,6 +224,7 @@ fn claims(site: ServedHost<'_>, matches: Vec<Match>) -> Claims {
         host: site.name.clone(),
         hostname: None,
         exclusive: false,
+        grpc: false,
         matches,
     }
 }

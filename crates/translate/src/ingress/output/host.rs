@@ -25,9 +25,9 @@ impl Builder<'_> {
     pub(super) fn domain(&mut self, key: &HostKey, claim: &DomainClaim) {
         // An alias is served and reported with its host.
         let Some(host) = self.view.host(key).filter(|_| claim.field != Field::Alias) else { return };
-        let non_owner = host.namespace() != &*self.parsed.key.namespace;
-        if non_owner && !self.rules.is_some_and(|rules| host.admits_non_owners(rules) && !claim.weak) {
-            self.host_conflict(&key.domain, host, claim);
+        let non_owner = !host.belongs_to(&self.parsed.key.namespace);
+        if non_owner && (claim.weak || !host.admits(&self.parsed.key.namespace)) {
+            self.host_conflict(key, host, claim);
             return;
         }
         if !self.holds_port(key, host, claim) {
@@ -57,7 +57,10 @@ impl Builder<'_> {
             }
             let site = ServedHost { name, host, ..site };
             match granted.kind {
-                AliasKind::Alias | AliasKind::TlsHost => self.fragment(site, &placed, disabled.as_ref()),
+                AliasKind::Alias | AliasKind::TlsHost => {
+                    let disabled = disabled.clone().or_else(|| self.disabled_on_alias(site));
+                    self.fragment(site, &placed, disabled.as_ref());
+                }
                 _ if granted.claimant.source != self.parsed.key => continue,
                 AliasKind::WwwRedirect => self.www_redirect(site, disabled.as_ref()),
                 AliasKind::Unavailable => self.unavailable_alias(site),
@@ -134,10 +137,11 @@ impl Builder<'_> {
                 return self.report_name(kind, Finding::note, reasons::HOST_CONFLICT, &what);
             }
             // The conflict is reported for the entry of `spec.tls`.
-            Some(AliasState::Taken(_)) if kind == AliasKind::TlsHost => return,
+            Some(AliasState::Taken(_) | AliasState::Lost(_)) if kind == AliasKind::TlsHost => return,
             Some(AliasState::Taken(by)) => format!("Ingress {by} claims it"),
+            Some(AliasState::Lost(conflict)) => conflict.to_string(),
             None if site.non_owner => {
-                format!("only namespace {}, which owns the host, can add aliases", site.host.namespace())
+                format!("only namespace {}, which owns the host, can add aliases", site.host.owner.source.namespace)
             }
             None => format!("a host needs its own rule to have aliases, and can have at most {NAMES_MAX}"),
         };

@@ -1,6 +1,6 @@
 //! The modes of a host may block an Ingress or change how it is served.
 
-use config::{Disabled, HostTls, UpstreamProtocol};
+use config::{Disabled, Domain, HostTls, UpstreamProtocol};
 
 use super::Builder;
 use super::host::ServedHost;
@@ -11,6 +11,7 @@ use crate::ingress::policies;
 use crate::model::{Finding, reasons, shorten};
 use crate::objects::NamespacedName;
 use crate::references::pool;
+use crate::tenancy::required_policies;
 
 impl Builder<'_> {
     /// Returns whether serving the default backend for unknown hosts would bypass what protects the Ingress's hosts.
@@ -18,17 +19,37 @@ impl Builder<'_> {
         let mut hosts = self.parsed.hosts().filter(|key| !key.domain.is_any()).filter_map(|key| self.view.host(&key));
         self.parsed.annotations.routing.passthrough
             || self.rejections().next().is_some()
+            || self.missing_required_policy(&Domain::any()).is_some()
             || hosts.any(|host| {
                 let modes = host.modes();
                 match &modes.reservations {
-                    _ if host.namespace() == &*self.parsed.key.namespace => modes.protected,
-                    Some(reservations) => {
+                    _ if host.belongs_to(&self.parsed.key.namespace) => modes.protected,
+                    Some(reservations) if host.admits(&self.parsed.key.namespace) => {
                         reservations.non_owner_protected || modes.client_auth.is_some() || modes.closed.is_some()
                     }
                     // The protected paths of a namespace that lost the host are not known here.
-                    None => true,
+                    _ => true,
                 }
             })
+    }
+
+    /// Returns a policy that the fleet requires for `name`, and that no host of the Ingress itself has brought.
+    pub(super) fn missing_required_policy(&self, name: &Domain) -> Option<NamespacedName> {
+        let mut required = required_policies::of_host(&self.rules?.settings.tenancy, name, true);
+        required.find(|policy| !self.parsed.annotations.access.policies.contains(policy))
+    }
+
+    /// Returns why the Ingress is not served on an alias that another Ingress has added to its host.
+    pub(super) fn disabled_on_alias(&mut self, site: ServedHost<'_>) -> Option<Disabled> {
+        let policy = self.missing_required_policy(site.name)?;
+        let message = format!(
+            "the paths return 503 on the alias {}, because the fleet requires RoutePolicy {policy} there; add the alias \
+             to this Ingress too, which applies the policy",
+            site.name
+        );
+        self.partial = true;
+        self.report(Finding::warning(reasons::POLICY_REQUIRED, site.claim.field.to_string(), message.clone()));
+        Some(Disabled { code: reasons::POLICY_REQUIRED.to_owned(), message })
     }
 
     /// Returns why the Ingress is not served on a host.

@@ -20,11 +20,11 @@ use super::hosts::AliasKind;
 use super::path_claims::{Contender, PathKind, PathSlot};
 use super::regex::{Expression, Expressions};
 use super::rules::Rules;
-use crate::claim_dates::ObjectDates;
 use crate::cluster::FleetName;
 use crate::collections::SmallMap;
 use crate::model::{Claimant, Finding, HostKey, reasons};
-use crate::objects::{Ingress, IngressSettings, NamespacedName, PortRef, QUARANTINED};
+use crate::objects::{Ingress, IngressSettings, NamespacedName, PortRef, QUARANTINED, Tenancy};
+use crate::tenancy::required_policies;
 
 /// A parsed Ingress of this controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,8 +55,6 @@ pub(crate) struct Parsed {
 pub(crate) struct DomainClaim {
     /// See [`Claimant::weak`].
     pub(crate) weak: bool,
-    /// Set if an edit added the claim. See [`crate::ClaimDates`].
-    pub(crate) date: Option<i64>,
     pub(crate) wants_tls: bool,
     /// The first field that names the host.
     pub(crate) field: Field,
@@ -126,8 +124,7 @@ pub(crate) struct TlsEntry {
 
 impl Parsed {
     pub(crate) fn claimant(&self, claim: &DomainClaim) -> Claimant {
-        let created = claim.date.map_or(self.created, |date| date.max(self.created));
-        Claimant { weak: claim.weak, created, source: self.key.clone() }
+        Claimant { weak: claim.weak, created: self.created, source: self.key.clone() }
     }
 
     /// Returns a key that sorts oldest first.
@@ -163,6 +160,21 @@ impl Parsed {
     /// Returns the routes on all hosts, including canary routes.
     pub(crate) fn routes(&self) -> impl Iterator<Item = &Route> {
         self.domains.values().flat_map(|claim| &claim.routes).chain(self.canary_routes.iter().map(|(_, route)| route))
+    }
+
+    /// Makes the policies that the fleet requires for any host the first ones of the whole Ingress.
+    fn add_required_policies(&mut self, tenancy: &Tenancy) {
+        let hosts = self.domains.iter().filter(|(_, claim)| !claim.weak);
+        let required: BTreeSet<_> =
+            hosts.flat_map(|(host, _)| required_policies::of_host(tenancy, host, true)).collect();
+        if required.is_empty() {
+            return;
+        }
+        let notes = required.iter().map(required_policies::applied);
+        self.findings.extend(notes.map(|message| Finding::note(reasons::POLICY_REQUIRED, "spec", message)));
+        let policies = &mut Arc::make_mut(&mut self.annotations).access.policies;
+        policies.retain(|policy| !required.contains(policy));
+        policies.splice(..0, required);
     }
 
     /// Returns the Services that may receive requests.
@@ -236,7 +248,7 @@ impl DomainClaim {
 }
 
 /// Parses an Ingress. Returns `None` if it is missing or does not belong to this controller.
-pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName, dates: Option<&ObjectDates>) -> Option<Parsed> {
+pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName, pinned: Option<&BTreeSet<Domain>>) -> Option<Parsed> {
     let ingress = view.ingress(key)?;
     let mut findings = Vec::new();
     let fleet = match class::resolve(view, ingress) {
@@ -248,7 +260,7 @@ pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName, dates: Option<&O
         }
     };
     let rules = fleet.as_ref().and_then(|fleet| view.rules(fleet));
-    let mut parsed = read(ingress, fleet, rules, dates, findings);
+    let mut parsed = read(ingress, fleet, rules, pinned, findings);
     if let Some(rules) = rules {
         parsed.acme = parsed.acme_hosts(view.settings(), rules, &ingress.metadata.annotations).map(Box::new);
     }
@@ -260,7 +272,7 @@ pub(crate) fn read(
     ingress: &Ingress,
     fleet: Option<FleetName>,
     rules: Option<&Rules>,
-    dates: Option<&ObjectDates>,
+    pinned: Option<&BTreeSet<Domain>>,
     mut findings: Vec<Finding>,
 ) -> Parsed {
     let (key, texts) = (&ingress.metadata.key, &ingress.metadata.annotations);
@@ -312,9 +324,9 @@ pub(crate) fn read(
         }
         parsed.add_aliases(&rules.settings.annotations_prefix);
         parsed.add_tls_hosts();
-        let fleet = parsed.fleet.clone();
-        let is_pinned = |host: &Domain| dates.zip(fleet.as_ref()).is_some_and(|(dates, fleet)| dates.has(fleet, host));
+        let is_pinned = |host: &Domain| pinned.is_some_and(|pinned| pinned.contains(host));
         parsed.reject_oversized(rules.settings.tenancy.cross_namespace_paths, &is_pinned);
+        parsed.add_required_policies(&rules.settings.tenancy);
     }
     parsed
 }

@@ -16,7 +16,7 @@ pub(crate) fn api_version(kind: &str) -> String {
 
 pub(crate) fn manifest(kind: &str, namespace: &str, name: &str, created: usize, spec: Value) -> Value {
     let metadata =
-        json!({"namespace": namespace, "name": name, "creationTimestamp": format!("2024-01-01T00:00:0{created}Z")});
+        json!({"namespace": namespace, "name": name, "creationTimestamp": format!("2024-01-01T00:00:{created:02}Z")});
     let mut manifest = json!({"apiVersion": api_version(kind), "kind": kind, "metadata": metadata});
     manifest["spec"] = spec;
     manifest

@@ -9,7 +9,7 @@ use super::{class, engine, ingress, put, request};
 fn warnings(engine: &Engine, object: &Value) -> Vec<String> {
     let body = request("CREATE", object, &Value::Null);
     let (mut response, references) = review(&Classes::of(engine.cluster()), &body).unwrap();
-    response.warn(references.unwrap().look_up(engine).unwrap());
+    response.complete(references.unwrap().look_up(engine).unwrap());
     assert!(response.faults.is_empty(), "{response:?}");
     response.warnings.iter().map(|warning| warning.replace("as last seen by the controller, ", "")).collect()
 }
@@ -137,7 +137,29 @@ fn the_host_of_an_older_listener_of_another_namespace_is_reported() {
     });
     let engine = engine(&json!({}), &[gateway_class, gateway, object("Service", "shop", "web")]);
     assert_eq!(warnings(&engine, &claim("shop", "web", "a.shop.test", 2020)), [LOST]);
-    assert_eq!(warnings(&engine, &claim("shop", "web", "a.shop.test", 2000)), [""; 0]);
+    assert_eq!(warnings(&engine, &claim("shop", "web", "a.shop.test", 2000)), [LOST], "an edit of an older Ingress");
+}
+
+#[test]
+fn a_new_host_outside_the_domains_of_the_namespace_is_denied() {
+    let domains = json!([{ "domain": "shop.test", "namespaces": ["shop"] }]);
+    let engine = engine(&json!({ "tenancy": { "domains": domains } }), &[]);
+    let faults = |object: &Value, old: &Value| {
+        let body = request(if old.is_null() { "CREATE" } else { "UPDATE" }, object, old);
+        let (mut response, references) = review(&Classes::of(engine.cluster()), &body).unwrap();
+        response.complete(references.unwrap().look_up(&engine).unwrap());
+        response.faults
+    };
+    let [own, foreign] = ["shop", "blog"].map(|namespace| claim(namespace, "web", "a.shop.test", 2020));
+    let elsewhere = claim("blog", "web", "blog.test", 2020);
+    let mut with_alias = elsewhere.clone();
+    with_alias["metadata"]["annotations"] = json!({ "nginx.ingress.kubernetes.io/server-alias": "shop.test" });
+    for (object, old) in [(&foreign, &Value::Null), (&foreign, &elsewhere), (&with_alias, &elsewhere)] {
+        assert!(matches!(&faults(object, old)[..], [fault] if fault.contains("does not assign host")), "{object}");
+    }
+    for (object, old) in [(&own, &Value::Null), (&elsewhere, &Value::Null), (&foreign, &foreign)] {
+        assert_eq!(faults(object, old), [""; 0], "{object}");
+    }
 }
 
 #[test]

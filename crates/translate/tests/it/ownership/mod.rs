@@ -1,16 +1,17 @@
-//! An edit of an old object never takes a host from another namespace (ADRs 0087 and 0088).
+//! A namespace keeps a host for as long as it claims it, and the fleet can decide who may (ADR 0101).
+
+mod histories;
+mod model;
+mod settings;
 
 use serde_json::{Value, json};
-use translate::{Change, ClaimDates, ClaimRecord, Engine, Settings, Translation, translate};
+use translate::{Change, Engine, OwnerTable, Settings, Translation, translate};
 
 use crate::support::gateway_api::manifest;
 use crate::support::proxy::{Proxy, Request};
 use crate::support::{object, prefixed, shared_hosts};
 
 const HOST: &str = "www.x.io";
-/// The earliest creation time of a [`manifest`].
-const CREATED: i64 = 1_704_067_200;
-pub(crate) const NOW: i64 = CREATED + 3600;
 
 fn settings() -> Settings {
     Settings { acme_namespace: Some("acme".to_owned()), ..Settings::local(80, 443) }
@@ -53,7 +54,7 @@ fn puts(objects: &[Value]) -> Vec<Change> {
 }
 
 fn step(engine: &mut Engine, changes: Vec<Change>) {
-    engine.apply_and_date_claims(changes, &[].into(), NOW);
+    engine.apply(changes);
     assert_eq!(engine.translation(), translate(engine.cluster()));
 }
 
@@ -63,22 +64,17 @@ fn start(objects: &[Value]) -> Engine {
     engine
 }
 
-/// Returns a new engine with the same objects and the stored form of the dates.
-fn restart(old: &Engine, limit: usize) -> Engine {
-    let mut engine = Engine::new(settings());
-    engine.restore_claim_dates(ClaimDates::decode(&old.cluster().claim_dates().encode(limit)));
-    step(&mut engine, old.cluster().iter().cloned().map(Change::Put).collect());
-    engine
+fn stored(engine: &Engine) -> OwnerTable {
+    OwnerTable::decode(&engine.cluster().owner_table().encode(1 << 20).0)
 }
 
-/// Returns a new engine with all that `old` has stored, which first sees its objects after `changes`.
+/// Returns a new engine with the stored table of `old`, which first sees its objects after `changes`.
 pub(crate) fn restart_after(old: &Engine, changes: Vec<Change>) -> Engine {
     let mut engine = Engine::new(old.cluster().settings().clone());
-    engine.restore_claim_dates(ClaimDates::decode(&old.cluster().claim_dates().encode(usize::MAX)));
-    engine.restore_claim_record(ClaimRecord::decode(&old.claim_record().encode(1 << 20).0));
+    engine.restore_owner_table(&stored(old));
     let objects = old.cluster().iter().cloned().map(Change::Put).chain(changes).collect();
     let mut published = Translation::default();
-    published.apply(&engine.apply_and_date_claims(objects, &[].into(), NOW));
+    published.apply(&engine.apply(objects));
     assert!(published == translate(engine.cluster()), "the first delta is not the whole translation");
     engine
 }
@@ -119,7 +115,7 @@ fn edits() -> Vec<(&'static str, Vec<Value>, Value)> {
         ("wildcard rule", vec![own.clone()], ingress("thief", 1, &["*.x.io"])),
         ("Ingress class", vec![with(taken.clone(), &["spec", "ingressClassName"], json!("other"))], taken.clone()),
         ("listener", vec![own_gateway.clone()], taken_gateway.clone()),
-        ("wildcard listener", vec![own_gateway], gateway("thief", 1, Some("*.io"))),
+        ("wildcard listener", vec![own_gateway], gateway("thief", 1, Some("*.x.io"))),
         (
             "Gateway class",
             vec![with(taken_gateway.clone(), &["spec", "gatewayClassName"], json!("other"))],
@@ -144,7 +140,7 @@ fn no_kind_of_edit_takes_a_host_from_any_kind_of_claim_even_after_a_restart() {
         route("shop", 5, HOST),
     ];
     for (name, old, edit) in edits() {
-        let mut taken_without_dates = 0;
+        let mut taken_without_table = 0;
         for holder in &holders {
             let mut engine = start(&[&[gateway("infra", 0, None), holder.clone()], &old[..]].concat());
             assert_eq!(owner(&engine, HOST), "shop", "before {name} against {holder}");
@@ -154,17 +150,21 @@ fn no_kind_of_edit_takes_a_host_from_any_kind_of_claim_even_after_a_restart() {
 
             step(&mut engine, puts(std::slice::from_ref(&edit)));
             assert_eq!(owner(&engine, HOST), "shop", "{name} against {holder}");
-            assert_eq!(restart(&engine, usize::MAX).translation(), engine.translation(), "{name} against {holder}");
+            assert_eq!(
+                restart_after(&engine, Vec::new()).translation(),
+                engine.translation(),
+                "{name} against {holder}"
+            );
 
-            // A replica that started after the edit gets the dates when it becomes the leader.
+            // A replica that started after the edit gets the table when it becomes the leader.
             let mut late = Engine::new(settings());
             step(&mut late, engine.cluster().iter().cloned().map(Change::Put).collect());
-            taken_without_dates += usize::from(owner(&late, HOST) != "shop");
+            taken_without_table += usize::from(owner(&late, HOST) != "shop");
             let mut published = late.translation();
-            published.apply(&late.restore_claim_dates(ClaimDates::clone(engine.cluster().claim_dates())));
+            published.apply(&late.restore_owner_table(&stored(&engine)));
             assert_eq!(published, engine.translation(), "{name} against {holder}");
         }
-        assert!(taken_without_dates > 0, "{name} is no attack");
+        assert!(taken_without_table > 0, "{name} is no attack");
     }
 }
 
@@ -191,86 +191,12 @@ fn a_listener_on_another_port_does_not_get_the_certificate() {
 }
 
 #[test]
-fn an_edit_keeps_the_other_hosts_and_waits_behind_earlier_claims() {
-    let (shop, waiting) = (ingress("shop", 5, &[HOST]), ingress("waiting", 7, &[HOST, "own.io"]));
-    let mut engine = start(&[ingress("thief", 1, &["own.io"]), shop.clone(), waiting.clone()]);
-    step(&mut engine, puts(&[ingress("thief", 1, &["own.io", HOST, "free.io"])]));
-    assert_eq!(["own.io", "free.io", HOST].map(|host| owner(&engine, host)), ["thief", "thief", "shop"]);
-    assert_eq!(engine.cluster().claim_dates().encode(usize::MAX).lines().count(), 1);
-    for (deleted, next) in [(shop, "waiting"), (waiting, "thief")] {
-        step(&mut engine, vec![Change::Delete(object(deleted).reference())]);
-        assert_eq!(owner(&engine, HOST), next);
-    }
-}
-
-#[test]
 fn the_holder_can_move_a_host_to_another_object_while_others_wait() {
     let mut engine =
         start(&[ingress("shop", 1, &["own.io"]), ingress("shop", 5, &[HOST]), ingress("waiting", 7, &[HOST])]);
     step(&mut engine, puts(&[ingress("shop", 1, &[HOST])]));
     step(&mut engine, puts(&[ingress("shop", 5, &["own.io"])]));
     assert_eq!(owner(&engine, HOST), "shop");
-    assert!(engine.cluster().claim_dates().is_empty());
-}
-
-#[test]
-fn an_older_object_that_arrives_late_wins_only_while_it_is_new() {
-    let other = with(ingress("old", 1, &["own.io"]), &["metadata", "uid"], json!("other"));
-    for (now, winner) in [(CREATED + 61, "old"), (CREATED + 62, "shop")] {
-        for earlier in [vec![], vec![other.clone()]] {
-            let mut engine = start(&[&[ingress("shop", 5, &[HOST])], &earlier[..]].concat());
-            engine.apply_and_date_claims(puts(&[ingress("old", 1, &[HOST])]), &[].into(), now);
-            assert_eq!(owner(&engine, HOST), winner);
-        }
-    }
-}
-
-#[test]
-fn a_namespace_that_returns_regains_its_hosts_and_no_other_even_after_a_restart() {
-    let (own, shop) = (ingress("blog", 1, &["own.io"]), ingress("shop", 5, &[HOST, "own.io"]));
-    for restarts in [false, true] {
-        let mut engine = start(&[own.clone(), shop.clone()]);
-        step(&mut engine, deletes(std::slice::from_ref(&own)));
-        assert_eq!(owner(&engine, "own.io"), "shop");
-        if restarts {
-            engine = restart_after(&engine, Vec::new());
-        }
-        step(&mut engine, puts(&[ingress("blog", 1, &["own.io", HOST])]));
-        assert_eq!(["own.io", HOST].map(|host| owner(&engine, host)), ["blog", "shop"]);
-    }
-}
-
-#[test]
-fn an_edit_takes_no_host_from_a_namespace_that_returns() {
-    let shop = [ingress("shop", 5, &[HOST])];
-    for (is_seen, host) in [(true, HOST), (false, HOST), (true, "*.x.io"), (false, "*.x.io")] {
-        let mut engine = start(&[ingress("thief", 1, &["own.io"]), shop[0].clone()]);
-        step(&mut engine, deletes(&shop));
-        let edit = puts(&[ingress("thief", 1, &[host])]);
-        if is_seen {
-            step(&mut engine, edit);
-        } else {
-            engine = restart_after(&engine, edit);
-        }
-        step(&mut engine, puts(&shop));
-        assert_eq!(owner(&engine, HOST), "shop", "{host}, seen: {is_seen}");
-    }
-}
-
-#[test]
-fn routes_regain_their_hosts_when_the_namespace_of_their_gateway_returns() {
-    let infra = [gateway("infra", 0, None)];
-    for restarts in [false, true] {
-        let others = [route("shop", 5, HOST), ingress("waiting", 7, &[HOST]), route("thief", 1, "own.io")];
-        let mut engine = start(&[&infra[..], &others].concat());
-        step(&mut engine, deletes(&infra));
-        step(&mut engine, puts(&[route("thief", 1, HOST)]));
-        if restarts {
-            engine = restart_after(&engine, Vec::new());
-        }
-        step(&mut engine, puts(&infra));
-        assert_eq!(owner(&engine, HOST), "shop", "restarts: {restarts}");
-    }
 }
 
 #[test]
@@ -281,29 +207,6 @@ fn an_edit_does_not_outrank_the_later_objects_of_the_owner() {
     step(&mut engine, puts(&[ingress("shop", 8, &[HOST])]));
     step(&mut engine, puts(&[ingress("shop", 5, &["b.io"])]));
     assert_eq!(owner(&engine, HOST), "shop");
-}
-
-#[test]
-fn a_namespace_without_objects_leaves_the_record_after_a_day() {
-    let gone = ingress("gone", 1, &["own.io"]);
-    let mut engine = start(std::slice::from_ref(&gone));
-    step(&mut engine, deletes(&[gone]));
-    engine.apply_and_date_claims(puts(&[ingress("shop", 5, &[HOST])]), &[].into(), NOW + 24 * 3600 + 1);
-    assert_eq!(engine.claim_record(), start(&[ingress("shop", 5, &[HOST])]).claim_record());
-}
-
-#[test]
-fn a_class_that_is_created_later_brings_back_its_hosts_and_takes_no_other() {
-    let of_class = |ingress| with(ingress, &["spec", "ingressClassName"], json!("later"));
-    let class = manifest("IngressClass", "", "later", 0, json!({"controller": translate::INGRESS_CONTROLLER}));
-    let class = [with(class, &["apiVersion"], json!("networking.k8s.io/v1"))];
-    let mut engine =
-        start(&[class[0].clone(), of_class(ingress("blog", 1, &["own.io"])), ingress("shop", 5, &[HOST, "own.io"])]);
-    step(&mut engine, deletes(&class));
-    step(&mut engine, puts(&[of_class(ingress("blog", 1, &["own.io", HOST]))]));
-    assert_eq!(owner(&engine, "own.io"), "shop");
-    step(&mut engine, puts(&class));
-    assert_eq!(["own.io", HOST].map(|host| owner(&engine, host)), ["blog", "shop"]);
 }
 
 #[test]
@@ -343,18 +246,18 @@ fn an_owner_can_move_a_host_unseen_while_others_wait() {
 }
 
 #[test]
-fn a_namespace_with_too_many_hosts_displaces_no_other_from_the_record() {
+fn a_namespace_with_too_many_hosts_displaces_no_other_from_the_stored_table() {
     let hosts: Vec<_> = (0..50).flat_map(|number| [format!("h{number}.io"), format!("h{number}.y.io")]).collect();
     let hosts: Vec<_> = hosts.iter().map(String::as_str).collect();
     let old =
         start(&[ingress("thief", 1, &["own.io"]), ingress("shop", 5, &[HOST, "*.y.io"]), ingress("thief", 7, &hosts)]);
-    let (bytes, is_whole) = old.claim_record().encode(100);
+    let (bytes, is_whole) = old.cluster().owner_table().encode(100);
     assert!(bytes.len() <= 100 && !is_whole);
     for length in 0..bytes.len() {
-        ClaimRecord::decode(&bytes[..length]);
+        OwnerTable::decode(&bytes[..length]);
     }
     let mut engine = Engine::new(settings());
-    engine.restore_claim_record(ClaimRecord::decode(&bytes));
+    engine.restore_owner_table(&OwnerTable::decode(&bytes));
     let edit = puts(&[ingress("thief", 1, &[HOST, "*.y.io"])]);
     step(&mut engine, old.cluster().iter().cloned().map(Change::Put).chain(edit).collect());
     assert_eq!([HOST, "other.y.io"].map(|host| owner(&engine, host)), ["shop", "shop"]);
@@ -367,32 +270,6 @@ fn an_edited_route_takes_no_host_when_its_gateway_is_recreated() {
     step(&mut engine, deletes(&[gateway("infra", 0, None)]));
     step(&mut engine, puts(&[gateway("infra", 9, None)]));
     assert_eq!(owner(&engine, HOST), "shop");
-}
-
-#[test]
-fn a_date_ends_with_its_claim() {
-    let own = ingress("thief", 1, &["own.io"]);
-    for end in [Change::Put(object(own.clone())), Change::Delete(object(own.clone()).reference())] {
-        let mut engine = start(&[own.clone(), ingress("shop", 5, &[HOST])]);
-        step(&mut engine, puts(&[ingress("thief", 1, &[HOST])]));
-        assert!(!engine.cluster().claim_dates().is_empty());
-        step(&mut engine, vec![end]);
-        assert!(engine.cluster().claim_dates().is_empty());
-    }
-}
-
-#[test]
-fn a_namespace_with_too_many_dates_gains_no_host_and_displaces_no_other_date() {
-    let hosts: Vec<_> = (0..50).map(|number| format!("h{number}.io")).collect();
-    let hosts: Vec<_> = hosts.iter().map(String::as_str).collect();
-    let old =
-        [ingress("thief", 1, &["thief.io"]), ingress("other", 1, &["own.io"]), ingress("waiting", 2, &["own.io"])];
-    let mut engine = start(&[&old[..], &[ingress("shop", 5, &hosts)]].concat());
-    step(&mut engine, puts(&[ingress("thief", 1, &hosts), ingress("other", 1, &["own.io", "h0.io"])]));
-    assert!(engine.cluster().claim_dates().encode(200).len() <= 200);
-    let engine = restart(&engine, 200);
-    assert!(hosts.iter().all(|host| owner(&engine, host) == "shop"));
-    assert_eq!(owner(&engine, "own.io"), "other");
 }
 
 #[test]
@@ -410,10 +287,71 @@ fn an_edit_that_makes_an_ingress_too_large_keeps_its_hosts_wherever_it_lists_the
     for prefix in ["a", "b"] {
         step(&mut engine, oversized(prefix));
         assert_eq!(owner(&engine, HOST), "owner", "{prefix}");
-        assert_eq!(engine.cluster().claim_dates().encode(usize::MAX).lines().count(), 1, "{prefix}");
     }
-    assert_eq!(owner(&restart(&engine, usize::MAX), HOST), "owner");
+    assert_eq!(owner(&restart_after(&engine, Vec::new()), HOST), "owner");
     step(&mut engine, puts(&[ingress("owner", 1, &["other.io"])]));
     assert_eq!(owner(&engine, HOST), "waiting");
-    assert!(engine.cluster().claim_dates().is_empty());
+}
+
+#[test]
+fn a_host_survives_a_rename_and_a_move_between_the_apis_while_others_wait() {
+    let waiting = [ingress("waiting", 2, &[HOST]), route("waiting", 2, HOST), gateway("waiting", 2, Some(HOST))];
+    let forms = [ingress("shop", 5, &[HOST]), route("shop", 6, HOST), gateway("shop", 7, Some(HOST))];
+    let mut previous = ingress("shop", 1, &[HOST]);
+    let mut engine = start(&[&waiting[..], &[gateway("infra", 0, None), previous.clone()]].concat());
+    for next in forms {
+        step(&mut engine, puts(std::slice::from_ref(&next)));
+        step(&mut engine, deletes(&[std::mem::replace(&mut previous, next)]));
+        assert_eq!(owner(&engine, HOST), "shop", "{previous}");
+        assert_eq!(owner(&restart_after(&engine, Vec::new()), HOST), "shop", "{previous}");
+    }
+    step(&mut engine, deletes(&[previous]));
+    assert_eq!(owner(&engine, HOST), "waiting");
+}
+
+#[test]
+fn a_gateway_gets_no_other_host_of_the_namespaces_that_attach_to_it() {
+    let hostless = with(route("shop", 5, HOST), &["spec", "hostnames"], Value::Null);
+    let mut engine = start(&[gateway("infra", 0, Some("own.io")), hostless, ingress("shop", 5, &[HOST])]);
+    step(&mut engine, puts(&[gateway("infra", 0, Some(HOST)), route("infra", 0, HOST)]));
+    let response = Proxy::new(&engine.translation()).send(Request { tls: false, host: HOST, path: "/", ca: None });
+    assert_eq!(response.route.unwrap().0.kind, "Ingress");
+}
+
+#[test]
+fn the_port_that_an_owner_does_not_serve_reaches_only_the_namespaces_that_it_trusts() {
+    let https = json!([{"name": "l", "port": 443, "protocol": "HTTPS", "hostname": HOST}]);
+    let own = with(gateway("shop", 5, None), &["spec", "listeners"], https.clone());
+    let catch_all = |namespace| with(route(namespace, 9, HOST), &["spec", "hostnames"], Value::Null);
+    let shared = gateway("infra", 0, None);
+    for others in [
+        vec![ingress("thief", 9, &[HOST])],
+        vec![ingress("thief", 9, &["*.x.io"])],
+        vec![ingress("thief", 9, &[""])],
+        vec![gateway("thief", 9, Some("*.io"))],
+        vec![shared.clone(), route("thief", 9, HOST)],
+        vec![shared.clone(), route("thief", 9, "*.x.io")],
+        vec![shared.clone(), catch_all("thief")],
+    ] {
+        let engine = start(&[std::slice::from_ref(&own), &others].concat());
+        let response = Proxy::new(&engine.translation()).send(Request { tls: false, host: HOST, path: "/", ca: None });
+        assert_eq!(response.route, None, "{others:?}");
+    }
+    // The usual redirect to HTTPS is a route of the Gateway's namespace.
+    let set = json!({"parentRef": {"namespace": "infra", "name": "g"}, "listeners": https});
+    let engine = start(&[shared, catch_all("infra"), manifest("ListenerSet", "shop", "s", 5, set)]);
+    assert_eq!(owner(&engine, HOST), "infra");
+}
+
+#[test]
+fn a_row_without_claims_decides_between_returning_claims_for_a_day() {
+    let (shop, thief) = (ingress("shop", 5, &[HOST]), ingress("thief", 1, &[HOST]));
+    for (later, winner) in [(24 * 3600, "shop"), (24 * 3600 + 1, "thief")] {
+        let mut engine = start(std::slice::from_ref(&shop));
+        step(&mut engine, deletes(std::slice::from_ref(&shop)));
+        engine.set_time(later);
+        step(&mut engine, Vec::new());
+        step(&mut engine, puts(&[shop.clone(), thief.clone()]));
+        assert_eq!(owner(&engine, HOST), winner);
+    }
 }

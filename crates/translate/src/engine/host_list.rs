@@ -1,0 +1,116 @@
+//! Lists the owner of each host, for `scalwsctl hosts`.
+
+use std::collections::BTreeSet;
+
+use config::{Domain, ListenerName};
+
+use super::Engine;
+use crate::cluster::FleetName;
+use crate::fleet::FleetState;
+use crate::model::HostKey;
+use crate::objects::ObjectId;
+use crate::owner_table::Scope;
+use crate::tenancy::port_claims::Claim;
+use crate::tenancy::port_owner::{Decision, HostOwners};
+
+/// A row of the owner table, or a claimed host that has no owner.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostOwner {
+    /// The fleet.
+    pub fleet: FleetName,
+    /// The name, wildcard or catch-all; `None` for a TCP or UDP port.
+    pub host: Option<Domain>,
+    /// Set if the row covers one port only.
+    pub port: Option<ListenerName>,
+    /// Whether the row covers only the routes of a listener that another row covers.
+    pub is_for_routes: bool,
+    /// The namespace, or why no claim gets the host.
+    pub owner: Result<String, String>,
+    /// Whether an entry of `tenancy.domains` matches the host.
+    pub is_assigned: bool,
+    /// Since when the namespace has the host, in Unix seconds.
+    pub since: Option<u32>,
+    /// With `crossNamespacePaths`, the other namespaces that are served.
+    pub shared_with: BTreeSet<String>,
+    /// The objects of other namespaces that claim the host and are not served, oldest first.
+    pub waiting: Vec<ObjectId>,
+}
+
+impl Engine {
+    /// Lists the claimed hosts of all shared fleets, sorted. It takes time in proportion to all claims.
+    pub fn hosts(&self) -> Vec<HostOwner> {
+        let mut hosts = Vec::new();
+        for (key, owners) in self.stages.owners.sorted().into_iter().filter(|(key, _)| !key.fleet.is_of_gateway()) {
+            for (scope, ownership) in owners.scopes.iter() {
+                let (owner, is_assigned) = match &**ownership {
+                    Ok(owner) => (Ok(owner.namespace.to_string()), owner.is_assigned),
+                    Err(conflict) => (Err(conflict.to_string()), false),
+                };
+                hosts.push(HostOwner { is_assigned, ..self.list_row(key, owners, *scope, owner) });
+            }
+            for (scope, namespace) in owners.rows().filter(|(scope, _)| matches!(scope, Scope::Routes(_))) {
+                hosts.push(self.list_row(key, owners, scope, Ok(namespace.to_owned())));
+            }
+        }
+        hosts
+    }
+
+    fn list_row(&self, key: &HostKey, owners: &HostOwners, scope: Scope, owner: Result<String, String>) -> HostOwner {
+        let mut row = HostOwner {
+            fleet: key.fleet.clone(),
+            host: Some(key.domain.clone()),
+            port: None,
+            is_for_routes: matches!(scope, Scope::Routes(_)),
+            since: owner.as_ref().ok().and(self.cluster.owner_table().get(key.row(scope))).map(|row| row.since),
+            owner,
+            is_assigned: false,
+            shared_with: BTreeSet::new(),
+            waiting: Vec::new(),
+        };
+        if let Scope::Port(port) | Scope::Routes(port) = scope {
+            row.port = Some(port);
+            let claims = self.stages.gateway.claims.get(key).and_then(|ports| ports.get(&port));
+            if claims.is_some_and(|claims| !claims.has_hostnames()) {
+                row.host = None;
+            }
+        }
+        let rules = self.stages.fleets.get(&key.fleet).and_then(FleetState::rules);
+        let shares_hosts = rules.is_some_and(|rules| rules.settings.tenancy.cross_namespace_paths);
+        let mut listed = BTreeSet::new();
+        for (claim, is_served) in self.claims_of_row(key, owners, scope) {
+            if row.owner.as_deref() == Ok(claim.namespace()) {
+                continue;
+            } else if is_served && shares_hosts {
+                row.shared_with.insert(claim.namespace().to_owned());
+            } else if !is_served && listed.insert(claim.source.clone()) {
+                row.waiting.push(claim.source);
+            }
+        }
+        row
+    }
+
+    /// Returns the claims, each with whether it is served.
+    fn claims_of_row(&self, key: &HostKey, owners: &HostOwners, scope: Scope) -> BTreeSet<(Claim, bool)> {
+        let mut all = BTreeSet::new();
+        if scope == Scope::Host
+            && let Some((claims, state)) = self.stages.claims.host(key).zip(self.stages.hosts.get(key))
+        {
+            all.extend(
+                claims.all().map(|one| (Claim::of_ingress(one), !one.weak && state.admits(&one.source.namespace))),
+            );
+        }
+        for (port, (of_port, decided)) in owners.ports.iter() {
+            let Some(claims) = self.stages.gateway.claims.get(key).and_then(|ports| ports.get(port)) else { continue };
+            if scope == *of_port {
+                let holds = |id| decided.listeners.get(id).is_some_and(Decision::holds_host);
+                all.extend(claims.listeners().map(|(claim, id, _)| (claim.clone(), holds(id))));
+            }
+            let of_routes = if decided.route_owner.is_some() { Scope::Routes(*port) } else { *of_port };
+            for (group, _) in claims.route_groups().filter(|_| scope == of_routes) {
+                let is_served = self.stages.serves_routes(key, *port, &group.namespace);
+                all.extend(claims.routes(group).map(|(claim, _)| (claim.clone(), is_served)));
+            }
+        }
+        all
+    }
+}

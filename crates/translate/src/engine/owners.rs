@@ -1,0 +1,84 @@
+//! The engine writes the owners that a step has decided to the owner table.
+
+use std::collections::BTreeSet;
+
+use config::Domain;
+
+use super::Engine;
+use crate::ingress::parse::{HOSTS_MAX, Parsed};
+use crate::model::{Delta, HostKey};
+use crate::objects::NamespacedName;
+use crate::owner_table::{OwnerTable, Scope};
+use crate::stages::Unit;
+use crate::tenancy::port_owner::HostOwners;
+
+impl Engine {
+    /// Applies the table of another engine, whose rows replace those of this one. Before the first step, the delta is
+    /// empty.
+    pub fn restore_owner_table(&mut self, stored: &OwnerTable) -> Delta {
+        let now = self.cluster.time();
+        let mut changed = self.cluster.owner_table_mut().overwrite(stored, now);
+        if !self.started {
+            return Delta::default();
+        }
+        for (host, owners) in self.stages.owners.sorted() {
+            // A name has no row if it came after a wildcard of another namespace, which this engine may not know.
+            let row = host.row(Scope::Host);
+            if stored.get(row).is_none()
+                && let Some(owner) = owners.owner()
+            {
+                let wildcards = self.stages.wider_hosts(host).into_iter().filter(|key| !key.domain.is_any());
+                if wildcards
+                    .filter_map(|key| stored.get(key.row(Scope::Host)))
+                    .any(|row| row.namespace != owner.namespace)
+                {
+                    self.cluster.owner_table_mut().remove(row);
+                    changed.insert(row);
+                }
+            }
+            let of_routes = owners.ports.keys().map(|port| Scope::Routes(*port));
+            if owners.scopes.keys().copied().chain(of_routes).any(|scope| changed.contains(&host.row(scope))) {
+                self.queue.insert(Unit::host(host.clone()));
+            }
+        }
+        self.run();
+        self.ledger.finish()
+    }
+
+    /// Notes the rows of a host before and after its unit.
+    pub(super) fn queue_rows(&mut self, host: &HostKey, new: Option<&HostOwners>) {
+        let old = self.stages.owners.get(host).into_iter().flat_map(HostOwners::rows);
+        self.changed_rows.extend(old.map(|(scope, _)| (host.row(scope), None)));
+        let new = new.into_iter().flat_map(HostOwners::rows);
+        self.changed_rows.extend(new.map(|(scope, namespace)| (host.row(scope), Some(namespace.into()))));
+    }
+
+    pub(super) fn flush_rows(&mut self) {
+        let now = self.cluster.time();
+        let table = self.cluster.owner_table_mut();
+        for (id, namespace) in std::mem::take(&mut self.changed_rows) {
+            match namespace {
+                Some(namespace) => table.hold(id, &namespace, now),
+                None => table.release(id, now),
+            }
+        }
+        table.expire(now);
+    }
+
+    /// Makes an Ingress that is too large to claim all its hosts keep those that its namespace holds, wherever it lists
+    /// them (ADR 0098). Returns whether it must be parsed again.
+    pub(super) fn pin_hosts(&mut self, key: &NamespacedName, parsed: Option<(&Parsed, &BTreeSet<Domain>)>) -> bool {
+        let mut pinned = BTreeSet::new();
+        if let Some((parsed, unclaimed)) = parsed
+            && let Some(fleet) = &parsed.fleet
+            && !unclaimed.is_empty()
+        {
+            let is_held = |domain: &&Domain| {
+                let row = HostKey { fleet: fleet.clone(), domain: (*domain).clone() }.row(Scope::Host);
+                self.cluster.owner_table().get(row).is_some_and(|row| row.namespace == key.namespace)
+            };
+            pinned.extend(parsed.domains.keys().chain(unclaimed).filter(is_held).take(HOSTS_MAX).cloned());
+        }
+        self.cluster.pin_hosts(key, pinned)
+    }
+}

@@ -1,0 +1,33 @@
+//! A Gateway, ListenerSet or route is warned when a RoutePolicy no longer covers it.
+
+use crate::model::{Finding, reasons, shorten};
+use crate::objects::{GatewayObject, NamespacedName};
+use crate::references::route_policy::TargetPolicies;
+
+/// `detached` has left the object. `policies` still name it, but perhaps a listener or rule that was renamed.
+pub(crate) fn findings(
+    object: &GatewayObject,
+    detached: Option<&NamespacedName>,
+    policies: Option<&TargetPolicies>,
+) -> Vec<Finding> {
+    let warning = |message| Finding::warning(reasons::POLICY_DETACHED, "spec", message);
+    let mut findings = Vec::from_iter(detached.map(|policy| {
+        warning(format!(
+            "RoutePolicy {policy} was deleted or its targetRefs changed, so requests are served without it; restore it \
+             if that is a mistake. This warning ends after an hour"
+        ))
+    }));
+    for (section, policies) in policies.into_iter().flatten() {
+        if let Some((section, policy)) = section.as_ref().zip(policies.first())
+            && !object.has_section(section)
+        {
+            findings.push(warning(format!(
+                "RoutePolicy {} has no effect, because no listener or rule is named {:?}; restore the name, or correct \
+                 the policy",
+                policy.key,
+                shorten(section)
+            )));
+        }
+    }
+    findings
+}

@@ -1,0 +1,183 @@
+//! The owner table says which namespace holds each host. It is an input and an output of translation (ADR 0101).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use compact_str::CompactString;
+use config::{Domain, ListenerName};
+
+use crate::fleet_name::FleetName;
+
+/// How long a row outlasts its claims, in seconds. If a deleted class or Gateway returns, all claims return together,
+/// and the row decides between them.
+const RELEASED_SECONDS: u32 = 24 * 3600;
+/// The most rows without claims. The oldest are removed first.
+const RELEASED_MAX: usize = 1 << 16;
+const ID_BYTES: usize = 10;
+const ROW_BYTES: usize = ID_BYTES + 4;
+
+/// What a row covers of its host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Scope {
+    /// A name on all ports, or the catch-all on the HTTP and HTTPS ports of the fleet.
+    Host,
+    /// The catch-all on another port, which for TCP and UDP is the whole port.
+    Port(ListenerName),
+    /// The routes on one port of a host that namespaces cannot share, although its listener admits several.
+    Routes(ListenerName),
+}
+
+impl Scope {
+    /// Returns the scope that covers a port of a host.
+    pub(crate) fn of(host: &Domain, port: ListenerName, is_default_port: bool) -> Scope {
+        if host.is_any() && !is_default_port { Scope::Port(port) } else { Scope::Host }
+    }
+}
+
+/// The digest of a fleet, host and scope. It has a fixed size, so that one ConfigMap holds a large table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RowId([u8; ID_BYTES]);
+
+impl RowId {
+    pub(crate) fn new(fleet: &FleetName, host: &Domain, scope: Scope) -> RowId {
+        let text = match scope {
+            Scope::Host => format!("{fleet} {host}"),
+            Scope::Port(port) => format!("{fleet} {host} {port}"),
+            Scope::Routes(port) => format!("{fleet} {host} {port} routes"),
+        };
+        let mut digest = [0; ID_BYTES];
+        blake3::Hasher::new().update(text.as_bytes()).finalize_xof().fill(&mut digest);
+        RowId(digest)
+    }
+}
+
+/// Times are in Unix seconds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Row {
+    pub(crate) namespace: CompactString,
+    pub(crate) since: u32,
+    released: Option<u32>,
+}
+
+/// The namespace that holds each host and port of all fleets.
+#[derive(Clone, Debug, Default)]
+pub struct OwnerTable {
+    rows: BTreeMap<RowId, Row>,
+    /// The rows without claims, oldest first.
+    released: BTreeSet<(u32, RowId)>,
+    version: u64,
+}
+
+impl OwnerTable {
+    /// Returns a number that changes whenever the result of [`OwnerTable::encode`] may.
+    pub fn version(&self) -> u64 {
+        self.version
+    }
+
+    pub(crate) fn get(&self, id: RowId) -> Option<&Row> {
+        self.rows.get(&id)
+    }
+
+    /// Gives a row to a namespace, which has it `since` then unless it already had it.
+    pub(crate) fn hold(&mut self, id: RowId, namespace: &str, since: u32) {
+        let row = self.rows.entry(id).or_insert(Row { namespace: CompactString::default(), since, released: None });
+        if let Some(time) = row.released.take() {
+            self.released.remove(&(time, id));
+        }
+        if row.namespace != namespace {
+            *row = Row { namespace: namespace.into(), since, released: None };
+            self.version += 1;
+        }
+    }
+
+    /// Notes that nothing claims a row. Any claim can then take it, but its namespace still comes first.
+    pub(crate) fn release(&mut self, id: RowId, now: u32) {
+        if let Some(row) = self.rows.get_mut(&id) {
+            self.released.insert((*row.released.get_or_insert(now), id));
+        }
+    }
+
+    pub(crate) fn release_all(&mut self, now: u32) {
+        for (id, row) in &mut self.rows {
+            self.released.insert((*row.released.get_or_insert(now), *id));
+        }
+    }
+
+    /// Removes the released rows that are too old or too many.
+    pub(crate) fn expire(&mut self, now: u32) {
+        while let Some(&(time, id)) = self.released.first()
+            && (now.saturating_sub(time) > RELEASED_SECONDS || self.released.len() > RELEASED_MAX)
+        {
+            self.remove(id);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, id: RowId) {
+        if let Some(time) = self.rows.remove(&id).and_then(|row| row.released) {
+            self.released.remove(&(time, id));
+        }
+        self.version += 1;
+    }
+
+    /// Replaces rows with those of `stored`. Returns the ones whose namespace changed, which count as released.
+    pub(crate) fn overwrite(&mut self, stored: &OwnerTable, now: u32) -> BTreeSet<RowId> {
+        let mut changed = BTreeSet::new();
+        for (id, row) in &stored.rows {
+            if let Some(own) = self.rows.get_mut(id).filter(|own| own.namespace == row.namespace) {
+                own.since = row.since;
+            } else {
+                self.hold(*id, &row.namespace, row.since);
+                self.release(*id, now);
+                changed.insert(*id);
+            }
+        }
+        changed
+    }
+
+    /// Returns at most `limit` bytes, and whether they hold every row that has claims.
+    ///
+    /// Namespaces share the space evenly, so one with many hosts displaces none of a smaller one.
+    pub fn encode(&self, limit: usize) -> (Vec<u8>, bool) {
+        let mut namespaces: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+        for (id, row) in &self.rows {
+            namespaces.entry(&row.namespace).or_default().push((row.released.is_some(), id, row.since));
+        }
+        let mut namespaces = Vec::from_iter(namespaces);
+        namespaces.sort_by_key(|(_, rows)| std::cmp::Reverse(rows.len()));
+        let mut bytes = Vec::new();
+        let mut is_whole = true;
+        while let Some((name, mut rows)) = namespaces.pop() {
+            let share = (limit - bytes.len()) / (namespaces.len() + 1);
+            let count = rows.len().min(share.saturating_sub(1 + name.len() + 4) / ROW_BYTES);
+            rows.sort_unstable();
+            is_whole &= rows.drain(count..).all(|(is_released, ..)| is_released);
+            let (Ok(length), Ok(count @ 1..)) = (u8::try_from(name.len()), u32::try_from(count)) else { continue };
+            bytes.push(length);
+            bytes.extend(name.as_bytes());
+            bytes.extend(count.to_be_bytes());
+            for (_, id, since) in rows {
+                bytes.extend(id.0);
+                bytes.extend(since.to_be_bytes());
+            }
+        }
+        (bytes, is_whole)
+    }
+
+    /// Reads the bytes of [`OwnerTable::encode`], as far as they are valid.
+    pub fn decode(mut bytes: &[u8]) -> OwnerTable {
+        let mut table = OwnerTable::default();
+        while table.decode_namespace(&mut bytes).is_some() {}
+        table
+    }
+
+    fn decode_namespace(&mut self, bytes: &mut &[u8]) -> Option<()> {
+        fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+            bytes.split_off(..N)?.try_into().ok()
+        }
+        let [length] = take(bytes)?;
+        let namespace = str::from_utf8(bytes.split_off(..usize::from(length))?).ok()?;
+        for _ in 0..u32::from_be_bytes(take(bytes)?) {
+            self.hold(RowId(take(bytes)?), namespace, u32::from_be_bytes(take(bytes)?));
+        }
+        Some(())
+    }
+}

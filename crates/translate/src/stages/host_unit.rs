@@ -1,0 +1,121 @@
+//! The unit of a host decides its owner, and then what serves each of its ports.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use compact_str::CompactString;
+use config::ListenerName;
+
+use super::{Key, View};
+use crate::collections::{SmallMap, SmallSet};
+use crate::gateway::host::{self, ListenerHosts};
+use crate::gateway::parent::ParentView;
+use crate::ingress::hosts::{self, HostState};
+use crate::ingress::rules::FleetView;
+use crate::model::HostKey;
+use crate::owner_table::Scope;
+use crate::tenancy::domains::Assignment;
+use crate::tenancy::owner::{self, Wildcard};
+use crate::tenancy::port_claims::{Claim, PortClaims};
+use crate::tenancy::port_owner::{Contest, Grants, HostOwners, Wider};
+
+/// The result of the unit of a host.
+#[derive(Default)]
+pub(crate) struct DecidedHost {
+    pub(crate) owners: Option<HostOwners>,
+    /// The namespaces whose routes are served on each port. It is apart from `owners`, so that a namespace that joins
+    /// a host does not rebuild the routes of all others.
+    pub(crate) served: SmallSet<(ListenerName, CompactString)>,
+    pub(crate) ingress: Option<HostState>,
+    pub(crate) listeners: Option<ListenerHosts>,
+}
+
+impl View<'_> {
+    pub(crate) fn decide_host(&self, key: &HostKey) -> DecidedHost {
+        let Some((fleet, rules)) = self.fleet(&key.fleet).zip(self.rules(&key.fleet)) else {
+            return DecidedHost::default();
+        };
+        self.reads(|| Key::Claims(key.clone()));
+        let no_ports = SmallMap::default();
+        let no_claims = PortClaims::default();
+        let ports = self.stages.gateway.claims.get(key).unwrap_or(&no_ports);
+        let default_ports = [fleet.http_port, fleet.https_port].map(ListenerName::tcp);
+        let has_one_gateway = key.fleet.is_of_gateway();
+        let scope_of = |port| Scope::of(&key.domain, port, !has_one_gateway && default_ports.contains(&port));
+        let wider_keys = self.stages.wider_hosts(key);
+        let wider: Vec<_> = wider_keys.iter().filter_map(|key| Some((key, self.owners(key)?))).collect();
+        let wildcards = if has_one_gateway { Vec::new() } else { self.wildcards(&wider) };
+
+        let mut decided = DecidedHost::default();
+        let mut owners = HostOwners::default();
+        let of_ingresses = self.stages.claims.host(key).map(|_| Scope::Host);
+        for scope in ports.keys().copied().map(scope_of).chain(of_ingresses).collect::<BTreeSet<_>>() {
+            let in_scope = || ports.iter().filter(|(port, _)| scope_of(**port) == scope);
+            let ingresses = self.stages.claims.host(key).filter(|_| scope == Scope::Host);
+            let has_names = in_scope().all(|(_, claims)| claims.has_hostnames());
+            let assignment = if has_names { rules.domains.find(&key.domain) } else { Assignment::Open };
+            let is_allowed = |namespace: &str| assignment.allows(namespace, |name| self.namespace_labels(name));
+            let candidates = owner::candidates(&key.domain, ingresses, in_scope().map(|(_, claims)| claims));
+            let ownership = owner::decide(candidates, self.holder(key, scope), &wildcards, assignment, &is_allowed);
+
+            let mut grants = Grants {
+                ownership: &ownership,
+                is_allowed: &is_allowed,
+                delegates: BTreeSet::new(),
+                shares_hosts: rules.settings.tenancy.cross_namespace_paths,
+                has_one_gateway,
+                is_auth_host: rules.global_auth.as_ref().is_some_and(|auth| auth.host.as_ref() == Some(&key.domain)),
+            };
+            in_scope().for_each(|(_, claims)| grants.delegate(&key.domain, claims));
+            let ingress = ownership.as_ref().ok().and_then(|owner| ingresses?.of(&owner.namespace)?.oldest());
+            let mut contested: BTreeSet<_> = in_scope().map(|(port, _)| *port).collect();
+            // Nothing reads the ports of a name that only Ingresses claim.
+            if scope == Scope::Host && !has_one_gateway && (key.domain.is_wildcard() || !ports.is_empty()) {
+                contested.extend(default_ports);
+            }
+            for port in contested {
+                let is_default_port = default_ports.contains(&port);
+                let contest = Contest {
+                    domain: &key.domain,
+                    grants: &grants,
+                    ingress: ingress.filter(|_| is_default_port).map(Claim::of_ingress),
+                    claims: ports.get(&port).unwrap_or(&no_claims),
+                    wider: wider.iter().filter_map(|(key, owners)| Wider::new(&key.domain, owners, port)).collect(),
+                    route_holder: self.holder(key, Scope::Routes(port)),
+                    is_default_port,
+                };
+                let (owner, served) = contest.decide();
+                served.into_iter().for_each(|namespace| _ = decided.served.insert((port, namespace.into()), ()));
+                owners.ports.insert(port, (scope, owner));
+            }
+            if ingresses.is_some() {
+                decided.ingress = hosts::decide(self, key, &ownership, &owners, &is_allowed);
+            }
+            owners.scopes.insert(scope, Arc::new(ownership));
+        }
+        decided.listeners = host::build(key, ports, &owners, fleet.https_port);
+        DecidedHost { owners: Some(owners), ..decided }
+    }
+
+    pub(super) fn owners(&self, host: &HostKey) -> Option<&HostOwners> {
+        self.reads(|| Key::Owners(host.clone()));
+        self.stages.owners.get(host)
+    }
+
+    /// The owner table is read without a key. A step changes it only at its end, to what every unit has decided.
+    fn holder(&self, host: &HostKey, scope: Scope) -> Option<&str> {
+        Some(&self.cluster.owner_table().get(host.row(scope))?.namespace)
+    }
+
+    fn wildcards<'k>(&self, wider: &[(&'k HostKey, &'k HostOwners)]) -> Vec<Wildcard<'k>> {
+        let wildcards = wider.iter().filter_map(|(key, owners)| {
+            let owner = owners.owner().filter(|owner| owner.covers_names_below(&key.domain))?;
+            Some(Wildcard {
+                domain: &key.domain,
+                owner,
+                is_held: self.holder(key, Scope::Host) == Some(&owner.namespace),
+            })
+        });
+        wildcards.collect()
+    }
+}

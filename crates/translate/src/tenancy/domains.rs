@@ -1,0 +1,66 @@
+//! `tenancy.domains` restricts which namespaces may own a host.
+
+use std::collections::BTreeMap;
+
+use config::Domain;
+
+use crate::objects::{DomainAssignment, StringMap, Tenancy, selects};
+
+/// The entries of `tenancy.domains`, by their `host` and by their `domain`.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Domains {
+    hosts: BTreeMap<String, Vec<DomainAssignment>>,
+    domains: BTreeMap<String, Vec<DomainAssignment>>,
+    is_required: bool,
+}
+
+/// The namespaces that may own a host.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Assignment<'a> {
+    /// No entry matches, so any may.
+    Open,
+    /// No entry matches, and the fleet has `requireAssignment`.
+    Missing,
+    /// Those of the most specific entries.
+    To(&'a [DomainAssignment]),
+}
+
+impl Domains {
+    pub(crate) fn new(tenancy: &Tenancy) -> Domains {
+        let mut all = Domains { is_required: tenancy.require_assignment, ..Domains::default() };
+        for entry in &tenancy.domains {
+            if let Some(host) = &entry.host {
+                all.hosts.entry(host.clone()).or_default().push(entry.clone());
+            } else if let Some(domain) = &entry.domain {
+                all.domains.entry(domain.clone()).or_default().push(entry.clone());
+            }
+        }
+        all
+    }
+
+    pub(crate) fn find(&self, host: &Domain) -> Assignment<'_> {
+        let of_domain = || host.enclosing_domains().find_map(|domain| self.domains.get(domain));
+        match self.hosts.get(host.as_written()).or_else(of_domain) {
+            Some(entries) => Assignment::To(entries),
+            None if self.is_required => Assignment::Missing,
+            None => Assignment::Open,
+        }
+    }
+}
+
+impl Assignment<'_> {
+    /// Returns whether [`Assignment::allows`] may ask for labels.
+    pub(crate) fn reads_labels(self) -> bool {
+        matches!(self, Assignment::To(entries) if entries.iter().any(|entry| entry.namespace_selector.is_some()))
+    }
+
+    /// `labels` returns `None` for an unknown Namespace, which no selector matches.
+    pub(crate) fn allows(self, namespace: &str, labels: impl Fn(&str) -> Option<StringMap>) -> bool {
+        let Assignment::To(entries) = self else { return matches!(self, Assignment::Open) };
+        entries.iter().any(|entry| {
+            let is_selected = |selector| labels(namespace).is_some_and(|labels| selects(selector, namespace, &labels));
+            entry.namespaces.as_ref().is_some_and(|names| names.contains(namespace))
+                || entry.namespace_selector.as_ref().is_some_and(is_selected)
+        })
+    }
+}

@@ -1,0 +1,153 @@
+//! Translation agrees with the model over random histories of creations, edits, renames, deletions and restarts.
+
+use serde_json::{Value, json};
+use testkit::Rng;
+use translate::{Change, Engine, translate};
+
+use super::model::{self, Host, Namespace, Object, Spec, TCP_PORT, Table};
+use super::{ingress, restart_after, settings, with};
+use crate::support::gateway_api::manifest;
+use crate::support::proxy::{Proxy, Request};
+use crate::support::{object, shared_hosts};
+
+const NAMESPACES: [Namespace; 3] = ["a", "b", "c"];
+const NAMES: [Host; 4] = ["a.x.io", "b.x.io", "a.b.x.io", "a.org"];
+
+fn written(host: Host) -> Option<String> {
+    (host != "*").then(|| host.replace("**", "*"))
+}
+
+fn to_manifest(Object { namespace, name, created, spec }: &Object) -> Value {
+    match spec {
+        Spec::Ingress(hosts) => {
+            let hosts: Vec<_> = hosts.iter().map(|host| if *host == "*" { "" } else { host }).collect();
+            with(ingress(namespace, *created, &hosts), &["metadata", "name"], json!(name))
+        }
+        Spec::Gateway(listeners) => {
+            let listeners = listeners.iter().enumerate().map(|(at, (host, port))| {
+                let (protocol, hostname) = match (*host, port) {
+                    (TCP_PORT, _) => ("TCP", None),
+                    (_, 443) => ("HTTPS", written(host)),
+                    _ => ("HTTP", written(host)),
+                };
+                let all = json!({"namespaces": {"from": "All"}});
+                json!({"name": format!("l{at}"), "port": port, "protocol": protocol, "hostname": hostname, "allowedRoutes": all})
+            });
+            let spec = json!({"gatewayClassName": "scalws", "listeners": Vec::from_iter(listeners)});
+            manifest("Gateway", namespace, name, *created, spec)
+        }
+        Spec::Route { gateway, hostname } => {
+            let parents = json!([{"namespace": gateway.0, "name": gateway.1}]);
+            let spec = json!({"parentRefs": parents, "hostnames": Vec::from_iter(written(hostname)), "rules": [{}]});
+            manifest("HTTPRoute", namespace, name, *created, spec)
+        }
+    }
+}
+
+/// `kind` is the first letter of the object's name.
+fn random_spec(rng: &mut Rng, kind: char, objects: &[Object]) -> Spec {
+    let host = |rng: &mut Rng, wildcards: &[Host]| *rng.pick(&[&NAMES[..], wildcards].concat());
+    let of_gateway = ["**.x.io", "**.x.io", "**.b.x.io", "**.org", "*", "*"];
+    match kind {
+        'i' => Spec::Ingress((0..=rng.index(2)).map(|_| host(rng, &["*.x.io", "*"])).collect()),
+        'g' => {
+            let listener = |rng: &mut Rng| match rng.one_in(8) {
+                true => (TCP_PORT, 9000),
+                false => (host(rng, &of_gateway), *rng.pick(&[80, 443])),
+            };
+            Spec::Gateway((0..=rng.index(2)).map(|_| listener(rng)).collect())
+        }
+        _ => {
+            let gateways = objects.iter().filter(|one| matches!(one.spec, Spec::Gateway(_)));
+            let gateways: Vec<_> = gateways.map(|one| (one.namespace, one.name.clone())).collect();
+            let gateway = if gateways.is_empty() { ("a", "none".to_owned()) } else { rng.pick(&gateways).clone() };
+            Spec::Route { gateway, hostname: host(rng, &of_gateway) }
+        }
+    }
+}
+
+/// Makes one change. `now` is the creation time of a new object.
+fn change(rng: &mut Rng, objects: &mut Vec<Object>, now: usize) -> Vec<Change> {
+    let put = |one: &Object| Change::Put(object(to_manifest(one)));
+    let delete = |one: &Object| Change::Delete(object(to_manifest(one)).reference());
+    let action = if objects.len() < 4 { 0 } else { rng.index(5) };
+    if action < 2 {
+        let kind = *rng.pick(&['i', 'g', 'r', 'r']);
+        let spec = random_spec(rng, kind, objects);
+        objects.push(Object { namespace: *rng.pick(&NAMESPACES), name: format!("{kind}{now}"), created: now, spec });
+        return vec![put(&objects[objects.len() - 1])];
+    }
+    let old = objects.swap_remove(rng.index(objects.len()));
+    let kind = old.name.chars().next().unwrap();
+    let new = match action {
+        2 => return vec![delete(&old)],
+        3 => Object { spec: random_spec(rng, kind, objects), ..old.clone() },
+        _ => Object { name: format!("{kind}{now}"), created: now, ..old.clone() },
+    };
+    let changes = [put(&new)].into_iter().chain((new.name != old.name).then(|| delete(&old))).collect();
+    objects.push(new);
+    changes
+}
+
+fn owners_of(engine: &Engine) -> Vec<(String, String)> {
+    let rows = engine.hosts().into_iter().filter(|row| !row.is_for_routes);
+    let mut owners = Vec::from_iter(rows.filter_map(|row| {
+        Some((row.host.map_or_else(|| TCP_PORT.to_owned(), |host| host.to_string()), row.owner.ok()?))
+    }));
+    owners.sort();
+    owners
+}
+
+#[test]
+fn translation_agrees_with_the_model() {
+    let (mut against_age, mut to_owner, mut to_non_owner) = (0, 0, 0);
+    for seed in 0..testkit::scaled(150, 5_000) {
+        let mut rng = Rng::new(seed);
+        let mut engine = Engine::new(settings());
+        engine.apply(Vec::new());
+        let (mut objects, mut table, mut domains) = (Vec::new(), Table::new(), Vec::new());
+        for now in 0..25 {
+            let mut changes = [2 * now, 2 * now + 1][..=rng.index(2)]
+                .iter()
+                .flat_map(|now| change(&mut rng, &mut objects, *now))
+                .collect::<Vec<_>>();
+            if rng.one_in(10) {
+                domains = Vec::from_iter(
+                    ["x.io", "b.x.io"].map(|domain| (domain, vec![*rng.pick(&NAMESPACES), *rng.pick(&NAMESPACES)])),
+                );
+                domains.retain(|_| rng.one_in(2));
+                let entries = domains.iter().map(|(domain, names)| json!({"domain": domain, "namespaces": names}));
+                changes.push(Change::Put(object(shared_hosts::fleet(&json!({"domains": Vec::from_iter(entries)})))));
+            }
+            // The table from before the step is an input of the pure function.
+            let mut input = engine.cluster().clone();
+            changes.iter().for_each(|change| input.apply(change));
+            if rng.one_in(5) {
+                engine = restart_after(&engine, changes);
+            } else {
+                engine.apply(changes);
+            }
+            let context = format!("seed {seed}, step {now}: {domains:?} {table:?}\n{objects:#?}");
+            assert!(translate(&input) == engine.translation(), "{context}");
+            assert!(translate(engine.cluster()) == engine.translation(), "{context}");
+
+            let owners = model::step(&mut table, &objects, &domains);
+            let expected = owners.iter().map(|(host, namespace)| ((*host).to_owned(), (*namespace).to_owned()));
+            assert_eq!(owners_of(&engine), Vec::from_iter(expected), "{context}");
+            against_age += usize::from(owners != model::step(&mut Table::new(), &objects, &domains));
+
+            let proxy = Proxy::new(&engine.translation());
+            for host in NAMES.into_iter().filter(|name| owners.contains_key(name)) {
+                for tls in [false, true] {
+                    let Some((route, _)) = proxy.send(Request { tls, host, path: "/", ca: None }).route else {
+                        continue;
+                    };
+                    let recipients = model::recipients(&owners, &objects, host);
+                    assert!(recipients.contains(&*route.namespace), "{host} reaches {route}, TLS: {tls}, {context}");
+                    *(if route.namespace == owners[host] { &mut to_owner } else { &mut to_non_owner }) += 1;
+                }
+            }
+        }
+    }
+    assert!(against_age > 200 && to_owner > 2_000 && to_non_owner > 100, "{against_age}, {to_owner}, {to_non_owner}");
+}

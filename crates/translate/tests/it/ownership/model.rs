@@ -1,0 +1,116 @@
+//! The rule of host ownership, written without the engine. `docs/reference/tenancy.md` explains it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A name, a wildcard (`*.x` of an Ingress, `**.x` of the Gateway API), `*`, or a TCP port.
+pub(super) type Host = &'static str;
+pub(super) type Namespace = &'static str;
+pub(super) type Table = BTreeMap<Host, Namespace>;
+
+pub(super) const TCP_PORT: Host = "tcp/9000";
+const PUBLIC_SUFFIXES: [Host; 1] = ["**.org"];
+
+#[derive(Clone, Debug)]
+pub(super) struct Object {
+    pub(super) namespace: Namespace,
+    pub(super) name: String,
+    /// Unique.
+    pub(super) created: usize,
+    pub(super) spec: Spec,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Spec {
+    Ingress(Vec<Host>),
+    /// The hostnames and ports of the listeners, which admit all namespaces.
+    Gateway(Vec<(Host, u16)>),
+    Route {
+        gateway: (Namespace, String),
+        hostname: Host,
+    },
+}
+
+struct Claim {
+    /// The creation time of the object or its Gateway, whichever is later, and then that of the object.
+    age: (usize, bool, usize),
+    host: Host,
+    namespace: Namespace,
+    /// The namespace that is served too if `namespace` owns the host.
+    grants: Namespace,
+}
+
+/// Returns whether every name of `host` is one of `wildcard`.
+pub(super) fn covers(wildcard: Host, host: Host) -> bool {
+    match (wildcard.strip_prefix("**"), wildcard.strip_prefix("*.")) {
+        (Some(suffix), _) => host.ends_with(suffix),
+        (_, Some(parent)) => !host.starts_with("**") && host.split_once('.').is_some_and(|(_, rest)| rest == parent),
+        _ => wildcard == host || (wildcard == "*" && host != TCP_PORT),
+    }
+}
+
+/// Returns all claims, oldest first.
+fn claims(objects: &[Object]) -> Vec<Claim> {
+    let mut all = Vec::new();
+    for Object { namespace, created, spec, .. } in objects {
+        let own = |host| Claim { age: (*created, false, *created), host, namespace, grants: namespace };
+        match spec {
+            Spec::Ingress(hosts) => all.extend(hosts.iter().copied().map(own)),
+            Spec::Gateway(listeners) => all.extend(listeners.iter().map(|(host, _)| own(host))),
+            Spec::Route { gateway, hostname } => {
+                let parent = objects.iter().find(|one| (one.namespace, &one.name) == (gateway.0, &gateway.1));
+                let Some(Object { spec: Spec::Gateway(listeners), created: since, .. }) = parent else { continue };
+                let age = (*created.max(since), true, *created);
+                let mut of_listeners = Vec::new();
+                for (listener, _) in listeners.iter().filter(|(listener, _)| *listener != TCP_PORT) {
+                    let is_narrower = covers(listener, hostname);
+                    let host = if is_narrower { hostname } else { listener };
+                    // A listener with a hostname delegates it. A route claims only a name that it lists.
+                    if *listener != "*" && (is_narrower || covers(hostname, listener)) {
+                        all.push(Claim { age, host, namespace: gateway.0, grants: namespace });
+                    }
+                    if is_narrower && *host != "*" {
+                        of_listeners.push(Claim { age, host, namespace, grants: gateway.0 });
+                    }
+                }
+                all.extend(of_listeners);
+            }
+        }
+    }
+    all.sort_by_key(|claim| claim.age);
+    all
+}
+
+/// Returns the namespaces of the most specific entry of `tenancy.domains`. Each entry is a domain.
+fn assigned<'a>(domains: &'a [(Host, Vec<Namespace>)], host: Host) -> Option<&'a [Namespace]> {
+    let entries = domains.iter().filter(|(domain, _)| host == *domain || host.ends_with(&format!(".{domain}")));
+    entries.max_by_key(|(domain, _)| domain.len()).map(|(_, namespaces)| &namespaces[..])
+}
+
+/// Returns the owner of each host, and writes it to `table`.
+pub(super) fn step(table: &mut Table, objects: &[Object], domains: &[(Host, Vec<Namespace>)]) -> Table {
+    let mut claims = claims(objects);
+    claims.retain(|claim| assigned(domains, claim.host).is_none_or(|names| names.contains(&claim.namespace)));
+    // A namespace keeps a host while it has a claim.
+    let mut owners = table.clone();
+    owners.retain(|host, namespace| claims.iter().any(|claim| (claim.host, claim.namespace) == (host, namespace)));
+    // The oldest claim gets a free host, unless the nearest wildcard already belongs to another namespace.
+    for claim in &claims {
+        let is_wildcard = |host: Host| host != "*" && !PUBLIC_SUFFIXES.contains(&host);
+        let wildcards = owners.iter().filter(|(host, _)| is_wildcard(host) && covers(host, claim.host));
+        let nearest = wildcards.max_by_key(|(host, _)| (host.matches('.').count(), !host.starts_with("**")));
+        if assigned(domains, claim.host).is_some() || nearest.is_none_or(|(_, owner)| *owner == claim.namespace) {
+            owners.entry(claim.host).or_insert(claim.namespace);
+        }
+    }
+    table.extend(&owners);
+    owners
+}
+
+/// Returns the namespaces that may get the requests for an owned name: those that its owner grants it, or a wildcard
+/// above it.
+pub(super) fn recipients(owners: &Table, objects: &[Object], name: Host) -> BTreeSet<Namespace> {
+    let owner = owners[name];
+    let is_own = |host: Host| host != "*" && covers(host, name) && owners.get(host) == Some(&owner);
+    let claims = claims(objects).into_iter().filter(|claim| claim.namespace == owner && is_own(claim.host));
+    claims.map(|claim| claim.grants).chain([owner]).collect()
+}
