@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use config::load;
 use manifests::{Content, Index, Outcome, PANIC_MESSAGE, documents};
-use translate::{Change, ClusterState, Engine, Object, Settings, Translation, translate};
+use translate::{Change, Engine, Object, Settings, Translation, translate};
 
 /// Parses a file, asserting that each document has a position and each rejection a reason.
 fn objects(data: &[u8]) -> Vec<Arc<Object>> {
@@ -55,19 +55,15 @@ pub(crate) fn run(data: &[u8]) {
         return;
     }
     let settings = Settings::local(80, 443);
-    let (mut engine, mut state) = (Engine::new(settings.clone()), ClusterState::new(settings));
+    let mut engine = Engine::new(settings);
     for object in &objects {
-        let change = Change::Put(Arc::clone(object));
-        state.apply(&change);
-        engine.apply(vec![change]);
+        engine.apply(vec![Change::Put(Arc::clone(object))]);
     }
-    let whole = translate(&state);
+    let whole = translate(engine.cluster());
     all_load(&whole);
     assert!(engine.translation() == whole, "change by change gives the same as all at once");
     for object in objects.iter().step_by(2) {
-        let change = Change::Delete(object.reference());
-        state.apply(&change);
-        engine.apply(vec![change]);
+        engine.apply(vec![Change::Delete(object.reference())]);
     }
-    assert!(engine.translation() == translate(&state), "and so after deletes");
+    assert!(engine.translation() == translate(engine.cluster()), "and so after deletes");
 }

@@ -362,12 +362,10 @@ impl Simulation {
                 return Some(format!("{difference} ({})", node.describe()));
             }
         }
-        let mut cluster = translate::ClusterState::new(manifests::settings());
-        self.objects.values().for_each(|object| cluster.apply(&translate::Change::Put(object.clone())));
-        let cold = translate::translate(&cluster);
-        // Followers must have the same translation.
+        let objects: Vec<_> = self.objects.values().cloned().map(translate::Change::Put).collect();
+        // Followers too. They may have seen the claims for a host in another order, and so have another owner table.
         let differs = |candidate: &Candidate| {
-            let difference = candidate.pipeline.differs_from(&cold)?;
+            let difference = candidate.pipeline.differs_from_cold_start(objects.clone())?;
             Some(format!("controller {}: {difference}", candidate.number))
         };
         self.control.running().find_map(differs)

@@ -11,7 +11,7 @@ use controller::source::cluster::Output;
 use proxy_api::Key;
 use proxy_api::digest::leaf;
 use push::fleet::Fleet;
-use translate::{Change, FleetName, Translation};
+use translate::{Change, Engine, FleetName};
 
 use super::{api, manifests};
 
@@ -84,9 +84,12 @@ impl Pipeline {
         self.publisher.fleets.get(fleet).expect("both fleets are declared").with(step)
     }
 
-    /// Describes how the desired state differs from a cold start, ignoring quarantined resources.
-    pub(crate) fn differs_from(&self, cold: &Translation) -> Option<String> {
-        for (name, wanted) in &cold.fleets {
+    /// Describes how the desired state differs from a cold start with its owner table, ignoring quarantined resources.
+    pub(crate) fn differs_from_cold_start(&self, objects: Vec<Change>) -> Option<String> {
+        let mut cold = Engine::new(manifests::settings());
+        cold.restore_owner_table(self.translator.cluster().owner_table());
+        cold.apply(objects);
+        for (name, wanted) in &translate::translate(cold.cluster()).fleets {
             let difference = self.with(name, |fleet| {
                 // A cold start learns about quarantined resources only from the agents.
                 let wants = wanted.resources.values().map(|r| (convert::key(&r.id), r.bytes.clone()));

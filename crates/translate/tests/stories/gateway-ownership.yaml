@@ -188,7 +188,7 @@ stories:
       Gateway/a/internal: *internal
       HTTPRoute/a/admin: *admin
     expect:
-      hosts: {"*:80": {owner: a, routes: [only admin.x.io prefix / -> 503]}}
+      hosts: {"*:80": {owner: a, routes: [only admin.x.io prefix / -> disabled]}}
       findings:
         - "Gateway/a/internal Warning Rejected: spec.infrastructure ... spec.parametersRef names a ProxyFleetTemplate"
         - "HTTPRoute/a/admin Warning ListenerInvalid"

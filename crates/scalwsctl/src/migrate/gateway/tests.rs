@@ -441,7 +441,9 @@ fn a_default_backend_does_not_take_https_from_a_protected_catch_all() {
     let mut other = at("b/other", "/", &[("rewrite-target", "/x?y=1")]);
     other["spec"]["defaultBackend"] = backend("s1");
     let converted = convert(&[ingress("a/all", "", &[("/", "Prefix", "s0")], BASIC), other]);
-    assert_eq!(converted.outcome("https://unknown.test/"), "a/s0:80 unknown.test/, [Password]");
+    assert_eq!(converted.outcome("http://unknown.test/"), "a/s0:80 unknown.test/, [Password]");
+    assert_eq!(converted.outcome("https://unknown.test/"), "404");
+    assert!(converted.said("tls").contains("HTTPS"), "{}", converted.said("tls"));
 }
 
 #[test]
