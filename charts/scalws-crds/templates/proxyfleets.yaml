@@ -664,12 +664,12 @@ spec:
                         items:
                           properties:
                             domain:
-                              description: A name with everything below it, or `*` for all hosts.
+                              description: A name such as example.com with everything below it, or `*` for all hosts.
                               maxLength: 253
                               pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
                               type: string
                             host:
-                              description: One name, one wildcard, or `*` for the catch-all.
+                              description: One name, one wildcard such as *.example.com, or `*` for the catch-all.
                               maxLength: 253
                               pattern: >-
                                 ^([*]|([*][.])?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
@@ -693,6 +693,7 @@ spec:
                                         - NotIn
                                         - Exists
                                         - DoesNotExist
+                                        maxLength: 12
                                         type: string
                                       values:
                                         description: The values for In and NotIn.
@@ -705,7 +706,13 @@ spec:
                                     - key
                                     - operator
                                     type: object
-                                  maxItems: 64
+                                    x-kubernetes-validations:
+                                    - message: must have values for In and NotIn, and none for Exists and DoesNotExist
+                                      rule: >-
+                                        (self.operator == 'In' || self.operator == 'NotIn') == (has(self.values) &&
+                                        size(self.values) > 0)
+                                  maxItems: 8
+                                  minItems: 1
                                   type: array
                                 matchLabels:
                                   additionalProperties:
@@ -713,6 +720,7 @@ spec:
                                     type: string
                                   description: Labels that must have these values.
                                   maxProperties: 64
+                                  minProperties: 1
                                   type: object
                               type: object
                             namespaces:
@@ -769,7 +777,7 @@ spec:
                         items:
                           properties:
                             domain:
-                              description: A name with everything below it, or `*` for all hosts.
+                              description: A name such as example.com with everything below it, or `*` for all hosts.
                               maxLength: 253
                               pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
                               type: string
@@ -1633,12 +1641,12 @@ spec:
                         items:
                           properties:
                             domain:
-                              description: A name with everything below it, or `*` for all hosts.
+                              description: A name such as example.com with everything below it, or `*` for all hosts.
                               maxLength: 253
                               pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
                               type: string
                             host:
-                              description: One name, one wildcard, or `*` for the catch-all.
+                              description: One name, one wildcard such as *.example.com, or `*` for the catch-all.
                               maxLength: 253
                               pattern: >-
                                 ^([*]|([*][.])?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
@@ -1662,6 +1670,7 @@ spec:
                                         - NotIn
                                         - Exists
                                         - DoesNotExist
+                                        maxLength: 12
                                         type: string
                                       values:
                                         description: The values for In and NotIn.
@@ -1674,7 +1683,13 @@ spec:
                                     - key
                                     - operator
                                     type: object
-                                  maxItems: 64
+                                    x-kubernetes-validations:
+                                    - message: must have values for In and NotIn, and none for Exists and DoesNotExist
+                                      rule: >-
+                                        (self.operator == 'In' || self.operator == 'NotIn') == (has(self.values) &&
+                                        size(self.values) > 0)
+                                  maxItems: 8
+                                  minItems: 1
                                   type: array
                                 matchLabels:
                                   additionalProperties:
@@ -1682,6 +1697,7 @@ spec:
                                     type: string
                                   description: Labels that must have these values.
                                   maxProperties: 64
+                                  minProperties: 1
                                   type: object
                               type: object
                             namespaces:
@@ -1738,7 +1754,7 @@ spec:
                         items:
                           properties:
                             domain:
-                              description: A name with everything below it, or `*` for all hosts.
+                              description: A name such as example.com with everything below it, or `*` for all hosts.
                               maxLength: 253
                               pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
                               type: string

@@ -33,6 +33,9 @@ pub struct Claims {
     /// Whether requests for `hostname` may fall through only to fragments of the same namespace.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exclusive: bool,
+    /// With `exclusive`, further namespaces that requests may fall through to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trusted: Vec<String>,
     /// Whether the matches are for gRPC. Such a fragment is tried before the others of its hostname for a gRPC call, and
     /// after them for any other request.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

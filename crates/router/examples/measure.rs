@@ -29,6 +29,7 @@ fn fragment(n: usize, domain: &str, paths: [PathMatch; 2]) -> Fragment<usize> {
         host: host.clone(),
         hostname: None,
         exclusive: false,
+        trusted: Vec::new(),
         grpc: false,
         matches: matches.collect(),
     };

@@ -207,7 +207,7 @@ impl Handler {
 
 fn has_route(host: &MatchedHost<'_>, head: &Parts, budget: &MatchBudget) -> bool {
     let found = host.route(head.method.as_str(), head.uri.path(), &head.headers, head.uri.query(), budget);
-    matches!(found, Ok(Some(_)) | Err(MatchError::OverBudget(_)))
+    !matches!(found, Ok(None))
 }
 
 /// Returns the request's route, or the error status.

@@ -25,7 +25,7 @@ pub struct OwnerStatus {
     /// Since when the owner has the host, in RFC 3339 format.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
-    /// The other namespaces that are served on the host of a fleet with `crossNamespacePaths`.
+    /// The other namespaces that are served on the host.
     pub shared_with: Vec<String>,
     /// The objects of other namespaces that claim the host and are not served, oldest first.
     pub waiting: Vec<String>,

@@ -214,7 +214,8 @@ fn claim_all(cluster: &ClusterState, stages: &mut Stages) {
         }
     }
     let keys = stages.claims.host_keys().chain(stages.gateway.claims.host_keys());
-    for unit in keys.cloned().map(Unit::host).collect::<BTreeSet<_>>() {
+    let assigned = stages.fleets.sorted().into_iter().flat_map(|(name, fleet)| fleet.assigned_hosts(name));
+    for unit in keys.cloned().chain(assigned).map(Unit::host).collect::<BTreeSet<_>>() {
         let Unit::Host(_, key) = &unit else { continue };
         let DecidedHost { owners, served, ingress, listeners } = View::new(cluster, stages, &unit).decide_host(key);
         stages.hosts.set(key, ingress.map(Arc::new));

@@ -13,7 +13,7 @@ const RELEASED_SECONDS: u32 = 24 * 3600;
 /// The most rows without claims. The oldest are removed first.
 const RELEASED_MAX: usize = 1 << 16;
 const ID_BYTES: usize = 10;
-const ROW_BYTES: usize = ID_BYTES + 4;
+const ROW_BYTES: usize = ID_BYTES + 5;
 
 /// What a row covers of its host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,12 +50,13 @@ impl RowId {
     }
 }
 
-/// Times are in Unix seconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Row {
     pub(crate) namespace: CompactString,
+    /// When the row was taken or released, in Unix seconds.
     pub(crate) since: u32,
-    released: Option<u32>,
+    /// Whether its namespace has no claim. It then comes first only if nothing else has the host.
+    pub(crate) is_released: bool,
 }
 
 /// The namespace that holds each host and port of all fleets.
@@ -77,29 +78,29 @@ impl OwnerTable {
         self.rows.get(&id)
     }
 
-    /// Gives a row to a namespace, which has it `since` then unless it already had it.
-    pub(crate) fn hold(&mut self, id: RowId, namespace: &str, since: u32) {
-        let row = self.rows.entry(id).or_insert(Row { namespace: CompactString::default(), since, released: None });
-        if let Some(time) = row.released.take() {
-            self.released.remove(&(time, id));
-        }
-        if row.namespace != namespace {
-            *row = Row { namespace: namespace.into(), since, released: None };
-            self.version += 1;
+    pub(crate) fn ids(&self) -> impl Iterator<Item = RowId> {
+        self.rows.keys().copied()
+    }
+
+    /// Gives a row to a namespace, or releases it.
+    pub(crate) fn update(&mut self, id: RowId, namespace: Option<&str>, now: u32) {
+        let holder = self.rows.get(&id).filter(|row| !row.is_released).map(|row| &*row.namespace);
+        if holder != namespace
+            && let Some(name) = namespace.or(holder)
+        {
+            self.set(id, Some(Row { namespace: name.into(), since: now, is_released: namespace.is_none() }));
         }
     }
 
-    /// Notes that nothing claims a row. Any claim can then take it, but its namespace still comes first.
-    pub(crate) fn release(&mut self, id: RowId, now: u32) {
-        if let Some(row) = self.rows.get_mut(&id) {
-            self.released.insert((*row.released.get_or_insert(now), id));
+    pub(crate) fn set(&mut self, id: RowId, row: Option<Row>) {
+        if let Some(old) = self.rows.remove(&id) {
+            self.released.remove(&(old.since, id));
         }
-    }
-
-    pub(crate) fn release_all(&mut self, now: u32) {
-        for (id, row) in &mut self.rows {
-            self.released.insert((*row.released.get_or_insert(now), *id));
+        if let Some(row) = row {
+            self.released.extend(row.is_released.then_some((row.since, id)));
+            self.rows.insert(id, row);
         }
+        self.version += 1;
     }
 
     /// Removes the released rows that are too old or too many.
@@ -107,28 +108,18 @@ impl OwnerTable {
         while let Some(&(time, id)) = self.released.first()
             && (now.saturating_sub(time) > RELEASED_SECONDS || self.released.len() > RELEASED_MAX)
         {
-            self.remove(id);
+            self.set(id, None);
         }
     }
 
-    pub(crate) fn remove(&mut self, id: RowId) {
-        if let Some(time) = self.rows.remove(&id).and_then(|row| row.released) {
-            self.released.remove(&(time, id));
-        }
-        self.version += 1;
-    }
-
-    /// Replaces rows with those of `stored`. Returns the ones whose namespace changed, which count as released.
-    pub(crate) fn overwrite(&mut self, stored: &OwnerTable, now: u32) -> BTreeSet<RowId> {
+    /// Replaces rows with those of `stored`. Returns the ones that differed in more than their time.
+    pub(crate) fn overwrite(&mut self, stored: &OwnerTable) -> BTreeSet<RowId> {
         let mut changed = BTreeSet::new();
         for (id, row) in &stored.rows {
-            if let Some(own) = self.rows.get_mut(id).filter(|own| own.namespace == row.namespace) {
-                own.since = row.since;
-            } else {
-                self.hold(*id, &row.namespace, row.since);
-                self.release(*id, now);
+            if self.get(*id).is_none_or(|own| own.namespace != row.namespace || own.is_released != row.is_released) {
                 changed.insert(*id);
             }
+            self.set(*id, Some(row.clone()));
         }
         changed
     }
@@ -139,7 +130,7 @@ impl OwnerTable {
     pub fn encode(&self, limit: usize) -> (Vec<u8>, bool) {
         let mut namespaces: BTreeMap<&str, Vec<_>> = BTreeMap::new();
         for (id, row) in &self.rows {
-            namespaces.entry(&row.namespace).or_default().push((row.released.is_some(), id, row.since));
+            namespaces.entry(&row.namespace).or_default().push((row.is_released, id, row.since));
         }
         let mut namespaces = Vec::from_iter(namespaces);
         namespaces.sort_by_key(|(_, rows)| std::cmp::Reverse(rows.len()));
@@ -154,9 +145,10 @@ impl OwnerTable {
             bytes.push(length);
             bytes.extend(name.as_bytes());
             bytes.extend(count.to_be_bytes());
-            for (_, id, since) in rows {
+            for (is_released, id, since) in rows {
                 bytes.extend(id.0);
                 bytes.extend(since.to_be_bytes());
+                bytes.push(is_released.into());
             }
         }
         (bytes, is_whole)
@@ -176,7 +168,9 @@ impl OwnerTable {
         let [length] = take(bytes)?;
         let namespace = str::from_utf8(bytes.split_off(..usize::from(length))?).ok()?;
         for _ in 0..u32::from_be_bytes(take(bytes)?) {
-            self.hold(RowId(take(bytes)?), namespace, u32::from_be_bytes(take(bytes)?));
+            let id = RowId(take(bytes)?);
+            let since = u32::from_be_bytes(take(bytes)?);
+            self.set(id, Some(Row { namespace: namespace.into(), since, is_released: take(bytes)? != [0] }));
         }
         Some(())
     }

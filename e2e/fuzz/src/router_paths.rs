@@ -25,6 +25,7 @@ fn router(lines: &[&str]) -> Option<(Router<(), ()>, Vec<Match>)> {
         host: domain.clone(),
         hostname: None,
         exclusive: false,
+        trusted: Vec::new(),
         grpc: false,
         matches: matches.collect(),
     };

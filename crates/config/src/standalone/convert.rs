@@ -130,6 +130,7 @@ impl Converter<'_> {
             host: Domain::any(),
             hostname: None,
             exclusive: false,
+            trusted: Vec::new(),
             grpc: false,
             matches: vec![Match::stream(key)],
         };
@@ -228,6 +229,7 @@ impl Converter<'_> {
             host: domain,
             hostname: None,
             exclusive: false,
+            trusted: Vec::new(),
             grpc: false,
             matches,
         };

@@ -19,6 +19,7 @@ fn a_hostname_must_be_narrower_than_its_host() {
             host,
             hostname,
             exclusive: false,
+            trusted: Vec::new(),
             grpc: false,
             matches: Vec::new(),
         })

@@ -34,6 +34,7 @@ fn claims(matches: Vec<Match>) -> Claims {
         host: "shop.io".parse().expect("a domain"),
         hostname: None,
         exclusive: false,
+        trusted: Vec::new(),
         grpc: false,
         matches,
     }

@@ -33,6 +33,7 @@ pub struct Fragment<F> {
 struct Extras {
     hostname: Option<Domain>,
     exclusive: bool,
+    trusted: Box<[String]>,
     grpc: bool,
     unbuilt: Box<[Unbuilt]>,
 }
@@ -102,7 +103,7 @@ impl<F> Fragment<F> {
     /// `name` must be an encoded [`FragmentName`].
     pub fn new(name: impl Into<Name>, claims: Claims, payload: F) -> Fragment<F> {
         let mut builder = Builder { patterns: PatternCompiler::new(FRAGMENT_PATTERN_BYTES_MAX), unbuilt: Vec::new() };
-        let Claims { listeners, host, hostname, exclusive, grpc, matches } = claims;
+        let Claims { listeners, host, hostname, exclusive, trusted, grpc, matches } = claims;
         let (mut sources, mut ranks): (Vec<Source>, Vec<u32>) = (Vec::with_capacity(1), Vec::new());
         let mut rules = Vec::with_capacity(matches.len());
         for (claim, one) in matches.into_iter().enumerate() {
@@ -120,7 +121,7 @@ impl<F> Fragment<F> {
             let rank_end = index(ranks.len());
             rules.push(Rule { path, conditions, rank_end, source: index(at), number, built, has_regex_condition });
         }
-        let extras = Extras { hostname, exclusive, grpc, unbuilt: builder.unbuilt.into() };
+        let extras = Extras { hostname, exclusive, trusted: trusted.into(), grpc, unbuilt: builder.unbuilt.into() };
         Fragment {
             name: name.into(),
             listeners: listeners.into(),
@@ -161,6 +162,10 @@ impl<F> Fragment<F> {
     /// Returns the part of the domain that the fragment is restricted to.
     pub fn hostname(&self) -> Option<&Domain> {
         self.extras.as_ref()?.hostname.as_ref()
+    }
+
+    pub(crate) fn trusted(&self) -> &[String] {
+        self.extras.as_ref().map_or(&[], |extras| &extras.trusted)
     }
 
     pub(crate) fn is_grpc(&self) -> bool {

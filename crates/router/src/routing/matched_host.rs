@@ -8,7 +8,7 @@ use http::HeaderMap;
 
 use super::access::Access;
 use super::ambiguity;
-use super::fragment::Fragment;
+use super::fragment::{Fragment, PathRule};
 use super::request::Request;
 use super::table::{Entry, Found, HostTable, HostnameTable, Index};
 
@@ -27,6 +27,8 @@ pub enum MatchError {
     ///
     /// This concerns `%2F`, `%5C`, `//`, `;`, `%3B` and escaped control characters. Otherwise `/x%5Cadmin` could reach
     /// the handler for `/x/admin` under the policies of `/x`.
+    ///
+    /// It also concerns a request whose content type would take it past a protected route of the other kind, gRPC or HTTP.
     #[error("the path is ambiguous and could bypass the access control of a route")]
     Ambiguous,
     /// It is unknown whether a regex matches.
@@ -38,6 +40,8 @@ pub enum MatchError {
 struct Candidate<'t, F> {
     depth: usize,
     entry: &'t Entry<F>,
+    /// A match with a longer path that lost only because the client chose gRPC or did not.
+    passed_over: Option<&'t Entry<F>>,
 }
 
 impl<F> Clone for Candidate<'_, F> {
@@ -140,13 +144,19 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         written: &Request<'_>,
         may_replace: impl Fn(&Entry<F>, &Entry<F>) -> bool,
     ) -> Result<Option<Found<'t, F>>, MatchError> {
-        let as_written = self.first(written);
+        let first = |request: &Request<'_>| match self.first(request) {
+            Some(Candidate { entry, passed_over: Some(other), .. }) if !may_replace(entry, other) => {
+                Err(MatchError::Ambiguous)
+            }
+            first => Ok(first),
+        };
+        let as_written = first(written)?;
         if ambiguity::is_plain(written.path()) {
             return Ok(as_written.map(|first| first.entry.found(written, None)));
         }
         let merged = ambiguity::merged(written.path());
         let merged = written.with_path(&merged);
-        let as_merged = if merged.path() == written.path() { as_written } else { self.first(&merged) };
+        let as_merged = if merged.path() == written.path() { as_written } else { first(&merged)? };
         let (selected, by_merged) = match (as_written, as_merged) {
             (Some(one), Some(other)) if one.entry.rule().pattern().is_none() && one.order(other).is_le() => (one, None),
             (_, Some(other)) => (other, Some(&merged)),
@@ -161,7 +171,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
             }) {
                 return Err(MatchError::Ambiguous);
             }
-            let other = if interpretation == written.path() { as_written } else { self.first(&request) };
+            let other = if interpretation == written.path() { as_written } else { first(&request)? };
             let Some(other) = other else { continue };
             let conflicts = match other.order(selected) {
                 Ordering::Less => true,
@@ -200,11 +210,19 @@ fn search<'t, F>(
     is_eligible: impl Fn(&Entry<F>) -> bool,
 ) -> Option<Candidate<'t, F>> {
     if !index.has_grpc() {
-        return Some(Candidate { depth: 2 * at, entry: index.first(request, is_eligible)? });
+        return Some(Candidate { depth: 2 * at, entry: index.first(request, is_eligible)?, passed_over: None });
     }
     let is_grpc = request.is_grpc();
-    [(2 * at, is_grpc), (2 * at + 1, !is_grpc)].into_iter().find_map(|(depth, wants_grpc)| {
-        let entry = index.first(request, |entry| entry.fragment.is_grpc() == wants_grpc && is_eligible(entry))?;
-        Some(Candidate { depth, entry })
-    })
+    let first = |grpc| index.first(request, |entry| entry.fragment.is_grpc() == grpc && is_eligible(entry));
+    let other = first(!is_grpc);
+    let Some(entry) = first(is_grpc) else {
+        return Some(Candidate { depth: 2 * at + 1, entry: other?, passed_over: None });
+    };
+    // A regex may be as wide as `/` or as narrow as any path.
+    let length = |entry: &Entry<F>, of_regex| match &entry.rule().path {
+        PathRule::Exact(path) | PathRule::Prefix(path) => path.len(),
+        PathRule::Regex(_) | PathRule::Literal(_) => of_regex,
+    };
+    let passed_over = other.filter(|other| length(other, usize::MAX) > length(entry, 1));
+    Some(Candidate { depth: 2 * at, entry, passed_over })
 }

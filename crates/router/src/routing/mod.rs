@@ -74,8 +74,10 @@ impl<F> Delta<F> {
         let mut counts: BTreeMap<_, _> = old.iter().map(|(namespace, count)| (namespace.as_deref(), *count)).collect();
         for (fragments, change) in [(&self.added, 1), (&self.removed, -1)] {
             for fragment in fragments.iter().filter(|fragment| fragment.is_exclusive()) {
-                let count = counts.entry(fragment.namespace()).or_default();
-                *count = count.saturating_add_signed(change);
+                for namespace in fragment.trusted().iter().map(|name| Some(&**name)).chain([fragment.namespace()]) {
+                    let count = counts.entry(namespace).or_default();
+                    *count = count.saturating_add_signed(change);
+                }
             }
         }
         counts.into_iter().filter(|(_, count)| *count > 0).map(|(name, count)| (name.map(Box::from), count)).collect()
@@ -291,7 +293,15 @@ mod tests {
         let name = FragmentName { source, domain: domain.clone(), variant: String::new() };
         Change::Fragment(Fragment::new(
             name,
-            Claims { listeners, host: domain, hostname: None, exclusive: false, grpc: false, matches },
+            Claims {
+                listeners,
+                host: domain,
+                hostname: None,
+                exclusive: false,
+                trusted: Vec::new(),
+                grpc: false,
+                matches,
+            },
             (),
         ))
     }
@@ -331,8 +341,15 @@ mod tests {
             let source = ObjectRef { kind: "HTTPRoute".into(), namespace: "demo".into(), name: hostname.into() };
             let name = FragmentName { source, domain: Domain::any(), variant: String::new() };
             let (listeners, hostname) = (vec![ListenerName::tcp(80), ListenerName::tcp(443)], hostname.parse().ok());
-            let claims =
-                Claims { listeners, host: Domain::any(), hostname, exclusive: false, grpc: false, matches: Vec::new() };
+            let claims = Claims {
+                listeners,
+                host: Domain::any(),
+                hostname,
+                exclusive: false,
+                trusted: Vec::new(),
+                grpc: false,
+                matches: Vec::new(),
+            };
             Change::Fragment(Fragment::new(name, claims, ()))
         };
         let before = Router::default().update([narrowed("a.x"), narrowed("b.x")]);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use config::{MatchBudget, Pattern};
 use http::header::{CONTENT_TYPE, COOKIE};
-use http::{HeaderMap, HeaderName};
+use http::{HeaderMap, HeaderName, HeaderValue};
 
 /// A request being matched.
 pub(crate) struct Request<'r> {
@@ -57,12 +57,14 @@ impl<'r> Request<'r> {
         pattern.is_match(text, self.budget) == Ok(true)
     }
 
-    /// Returns whether any gRPC server could take this for a call, including gRPC-Web. Servers differ in case
-    /// sensitivity and in which of several values they read.
+    /// Returns whether this is a call of gRPC or gRPC-Web. Servers differ in which of several content types they read.
     pub(crate) fn is_grpc(&self) -> bool {
         const GRPC: &[u8] = b"application/grpc";
-        let mut types = self.headers.get_all(CONTENT_TYPE).iter();
-        types.any(|value| value.as_bytes().get(..GRPC.len()).is_some_and(|start| start.eq_ignore_ascii_case(GRPC)))
+        let is_grpc = |value: &HeaderValue| {
+            let Some((start, rest)) = value.as_bytes().split_at_checked(GRPC.len()) else { return false };
+            start.eq_ignore_ascii_case(GRPC) && (matches!(rest, [] | [b'+' | b';', ..]) || rest.starts_with(b"-web"))
+        };
+        self.method == "POST" && self.headers.get_all(CONTENT_TYPE).iter().any(is_grpc)
     }
 
     /// Returns the normalized path.

@@ -189,6 +189,7 @@ fn step() -> impl Strategy<Value = (FragmentName, Option<Claims>)> {
                 listeners,
                 host: host.clone(),
                 exclusive: exclusive && hostname.is_some(),
+                trusted: Vec::new(),
                 grpc: false,
                 hostname,
                 matches,
@@ -269,6 +270,7 @@ fn a_change_leaves_the_tables_of_other_hosts_as_they_are() {
         host: domain.parse().expect("a legal text"),
         hostname: None,
         exclusive: false,
+        trusted: Vec::new(),
         grpc: false,
         matches: vec![Match {
             path: PathMatch::Prefix("/".to_owned()),
@@ -334,6 +336,7 @@ fn a_prefix_covers_its_normal_form_whatever_its_spelling() {
         host: host.clone(),
         hostname: None,
         exclusive: false,
+        trusted: Vec::new(),
         grpc: false,
         matches,
     };
@@ -376,6 +379,7 @@ fn narrowed(
         host: Domain::any(),
         hostname,
         exclusive,
+        trusted: Vec::new(),
         grpc: false,
         matches,
     };
@@ -404,14 +408,22 @@ fn an_exclusive_hostname_falls_through_only_to_its_namespace() {
 }
 
 #[test]
-fn a_request_tries_the_fragments_of_its_own_kind_first() {
+fn a_request_tries_its_own_kind_first_unless_that_bypasses_a_longer_path() {
     let fragment = |name: &'static str, grpc: bool, prefix: &str| {
         let key = OrderKey { rank: vec![prefix.len() as u32], created: 0, tie: ("own".into(), name.into(), 0) };
         let path = PathMatch::Prefix(prefix.to_owned());
         let matches = vec![Match { path, method: None, headers: Vec::new(), query: Vec::new(), key }];
         let source = ObjectRef { kind: "Route".into(), namespace: "own".into(), name: name.into() };
         let listeners = vec![ListenerName::tcp(80)];
-        let claims = Claims { listeners, host: Domain::any(), hostname: None, exclusive: false, grpc, matches };
+        let claims = Claims {
+            listeners,
+            host: Domain::any(),
+            hostname: None,
+            exclusive: false,
+            trusted: Vec::new(),
+            grpc,
+            matches,
+        };
         let id = FragmentName { source, domain: Domain::any(), variant: String::new() };
         Change::<_, ()>::Fragment(Fragment::new(id, claims, name))
     };
@@ -423,13 +435,24 @@ fn a_request_tries_the_fragments_of_its_own_kind_first() {
     let host = router.find_host(ListenerName::tcp(80), "a.x.io").expect("the host");
     for (types, path, expected) in [
         (&["application/grpc"][..], "/a/b", "grpc"),
+        (&["application/grpcx"], "/a/b/c", "http"),
         (&["text/plain", "Application/GRPC+proto"], "/a/b", "grpc"),
         (&[], "/a/b/c", "http"),
         (&["text/plain"], "/a", "grpc"),
     ] {
         let headers = types.iter().map(|value| (http::header::CONTENT_TYPE, value.parse().expect("a value"))).collect();
-        let found = host.route("POST", path, &headers, None, &Default::default()).expect("a plain path");
-        assert_eq!(found.map(|found| *found.fragment.payload()), Some(expected), "{types:?} {path}");
+        let route = |method, protected| {
+            let access =
+                |of: &Fragment<&str>, _| Some(Access { tls_only: *of.payload() == protected, ..Access::default() });
+            let found = host.route_by_access(method, path, &headers, None, &Default::default(), access);
+            found.map(|found| found.map(|found| *found.fragment.payload()))
+        };
+        assert_eq!(route("POST", ""), Ok(Some(expected)), "{types:?} {path}");
+        if path != "/a" {
+            assert_eq!(route("GET", "http"), Ok(Some("http")), "{types:?} {path}");
+            let longer = if expected == "grpc" { "http" } else { "grpc-long" };
+            assert_eq!(route("POST", longer), Err(router::MatchError::Ambiguous), "{types:?} {path} bypasses {longer}");
+        }
     }
 }
 

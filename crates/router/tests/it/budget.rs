@@ -43,6 +43,7 @@ fn find(routes: Vec<Match>) -> (Result<Option<String>, MatchError>, usize) {
             host: Domain::any(),
             hostname: None,
             exclusive: false,
+            trusted: Vec::new(),
             grpc: false,
             matches: vec![one],
         };

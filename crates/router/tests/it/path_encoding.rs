@@ -170,6 +170,7 @@ fn router_of(routes: Vec<(&'static str, PathMatch)>) -> Router<&'static str, ()>
             host: host.clone(),
             hostname: None,
             exclusive: false,
+            trusted: Vec::new(),
             grpc: false,
             matches: vec![one],
         };

@@ -117,6 +117,7 @@ fn fragment(place: usize, route: &Route) -> Fragment<&Route> {
         host: host.clone(),
         hostname: None,
         exclusive: false,
+        trusted: Vec::new(),
         grpc: false,
         matches: vec![one],
     };

@@ -40,7 +40,7 @@ fn involves(host: &OwnerStatus, namespace: &str) -> bool {
 
 fn render(hosts: &[OwnerStatus], wide: bool, paint: Paint) -> String {
     if hosts.is_empty() {
-        return "No object claims a host of a shared fleet.\n".to_owned();
+        return "No hosts found.\n".to_owned();
     }
     let row = |host: &OwnerStatus| {
         let port = host.port.as_ref().map(|port| format!("port {port}"));
@@ -70,8 +70,7 @@ fn render(hosts: &[OwnerStatus], wide: bool, paint: Paint) -> String {
 /// Returns a `tenancy` block that lets only the namespaces that use each host now own it.
 fn pinned(hosts: &[OwnerStatus]) -> String {
     let mut entries: BTreeMap<&str, BTreeSet<&String>> = BTreeMap::new();
-    // The routes of a name are admitted by its owner, so only those of the catch-all need an assignment.
-    for host in hosts.iter().filter(|host| !host.host.is_empty() && (!host.routes || host.host == "*")) {
+    for host in hosts.iter().filter(|host| !host.host.is_empty()) {
         for namespace in host.owner.iter().chain(&host.shared_with) {
             entries.entry(&host.host).or_default().insert(namespace);
         }

@@ -16,7 +16,7 @@ use std::net::IpAddr;
 
 use config::{ACME_CHALLENGE_PATH, Action, ListenerBody, ListenerName, ObjectRef, RouteAction, Transport};
 use http::HeaderMap;
-use router::{Hop, MatchBudget, MatchError, RequestInfo, TrustedProxies, redirect};
+use router::{Hop, MatchBudget, RequestInfo, TrustedProxies, redirect};
 
 pub use explanation::{Branch, Condition, Explanation, Need, Outcome, Stage, Step};
 pub use resources::Resources;
@@ -95,7 +95,7 @@ impl Explainer<'_> {
         if router::is_health_check(&host, written, table.as_ref(), |table| {
             let (_, host) = self.resources.get(config::Kind::Host, table.name().to_name());
             matches!(host, Ok(config::Body::Host(host)) if host.gateway_listener)
-                && matches!(self.find(table, written, budget), Ok(Some(_)) | Err(MatchError::OverBudget(_)))
+                && !matches!(self.find(table, written, budget), Ok(None))
         }) {
             self.conditions.clear();
             return Err(Outcome::response(200, "the proxy responds to health checks on unclaimed hosts"));

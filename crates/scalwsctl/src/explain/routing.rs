@@ -40,6 +40,9 @@ impl<'a> Explainer<'a> {
                 let is_equal = winner.is_some_and(|winner| winner.key.rank == one.key.rank);
                 let why = match is_equal {
                     _ if hostname != found.fragment.payload().hostname.as_ref() => "a less specific hostname",
+                    _ if fragment.claims.as_ref().is_some_and(|own| own.grpc != found.fragment.payload().grpc) => {
+                        "a gRPC call tries GRPCRoutes first, and any other request HTTPRoutes"
+                    }
                     true => "newer, or later by name",
                     false => "less specific",
                 };
@@ -103,6 +106,7 @@ impl<'a> Explainer<'a> {
             host: host.domain.clone(),
             hostname: None,
             exclusive: false,
+            trusted: Vec::new(),
             grpc: false,
             matches: vec![one.clone()],
         };

@@ -74,15 +74,12 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
     };
     let server = match handshake {
         Handshake::Terminate { certificates, client_auth } => {
-            let mut certificates = certificates.as_ref();
-            let mut verifier = client_auth.clone();
-            if name.is_empty() {
-                verifier = verifier.map(|auth| Arc::new(auth.deferred()));
-                if termination.has_configured_default() {
-                    certificates = None;
-                }
-            }
-            let server = termination.server(certificates, verifier.as_ref())?;
+            let server = if name.is_empty() {
+                let deferred = client_auth.as_ref().map(|auth| Arc::new(auth.deferred()));
+                termination.server(Some(&termination.without_sni(certificates.as_ref())), deferred.as_ref())?
+            } else {
+                termination.server(certificates.as_ref(), client_auth.as_ref())?
+            };
             return Some(Decision::Http { server: Arc::new(server), client_auth: client_auth.clone() });
         }
         Handshake::Stream { terminate: Some(certificates) } => {

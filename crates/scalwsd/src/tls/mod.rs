@@ -105,9 +105,11 @@ impl Termination {
         server
     }
 
-    /// Returns whether the default certificate is live and is not the self-signed one.
-    pub(crate) fn has_configured_default(&self) -> bool {
-        self.is_default_configured && self.default.is_some()
+    /// Returns the certificates for a client without SNI. Those of the catch-all come before a self-signed default.
+    pub(crate) fn without_sni(&self, of_catch_all: Option<&Arc<Candidates>>) -> Arc<Candidates> {
+        let default = self.default.as_ref();
+        let order = if self.is_default_configured { [default, of_catch_all] } else { [of_catch_all, default] };
+        Arc::new(Candidates(order.into_iter().flatten().flat_map(|candidates| candidates.0.clone()).collect()))
     }
 
     /// Returns the configuration for one handshake, or `None` if there is no certificate.

@@ -347,6 +347,7 @@ pub(crate) fn claims(ports: &[u16], domain: &str, paths: &[PathMatch]) -> Claims
         host: domain.parse().unwrap(),
         hostname: None,
         exclusive: false,
+        trusted: Vec::new(),
         grpc: false,
         matches: matches.collect(),
     }

@@ -6,7 +6,6 @@ use config::{Domain, ListenerName};
 
 use super::Engine;
 use crate::cluster::FleetName;
-use crate::fleet::FleetState;
 use crate::model::HostKey;
 use crate::objects::ObjectId;
 use crate::owner_table::Scope;
@@ -30,7 +29,7 @@ pub struct HostOwner {
     pub is_assigned: bool,
     /// Since when the namespace has the host, in Unix seconds.
     pub since: Option<u32>,
-    /// With `crossNamespacePaths`, the other namespaces that are served.
+    /// The other namespaces that are served.
     pub shared_with: BTreeSet<String>,
     /// The objects of other namespaces that claim the host and are not served, oldest first.
     pub waiting: Vec<ObjectId>,
@@ -40,7 +39,10 @@ impl Engine {
     /// Lists the claimed hosts of all shared fleets, sorted. It takes time in proportion to all claims.
     pub fn hosts(&self) -> Vec<HostOwner> {
         let mut hosts = Vec::new();
-        for (key, owners) in self.stages.owners.sorted().into_iter().filter(|(key, _)| !key.fleet.is_of_gateway()) {
+        for (key, owners) in self.stages.owners.sorted().into_iter() {
+            if key.fleet.is_of_gateway() || !self.stages.is_claimed(key) {
+                continue;
+            }
             for (scope, ownership) in owners.scopes.iter() {
                 let (owner, is_assigned) = match &**ownership {
                     Ok(owner) => (Ok(owner.namespace.to_string()), owner.is_assigned),
@@ -74,15 +76,13 @@ impl Engine {
                 row.host = None;
             }
         }
-        let rules = self.stages.fleets.get(&key.fleet).and_then(FleetState::rules);
-        let shares_hosts = rules.is_some_and(|rules| rules.settings.tenancy.cross_namespace_paths);
         let mut listed = BTreeSet::new();
         for (claim, is_served) in self.claims_of_row(key, owners, scope) {
             if row.owner.as_deref() == Ok(claim.namespace()) {
                 continue;
-            } else if is_served && shares_hosts {
+            } else if is_served {
                 row.shared_with.insert(claim.namespace().to_owned());
-            } else if !is_served && listed.insert(claim.source.clone()) {
+            } else if listed.insert(claim.source.clone()) {
                 row.waiting.push(claim.source);
             }
         }

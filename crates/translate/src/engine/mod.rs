@@ -131,8 +131,7 @@ impl Engine {
         let old = self.started.then(|| self.translation());
         let cluster = std::mem::replace(&mut self.cluster, ClusterState::new(Settings::local(80, 443)));
         *self = Engine { cluster, started: true, ..Engine::new(Settings::local(80, 443)) };
-        let now = self.cluster.time();
-        self.cluster.owner_table_mut().release_all(now);
+        self.changed_rows.extend(self.cluster.owner_table().ids().map(|id| (id, None)));
         self.cluster.waiting_objects_mut().is_recorded = true;
         self.enqueue_all();
         self.run();

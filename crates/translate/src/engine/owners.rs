@@ -16,23 +16,24 @@ impl Engine {
     /// Applies the table of another engine, whose rows replace those of this one. Before the first step, the delta is
     /// empty.
     pub fn restore_owner_table(&mut self, stored: &OwnerTable) -> Delta {
-        let now = self.cluster.time();
-        let mut changed = self.cluster.owner_table_mut().overwrite(stored, now);
+        let mut changed = self.cluster.owner_table_mut().overwrite(stored);
         if !self.started {
             return Delta::default();
         }
+        // The units hold again what is claimed.
+        self.changed_rows.extend(changed.iter().map(|id| (*id, None)));
         for (host, owners) in self.stages.owners.sorted() {
             // A name has no row if it came after a wildcard of another namespace, which this engine may not know.
             let row = host.row(Scope::Host);
-            if stored.get(row).is_none()
+            if stored.get(row).is_none_or(|row| row.is_released)
                 && let Some(owner) = owners.owner()
             {
                 let wildcards = self.stages.wider_hosts(host).into_iter().filter(|key| !key.domain.is_any());
                 if wildcards
                     .filter_map(|key| stored.get(key.row(Scope::Host)))
-                    .any(|row| row.namespace != owner.namespace)
+                    .any(|row| !row.is_released && row.namespace != owner.namespace)
                 {
-                    self.cluster.owner_table_mut().remove(row);
+                    self.cluster.owner_table_mut().set(row, None);
                     changed.insert(row);
                 }
             }
@@ -57,10 +58,7 @@ impl Engine {
         let now = self.cluster.time();
         let table = self.cluster.owner_table_mut();
         for (id, namespace) in std::mem::take(&mut self.changed_rows) {
-            match namespace {
-                Some(namespace) => table.hold(id, &namespace, now),
-                None => table.release(id, now),
-            }
+            table.update(id, namespace.as_deref(), now);
         }
         table.expire(now);
     }

@@ -22,6 +22,7 @@ use crate::gateway::fleet::{FleetPorts, GatewayFleet};
 use crate::gateway::{self, placement};
 use crate::ingress::class;
 use crate::ingress::rules::{FleetView, Rules};
+use crate::model::HostKey;
 use crate::model::{Condition, Draft, Finding, Served, reasons};
 use crate::objects::{
     FleetListener, FleetProtocol, FleetTemplate, NamespacedName, Object, ObjectId, ProxyFleet, Workload, WorkloadKind,
@@ -40,6 +41,15 @@ pub(crate) enum FleetState {
 }
 
 impl FleetState {
+    /// Returns the hosts that `tenancy.domains` names in the fleet `name`.
+    pub(crate) fn assigned_hosts(&self, name: &FleetName) -> Vec<HostKey> {
+        let rules = self.rules().into_iter().filter(|_| !name.is_of_gateway());
+        rules
+            .flat_map(|rules| rules.domains.assigned_hosts())
+            .map(|domain| HostKey { fleet: name.clone(), domain })
+            .collect()
+    }
+
     pub(crate) fn required_policies(&self) -> BTreeSet<NamespacedName> {
         self.rules().into_iter().flat_map(|rules| required_policies::all(&rules.settings.tenancy)).collect()
     }

@@ -45,8 +45,15 @@ impl Unmatched {
             key,
         };
         let (listeners, host_name) = (ports.listeners(), host.domain.clone());
-        let claims =
-            Claims { listeners, host: host_name, hostname: None, exclusive: false, grpc: false, matches: vec![all] };
+        let claims = Claims {
+            listeners,
+            host: host_name,
+            hostname: None,
+            exclusive: false,
+            trusted: Vec::new(),
+            grpc: false,
+            matches: vec![all],
+        };
         let id = default_backend_fragment(&host.fleet, &host.domain);
         Some(Envelope::with_body(id, vec![origin(&host.fleet)], Some(claims), &body))
     }

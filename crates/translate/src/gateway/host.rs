@@ -1,14 +1,19 @@
 //! The listeners that share a hostname and port become one host resource.
 
 use config::limits::CERTIFICATES_MAX;
-use config::{Body, Envelope, HostBody, HostTls, ListenerName, Resource, UnknownName};
+use config::{
+    Body, Claims, Envelope, FragmentBody, FragmentName, HostBody, HostTls, Kind, ListenerName, Resource, ResourceId,
+    UnknownName,
+};
 
 use crate::collections::SmallMap;
 use crate::model::{HostKey, SharedResources};
+use crate::objects::ObjectId;
+use crate::tenancy::owner::Owner;
 use crate::tenancy::port_claims::{ListenerMode, PortClaims};
-use crate::tenancy::port_owner::{Decision, HostOwners};
+use crate::tenancy::port_owner::{Decision, Fallback, HostOwners};
 
-/// The host resources of one hostname, one per port that listeners own or that is blocked.
+/// The resources of one hostname, one per port that listeners own or that has a [`Fallback`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ListenerHosts {
     pub(crate) resources: Vec<Resource>,
@@ -24,16 +29,8 @@ pub(crate) fn build(
 ) -> Option<ListenerHosts> {
     let mut hosts = ListenerHosts::default();
     for (port, (_, decided)) in owners.ports.iter() {
-        if decided.is_blocked
-            && let Some(owner) = owners.owner()
-        {
-            // A host without routes and certificates responds with 404, and refuses handshakes.
-            let refuse =
-                HostTls::Terminate { certificates: Vec::new(), fallback: UnknownName::Refuse, client_auth: None };
-            let tls = (port.port == https_port).then_some(refuse);
-            let body = Body::Host(HostBody { owner: owner.namespace.to_string(), tls, gateway_listener: false });
-            let origin = vec![owner.claim.source.reference()];
-            hosts.resources.push(Envelope::with_body(key.resource_id(*port), origin, None, &body));
+        if let Some(fallback) = &decided.fallback {
+            hosts.resources.push(unused_port(key, *port, port.port == https_port, owners.owner(), fallback));
         }
         let Some((owner, claims)) = decided.listener().zip(claims.get(port)) else { continue };
         let (mut origin, mut certificates, mut client_auth) = (vec![owner.claim.source.reference()], Vec::new(), None);
@@ -71,4 +68,37 @@ pub(crate) fn build(
         hosts.resources.push(Envelope::with_body(key.resource_id(*port), origin, None, &Body::Host(body)));
     }
     (!hosts.resources.is_empty()).then_some(hosts)
+}
+
+/// Returns the resource that keeps a port of a host from the wildcards and catch-all of other namespaces.
+fn unused_port(
+    key: &HostKey,
+    port: ListenerName,
+    is_tls: bool,
+    owner: Option<&Owner>,
+    fallback: &Fallback,
+) -> Resource {
+    let fleet = ObjectId::new("ProxyFleet", key.fleet.key().clone());
+    let source = owner.map_or(&fleet, |owner| &owner.claim.source).reference();
+    let namespace = owner.map_or(&key.fleet.namespace, |owner| &owner.namespace).to_string();
+    let Fallback::TrustedRoutes(listener) = fallback else {
+        // A host without routes and certificates responds with 404, and refuses handshakes.
+        let refuse = HostTls::Terminate { certificates: Vec::new(), fallback: UnknownName::Refuse, client_auth: None };
+        let body = Body::Host(HostBody { owner: namespace, tls: is_tls.then_some(refuse), gateway_listener: false });
+        return Envelope::with_body(key.resource_id(port), vec![source], None, &body);
+    };
+    let trusted = owner.iter().flat_map(|owner| owner.trusted.keys()).map(ToString::to_string);
+    let claims = Claims {
+        listeners: vec![port],
+        host: listener.clone(),
+        hostname: Some(key.domain.clone()),
+        exclusive: true,
+        trusted: trusted.chain([namespace]).collect(),
+        grpc: false,
+        matches: Vec::new(),
+    };
+    let variant = format!("{}:{}:unused", key.domain, port.port);
+    let name = FragmentName { source: source.clone(), domain: listener.clone(), variant }.to_name();
+    let body = Body::Fragment(FragmentBody { actions: Vec::new() });
+    Envelope::with_body(ResourceId { kind: Kind::Fragment, name }, vec![source], Some(claims), &body)
 }

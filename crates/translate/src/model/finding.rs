@@ -77,6 +77,8 @@ reasons! {
     REJECTED = "Rejected";
     /// A host belongs to another namespace.
     HOST_CONFLICT = "HostConflict";
+    /// The Gateway shares a listener with another.
+    MERGED = "Merged";
     /// A RoutePolicy no longer covers the object.
     POLICY_DETACHED = "PolicyDetached";
     /// The fleet applies a RoutePolicy to the object.

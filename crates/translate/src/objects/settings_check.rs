@@ -112,14 +112,22 @@ fn check(value: &Value, schema: &Value) -> Result<(), String> {
     check_type(value, schema)
         .and_then(|()| check_rules(value, schema))
         .map_err(|why| format!("{} {why}", shown(value, schema)))?;
-    value.as_array().into_iter().flatten().try_for_each(|item| check_item(item, &schema["items"]))
+    for (at, item) in value.as_array().into_iter().flatten().enumerate() {
+        // The message shows any other item.
+        check_item(item, &schema["items"])
+            .map_err(|why| if item.is_object() { format!("entry {at}: {why}") } else { why })?;
+    }
+    Ok(())
 }
 
 /// Checks an entry of a list with all its fields.
 fn check_item(value: &Value, schema: &Value) -> Result<(), String> {
     for (name, value) in value.as_object().into_iter().flatten() {
         let checked = match schema["properties"].get(name).or(schema.get("additionalProperties")) {
-            Some(schema) => check_item(value, schema),
+            Some(schema) => check_item(value, schema).map_err(|why| match schema["description"].as_str() {
+                Some(description) if value.is_string() => format!("{} is invalid. {description}", shown(value, schema)),
+                _ => why,
+            }),
             None => Err(unknown(name, schema)),
         };
         checked.map_err(|why| format!("{}: {why}", sanitize(name, 64)))?;
@@ -154,6 +162,9 @@ fn check_type(value: &Value, schema: &Value) -> Result<(), String> {
     let within = |number: Option<u64>, least: &str, most: &str, unit: &str| {
         let (least, most) = (schema[least].as_u64().unwrap_or(0), schema[most].as_u64().unwrap_or(u64::MAX));
         must(number.is_some_and(|number| (least..=most).contains(&number)), || {
+            if most == u64::MAX && least > 0 && unit.starts_with(" entries") {
+                return "must not be empty".to_owned();
+            }
             format!("must be {least} to {most}{unit}")
         })
     };

@@ -43,13 +43,17 @@ const ASSIGNMENT: Rule = Rule {
         has("domain") != has("host") && (has("namespaces") || has("namespaceSelector"))
     },
 };
+const VALUES: Rule = Rule {
+    message: "must have values for In and NotIn, and none for Exists and DoesNotExist",
+    holds: |value| matches!(value["operator"].as_str(), Some("In" | "NotIn")) != value["values"][0].is_null(),
+};
 const REQUIREMENT: Rule = Rule {
     message: "must have either domain or gateway",
     holds: |value| value["domain"].is_null() != value["gateway"].is_null(),
 };
 
 /// All rules. A schema identifies a rule by its message.
-pub(super) const RULES: [Rule; 5] = [NETWORK, NAME, NAMES, ASSIGNMENT, REQUIREMENT];
+pub(super) const RULES: [Rule; 6] = [NETWORK, NAME, NAMES, ASSIGNMENT, VALUES, REQUIREMENT];
 
 fn is_changeable(name: &str) -> bool {
     name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
@@ -129,17 +133,16 @@ fn ruled_object(properties: Value, required: &[&str], cel: &str, rule: &Rule) ->
 
 pub(super) fn domain_assignments(generator: &mut SchemaGenerator) -> Schema {
     let text = json!({ "type": "string", "maxLength": 317 });
-    let operator = json!({ "type": "string", "enum": ["In", "NotIn", "Exists", "DoesNotExist"] });
-    let requirement = json!({
-        "type": "object",
-        "required": ["key", "operator"],
-        "properties": {
-            "key": described(text.clone(), "The key of the label."),
-            "operator": described(operator, "How the label relates to the values."),
-            "values": described(list(256, text.clone()).to_value(), "The values for In and NotIn."),
-        },
+    let operator = json!({ "type": "string", "maxLength": 12, "enum": ["In", "NotIn", "Exists", "DoesNotExist"] });
+    let properties = json!({
+        "key": described(text.clone(), "The key of the label."),
+        "operator": described(operator, "How the label relates to the values."),
+        "values": described(list(256, text.clone()).to_value(), "The values for In and NotIn."),
     });
-    let labels = json!({ "type": "object", "maxProperties": 64, "additionalProperties": text });
+    let labels = json!({ "type": "object", "minProperties": 1, "maxProperties": 64, "additionalProperties": text });
+    let cel = "(self.operator == 'In' || self.operator == 'NotIn') == (has(self.values) && size(self.values) > 0)";
+    let requirement = ruled_object(properties, &["key", "operator"], cel, &VALUES);
+    let requirements = json!({ "type": "array", "minItems": 1, "maxItems": 8, "items": requirement });
     // An API server drops a misspelled field, and an empty selector would match every namespace.
     let selector = json!({
         "type": "object",
@@ -147,12 +150,12 @@ pub(super) fn domain_assignments(generator: &mut SchemaGenerator) -> Schema {
         "minProperties": 1,
         "properties": {
             "matchLabels": described(labels, "Labels that must have these values."),
-            "matchExpressions": described(list(64, requirement).to_value(), "Further requirements."),
+            "matchExpressions": described(requirements, "Further requirements."),
         },
     });
     let properties = json!({
-        "domain": domain("", "A name with everything below it, or `*` for all hosts."),
-        "host": domain("([*][.])?", "One name, one wildcard, or `*` for the catch-all."),
+        "domain": domain("", "A name such as example.com with everything below it, or `*` for all hosts."),
+        "host": domain("([*][.])?", "One name, one wildcard such as *.example.com, or `*` for the catch-all."),
         "namespaces": described(namespaces(generator).to_value(), "The namespaces that may own it; `*` matches all."),
         "namespaceSelector": selector,
     });
@@ -166,7 +169,7 @@ pub(super) fn required_policies(_: &mut SchemaGenerator) -> Schema {
         |description| json!({ "type": "string", "maxLength": 317, "pattern": pattern, "description": description });
     let properties = json!({
         "policy": reference("The RoutePolicy, as NAMESPACE/NAME."),
-        "domain": domain("", "A name with everything below it, or `*` for all hosts."),
+        "domain": domain("", "A name such as example.com with everything below it, or `*` for all hosts."),
         "gateway": reference("A Gateway, as NAMESPACE/NAME."),
     });
     list(256, ruled_object(properties, &["policy"], "has(self.domain) != has(self.gateway)", &REQUIREMENT))

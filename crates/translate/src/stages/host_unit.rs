@@ -13,7 +13,7 @@ use crate::gateway::parent::ParentView;
 use crate::ingress::hosts::{self, HostState};
 use crate::ingress::rules::FleetView;
 use crate::model::HostKey;
-use crate::owner_table::Scope;
+use crate::owner_table::{Row, Scope};
 use crate::tenancy::domains::Assignment;
 use crate::tenancy::owner::{self, Wildcard};
 use crate::tenancy::port_claims::{Claim, PortClaims};
@@ -48,15 +48,17 @@ impl View<'_> {
 
         let mut decided = DecidedHost::default();
         let mut owners = HostOwners::default();
-        let of_ingresses = self.stages.claims.host(key).map(|_| Scope::Host);
-        for scope in ports.keys().copied().map(scope_of).chain(of_ingresses).collect::<BTreeSet<_>>() {
+        let is_assigned_host = self.stages.is_assigned_host(key);
+        let of_name = (self.stages.claims.host(key).is_some() || is_assigned_host).then_some(Scope::Host);
+        for scope in ports.keys().copied().map(scope_of).chain(of_name).collect::<BTreeSet<_>>() {
             let in_scope = || ports.iter().filter(|(port, _)| scope_of(**port) == scope);
             let ingresses = self.stages.claims.host(key).filter(|_| scope == Scope::Host);
             let has_names = in_scope().all(|(_, claims)| claims.has_hostnames());
             let assignment = if has_names { rules.domains.find(&key.domain) } else { Assignment::Open };
             let is_allowed = |namespace: &str| assignment.allows(namespace, |name| self.namespace_labels(name));
             let candidates = owner::candidates(&key.domain, ingresses, in_scope().map(|(_, claims)| claims));
-            let ownership = owner::decide(candidates, self.holder(key, scope), &wildcards, assignment, &is_allowed);
+            let ownership =
+                owner::decide(&key.domain, candidates, self.row(key, scope), &wildcards, assignment, &is_allowed);
 
             let mut grants = Grants {
                 ownership: &ownership,
@@ -70,7 +72,8 @@ impl View<'_> {
             let ingress = ownership.as_ref().ok().and_then(|owner| ingresses?.of(&owner.namespace)?.oldest());
             let mut contested: BTreeSet<_> = in_scope().map(|(port, _)| *port).collect();
             // Nothing reads the ports of a name that only Ingresses claim.
-            if scope == Scope::Host && !has_one_gateway && (key.domain.is_wildcard() || !ports.is_empty()) {
+            let has_readers = key.domain.is_wildcard() || !ports.is_empty() || is_assigned_host;
+            if scope == Scope::Host && !has_one_gateway && has_readers {
                 contested.extend(default_ports);
             }
             for port in contested {
@@ -81,7 +84,8 @@ impl View<'_> {
                     ingress: ingress.filter(|_| is_default_port).map(Claim::of_ingress),
                     claims: ports.get(&port).unwrap_or(&no_claims),
                     wider: wider.iter().filter_map(|(key, owners)| Wider::new(&key.domain, owners, port)).collect(),
-                    route_holder: self.holder(key, Scope::Routes(port)),
+                    route_holder: self.row(key, Scope::Routes(port)).map(|row| &*row.namespace),
+                    assignment: is_assigned_host.then_some(assignment),
                     is_default_port,
                 };
                 let (owner, served) = contest.decide();
@@ -103,17 +107,17 @@ impl View<'_> {
     }
 
     /// The owner table is read without a key. A step changes it only at its end, to what every unit has decided.
-    fn holder(&self, host: &HostKey, scope: Scope) -> Option<&str> {
-        Some(&self.cluster.owner_table().get(host.row(scope))?.namespace)
+    fn row(&self, host: &HostKey, scope: Scope) -> Option<&Row> {
+        self.cluster.owner_table().get(host.row(scope))
     }
 
-    fn wildcards<'k>(&self, wider: &[(&'k HostKey, &'k HostOwners)]) -> Vec<Wildcard<'k>> {
+    fn wildcards<'k>(&'k self, wider: &[(&'k HostKey, &'k HostOwners)]) -> Vec<Wildcard<'k>> {
         let wildcards = wider.iter().filter_map(|(key, owners)| {
             let owner = owners.owner().filter(|owner| owner.covers_names_below(&key.domain))?;
             Some(Wildcard {
                 domain: &key.domain,
                 owner,
-                is_held: self.holder(key, Scope::Host) == Some(&owner.namespace),
+                row: self.row(key, Scope::Host).filter(|row| row.namespace == owner.namespace),
             })
         });
         wildcards.collect()

@@ -109,6 +109,12 @@ impl Stages {
         self.claims.host(key).is_some() || self.gateway.claims.get(key).is_some()
     }
 
+    /// Returns whether `tenancy.domains` of a shared fleet names a host, which is then decided even without claims.
+    pub(crate) fn is_assigned_host(&self, key: &HostKey) -> bool {
+        let rules = self.fleets.get(&key.fleet).and_then(FleetState::rules);
+        !key.fleet.is_of_gateway() && rules.is_some_and(|rules| rules.domains.is_assigned_host(&key.domain))
+    }
+
     /// Returns the namespaces of the objects that claim a host and of their listeners, possibly more than once.
     pub(crate) fn claiming_namespaces(&self, key: &HostKey) -> impl Iterator<Item = &str> {
         let ingresses = self.claims.host(key).into_iter().flat_map(HostClaims::oldest_of_each_namespace);
@@ -123,7 +129,7 @@ impl Stages {
     /// Returns the wildcards that could cover a host, from the most specific to the catch-all.
     pub(crate) fn wider_hosts(&self, key: &HostKey) -> Vec<HostKey> {
         let mut wider = Vec::from_iter(key.parent());
-        if !self.gateway.claims.is_empty() {
+        if !self.gateway.claims.is_empty() || self.is_assigned_host(key) {
             wider.extend(key.wildcards());
         }
         wider

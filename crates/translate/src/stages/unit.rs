@@ -14,6 +14,7 @@ use crate::ingress::parse::Parsed;
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, Object, ObjectId};
 use crate::references::{acme, certificate};
+use crate::tenancy::required_policies;
 
 /// A unit of work. Units run in variant order and read only the results of earlier units.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -151,6 +152,16 @@ impl Unit {
                 keys.extend([Key::ProxyFleet, Key::Consent, Key::Fleet, Key::Ports].map(|key| key(name.clone())));
                 keys.push(Key::Owners(HostKey::any(name)));
                 keys.extend(fleet_reads(name, stages.fleets.get(name)));
+                let rules = stages.fleets.get(name).and_then(FleetState::rules);
+                for (_, id) in
+                    rules.into_iter().flat_map(|rules| required_policies::references(&rules.settings.tenancy))
+                {
+                    keys.push(if id.kind() == "Gateway" {
+                        Key::Parent(id)
+                    } else {
+                        Key::RoutePolicy(id.key().clone())
+                    });
+                }
             }
             Unit::Parent(id) => keys = gateway_reads::parent(cluster, stages, id),
             Unit::Route(id) => keys = gateway_reads::route(cluster, stages, id),

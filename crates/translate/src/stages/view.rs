@@ -18,14 +18,15 @@ use crate::ingress::parse::{self, Parsed, Route};
 use crate::ingress::path_claims::{Contender, PathSlot};
 use crate::ingress::rules::{FleetView, Rules};
 use crate::ingress::tls::{self, TlsChoices};
-use crate::model::{Draft, HostKey};
-use crate::objects::{ConfigMap, Ingress, IngressClass, NamespacedName, ProxyFleet, Secret};
+use crate::model::{Draft, Finding, HostKey, reasons};
+use crate::objects::{ConfigMap, FINDINGS_MAX, Ingress, IngressClass, NamespacedName, ProxyFleet, Secret};
 use crate::references::backend::{self, BackendState, ServiceInfo};
 use crate::references::certificate::CertificateState;
 use crate::references::files::Files;
 use crate::references::route_policy::RoutePolicy;
 use crate::references::{ReferenceView, acme};
 use crate::tenancy::claims::HostClaims;
+use crate::tenancy::required_policies;
 
 /// The read access of one unit. It implements the view traits of all lower modules.
 pub(crate) struct View<'a> {
@@ -91,7 +92,32 @@ impl<'a> View<'a> {
             catch_all: owners.filter(|(_, (_, owner))| owner.listener().is_some()).map(|(port, _)| *port).collect(),
         });
         let consented = self.cluster.shared_fleets_of_classes().contains(name);
-        fleet::output(self, name, self.proxy_fleet(name), consented, port_use)
+        let (output, mut draft) = fleet::output(self, name, self.proxy_fleet(name), consented, port_use);
+        if let Some(draft) = &mut draft {
+            Arc::make_mut(draft).findings.splice(..0, self.missing_requirements(name));
+        }
+        (output, draft)
+    }
+
+    /// Reports the references of `requiredPolicies` that find nothing. A misspelled Gateway would protect nothing.
+    fn missing_requirements(&self, fleet: &FleetName) -> Vec<Finding> {
+        let references =
+            self.rules(fleet).into_iter().flat_map(|rules| required_policies::references(&rules.settings.tenancy));
+        let missing = references.filter_map(|(field, id)| {
+            let effect = match id.kind() {
+                "Gateway" if self.parent(&id).is_none_or(|gateway| gateway.fleet.as_ref() != Some(fleet)) => {
+                    " in this fleet, so the policy applies to no route"
+                }
+                "RoutePolicy" if self.route_policy(id.key()).is_none() => ", so whatever requires it is not served",
+                _ => return None,
+            };
+            Some(Finding::warning(
+                reasons::REFERENCE_INVALID,
+                field,
+                format!("{} {} does not exist{effect}", id.kind(), id.key()),
+            ))
+        });
+        missing.take(FINDINGS_MAX).collect()
     }
 
     pub(crate) fn challenge(&self, key: &NamespacedName) -> Option<(FleetName, Resource)> {

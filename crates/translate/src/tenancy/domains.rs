@@ -38,6 +38,19 @@ impl Domains {
         all
     }
 
+    /// Returns the names and wildcards that together cover all entries.
+    pub(crate) fn assigned_hosts(&self) -> impl Iterator<Item = Domain> {
+        let hosts = self.hosts.keys().map(|host| host.replace("*.", "**."));
+        let domains = self.domains.keys().flat_map(|domain| [domain.clone(), format!("**.{domain}")]);
+        hosts.chain(domains).filter_map(|text| text.parse().ok()).filter(|host| self.is_assigned_host(host))
+    }
+
+    /// Returns whether `host` is one of [`Domains::assigned_hosts`].
+    pub(crate) fn is_assigned_host(&self, host: &Domain) -> bool {
+        let name = host.as_str().trim_start_matches("**.");
+        !name.starts_with('*') && (self.hosts.contains_key(host.as_written()) || self.domains.contains_key(name))
+    }
+
     pub(crate) fn find(&self, host: &Domain) -> Assignment<'_> {
         let of_domain = || host.enclosing_domains().find_map(|domain| self.domains.get(domain));
         match self.hosts.get(host.as_written()).or_else(of_domain) {

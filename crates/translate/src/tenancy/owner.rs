@@ -13,6 +13,7 @@ use super::domains::Assignment;
 use super::port_claims::{Claim, ClaimKind, ListenerId, PortClaims};
 use crate::collections::SmallSet;
 use crate::objects::{NamespacedName, ObjectId};
+use crate::owner_table::Row;
 
 /// The owner of a claimed host, or why no claim gets it.
 pub(crate) type Ownership = Result<Owner, Conflict>;
@@ -35,10 +36,10 @@ pub(crate) struct Owner {
 pub(crate) enum Conflict {
     /// Another namespace has the host because of `source`, which may claim only a `wildcard` above it.
     Owned { namespace: CompactString, source: ObjectId, wildcard: Option<Domain> },
-    /// `tenancy.domains` gives the host to other namespaces.
-    Assigned,
+    /// `tenancy.domains` gives this host to other namespaces.
+    Assigned(Domain),
     /// The fleet has `requireAssignment`, and no entry matches.
-    Unassigned,
+    Unassigned(Domain),
     /// The namespace may use the host, but this object has the port.
     Older(ObjectId),
 }
@@ -53,9 +54,15 @@ impl fmt::Display for Conflict {
                     None => f.write_str("it"),
                 }
             }
-            Conflict::Assigned => f.write_str("the fleet's tenancy.domains assigns it to other namespaces"),
-            Conflict::Unassigned => {
-                f.write_str("the fleet serves only what its tenancy.domains assigns to a namespace")
+            Conflict::Assigned(host) => {
+                write!(f, "the fleet's tenancy.domains assigns {} to other namespaces", host.as_written())
+            }
+            Conflict::Unassigned(host) => {
+                write!(
+                    f,
+                    "the fleet has requireAssignment, and no entry of tenancy.domains matches {}",
+                    host.as_written()
+                )
             }
             Conflict::Older(source) => {
                 write!(f, "{} {} claims it and is older or sorts first", source.kind(), source.key())
@@ -126,19 +133,26 @@ pub(crate) fn candidates<'a>(
 pub(crate) struct Wildcard<'a> {
     pub(crate) domain: &'a Domain,
     pub(crate) owner: &'a Owner,
-    /// Whether the owner table already has this owner.
-    pub(crate) is_held: bool,
+    /// Its row in the owner table, if that already has this owner.
+    pub(crate) row: Option<&'a Row>,
 }
 
-/// Decides the owner. `holder` is from the owner table, and `wildcards` are ordered from the most specific.
+/// Decides the owner. `row` is from the owner table, and `wildcards` are ordered from the most specific.
 pub(crate) fn decide(
+    host: &Domain,
     mut candidates: Vec<Candidate<'_>>,
-    holder: Option<&str>,
+    row: Option<&Row>,
     wildcards: &[Wildcard<'_>],
     assignment: Assignment<'_>,
     is_allowed: &dyn Fn(&str) -> bool,
 ) -> Ownership {
     let is_assigned = matches!(assignment, Assignment::To(_));
+    // A released row must not take back a name that the wildcard of another namespace serves now.
+    let is_overtaken = |row: &Row| {
+        let mut holders = wildcards.iter().filter_map(|wildcard| wildcard.row);
+        row.is_released && holders.any(|holder| !holder.is_released && holder.namespace != row.namespace)
+    };
+    let holder = row.filter(|row| !is_overtaken(row)).map(|row| &*row.namespace);
     candidates.retain(|candidate| is_allowed(candidate.namespace));
     let may_win = |one: &&Candidate<'_>| is_assigned || holder == Some(one.namespace) || !is_covered(one, wildcards);
     // An explicit claim takes the catch-all from a default backend that only implies it.
@@ -147,10 +161,18 @@ pub(crate) fn decide(
     let Some(winner) = winner else {
         return Err(match (assignment, wildcards.first()) {
             (Assignment::Open, Some(wildcard)) => wildcard.owner.conflict(Some(wildcard.domain)),
-            (Assignment::To(_), _) => Conflict::Assigned,
-            _ => Conflict::Unassigned,
+            (Assignment::To(_), _) => Conflict::Assigned(host.clone()),
+            _ => Conflict::Unassigned(host.clone()),
         });
     };
+    // A Gateway that has the name only for the routes of one namespace leaves it to a ListenerSet of that namespace.
+    let is_only_user = |set: &&Candidate<'_>| {
+        let mut own = candidates.iter().filter(|one| one.namespace == winner.namespace);
+        set.claim.kind == ClaimKind::ListenerSet
+            && set.listener.is_some_and(|id| id.gateway.namespace == winner.namespace)
+            && own.all(|one| one.claim.namespace() == set.namespace)
+    };
+    let winner = candidates.iter().filter(is_only_user).find(may_win).unwrap_or(winner);
     let mut owner = Owner {
         namespace: winner.namespace.into(),
         claim: winner.claim.clone(),
@@ -177,13 +199,13 @@ pub(crate) fn decide(
 
 /// Returns whether a wildcard of another namespace was there first, with none of its own in between.
 fn is_covered(Candidate { namespace, claim, listener }: &Candidate<'_>, wildcards: &[Wildcard<'_>]) -> bool {
-    for Wildcard { owner, is_held, .. } in wildcards {
+    for Wildcard { owner, row, .. } in wildcards {
         let admits_set =
             claim.kind == ClaimKind::ListenerSet && listener.is_some_and(|id| owner.gateways.contains(&id.gateway));
         if owner.namespace == *namespace || admits_set {
             return false;
         }
-        if *is_held || owner.claim < *claim {
+        if row.is_some() || owner.claim < *claim {
             return true;
         }
     }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use config::{Domain, ListenerName};
 
+use super::domains::Assignment;
 use super::owner::{Conflict, Owner, Ownership};
 use super::port_claims::{Claim, ClaimKind, ListenerClaim, ListenerId, PortClaims, RouteGroup};
 use crate::collections::SmallMap;
@@ -60,8 +61,8 @@ pub(crate) struct PortOwner {
     pub(crate) is_exclusive: bool,
     /// The one stream route that gets the connections: that with the most specific hostname, and then the oldest.
     pub(crate) stream_route: Option<ObjectId>,
-    /// Whether the port must refuse the host, because another namespace's wildcard or catch-all would get it.
-    pub(crate) is_blocked: bool,
+    /// Set if no claim is served, and a wildcard or catch-all would get the requests without a grant.
+    pub(crate) fallback: Option<Fallback>,
     /// Up to two of the namespaces that get requests. More would only decide the hosts below more often.
     recipients: Vec<String>,
 }
@@ -73,6 +74,14 @@ pub(crate) struct Winner {
     pub(crate) claim: Claim,
     /// The hostname of the listener that gets the requests; `None` for an Ingress.
     listener_host: Option<Domain>,
+}
+
+/// What gets the requests for a port that the owner of a host does not use.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Fallback {
+    Nothing,
+    /// The wider routes of the owner and the namespaces that it trusts, on the listener with this hostname.
+    TrustedRoutes(Domain),
 }
 
 /// Whether a listener serves a host.
@@ -120,7 +129,7 @@ impl<'a> Grants<'a> {
     /// Adds the namespaces to which the listeners of the owner delegate `host` on one port.
     pub(crate) fn delegate(&mut self, host: &Domain, claims: &'a PortClaims) {
         for (group, _) in claims.route_groups() {
-            if self.delegates_on(host, group) && (!host.is_any() || (self.is_allowed)(&group.namespace)) {
+            if self.delegates_on(host, group) && (self.is_allowed)(&group.namespace) {
                 self.delegates.insert(&group.namespace);
             }
         }
@@ -176,6 +185,8 @@ pub(crate) struct Contest<'a> {
     pub(crate) wider: Vec<Wider<'a>>,
     /// The namespace in the owner table for the routes of this port.
     pub(crate) route_holder: Option<&'a str>,
+    /// Set for a host that `tenancy.domains` names, which is protected even without an owner.
+    pub(crate) assignment: Option<Assignment<'a>>,
     /// Whether this is the HTTP or HTTPS port of the fleet, which clients and CAs try by default.
     pub(crate) is_default_port: bool,
 }
@@ -185,7 +196,7 @@ impl<'a> Contest<'a> {
     pub(crate) fn decide(&self) -> (PortOwner, BTreeSet<&'a str>) {
         let winner = self.winner();
         let mut port = PortOwner {
-            is_blocked: winner.is_none() && self.is_default_port && self.reaches_another_namespace(),
+            fallback: if winner.is_none() && self.is_default_port { self.fallback() } else { None },
             winner,
             listeners: SmallMap::default(),
             refusal: Conflict::of(self.grants.ownership),
@@ -231,9 +242,13 @@ impl<'a> Contest<'a> {
         }
     }
 
-    /// Returns what would serve the host if nothing claimed it.
+    /// Returns what would serve the host if nothing claimed it, apart from wildcards that its owner does not trust.
     fn next_wider(&self) -> Option<&Wider<'a>> {
-        self.wider.iter().find(|wider| wider.port.winner.is_some())
+        let counts = |wider: &&Wider<'_>| {
+            let is_trusted = wider.ownership.as_ref().is_ok_and(|owner| self.grants.is_trusted(&owner.namespace));
+            is_trusted || wider.domain.is_any() || self.grants.ownership.is_err()
+        };
+        self.wider.iter().filter(counts).find(|wider| wider.port.winner.is_some())
     }
 
     /// Returns whether the requests for the host would reach the listener of `group` even without its routes.
@@ -249,8 +264,9 @@ impl<'a> Contest<'a> {
     /// A non-owner cannot move a name to another listener, whose wider routes would then get the requests of a wildcard.
     fn admits_routes(&self, group: &RouteGroup) -> bool {
         let namespace = &*group.namespace;
-        let is_non_owner =
-            self.grants.delegates.contains(namespace) || self.grants.shares_with(namespace, group.is_stream);
+        let is_delegate =
+            self.grants.delegates.contains(namespace) && self.grants.is_trusted(group.listener.namespace());
+        let is_non_owner = is_delegate || self.grants.shares_with(namespace, group.is_stream);
         self.grants.is_trusted(namespace) || (is_non_owner && self.keeps_listener(group))
     }
 
@@ -346,24 +362,36 @@ impl<'a> Contest<'a> {
         served.iter().map(|(group, _)| &*group.namespace).collect()
     }
 
-    /// Returns whether the requests for an owned host would reach a namespace that has no grant for it.
-    fn reaches_another_namespace(&self) -> bool {
-        let Ok(owner) = self.grants.ownership else { return false };
-        if self.grants.is_open_to_all() {
-            return false;
+    fn fallback(&self) -> Option<Fallback> {
+        let reaches_others = match (self.grants.ownership, self.assignment) {
+            (Ok(_), _) if self.grants.is_open_to_all() => false,
+            (Ok(_), _) => self.reaches_others(&|namespace| self.grants.is_trusted(namespace)),
+            // The namespaces of wider hosts are not among those whose labels this unit reads.
+            (Err(_), Some(assignment)) => self.reaches_others(&|namespace| assignment.allows(namespace, |_| None)),
+            (Err(_), None) => false,
+        };
+        if !reaches_others {
+            return None;
         }
+        let is_trusted = |winner: &Winner| self.grants.is_trusted(winner.claim.namespace());
+        let listener = self.wider.iter().find(|wider| wider.port.listener().is_some_and(is_trusted));
+        Some(listener.map_or(Fallback::Nothing, |wider| Fallback::TrustedRoutes(wider.domain.clone())))
+    }
+
+    /// Returns whether a namespace that is not trusted would get the requests, or decide what happens to them.
+    fn reaches_others(&self, is_trusted: &dyn Fn(&str) -> bool) -> bool {
         for Wider { domain, ownership, port } in &self.wider {
-            if port.is_blocked {
-                return false;
+            if port.fallback.is_some() {
+                return true;
             }
             let Some(winner) = &port.winner else { continue };
-            // Whoever the fleet gives the catch-all to is trusted like its default backend.
-            let is_granted = ownership.as_ref().is_ok_and(|wider| match domain.is_any() {
-                true => wider.is_assigned,
-                false => wider.namespace == owner.namespace,
-            });
-            let is_trusted = port.recipients.len() < 2 && port.recipients.iter().all(|one| self.grants.is_trusted(one));
-            if !is_granted && !is_trusted {
+            let namespace = ownership.as_ref().map_or("", |owner| &owner.namespace);
+            if !domain.is_any() && !is_trusted(namespace) && self.grants.ownership.is_ok() {
+                return true;
+            }
+            // The owner may have delegated a wildcard of its own.
+            let is_own = !domain.is_any() && self.grants.is_owner(namespace);
+            if !is_own && (port.recipients.len() > 1 || !port.recipients.iter().all(|one| is_trusted(one))) {
                 return true;
             }
             if port.is_exclusive || winner.claim.kind != ClaimKind::Route {

@@ -2,7 +2,7 @@
 
 use config::Domain;
 
-use crate::objects::{NamespacedName, RequiredPolicy, Tenancy};
+use crate::objects::{NamespacedName, ObjectId, RequiredPolicy, Tenancy};
 
 fn name(reference: &str) -> NamespacedName {
     let (namespace, name) = reference.split_once('/').unwrap_or_default();
@@ -28,6 +28,17 @@ pub(crate) fn of_host(tenancy: &Tenancy, host: &Domain, has_backends: bool) -> i
 
 pub(crate) fn of_gateway(tenancy: &Tenancy, gateway: &NamespacedName) -> impl Iterator<Item = NamespacedName> {
     select(tenancy, move |entry| entry.gateway.as_deref().is_some_and(|own| name(own) == *gateway))
+}
+
+/// Returns the objects that the entries name, each with its field.
+pub(crate) fn references(tenancy: &Tenancy) -> Vec<(String, ObjectId)> {
+    let mut all = Vec::new();
+    for (at, entry) in tenancy.required_policies.iter().enumerate() {
+        let field = |name| format!("spec.ingress.tenancy.requiredPolicies[{at}].{name}");
+        all.push((field("policy"), ObjectId::new("RoutePolicy", name(&entry.policy))));
+        all.extend(entry.gateway.iter().map(|gateway| (field("gateway"), ObjectId::new("Gateway", name(gateway)))));
+    }
+    all
 }
 
 /// Returns the message for a policy that does not exist.

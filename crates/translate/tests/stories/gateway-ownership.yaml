@@ -79,6 +79,8 @@ stories:
       findings:
         - "Gateway/a/foreign Warning HostConflict ... Gateway infra/first claims it"
         - Gateway/a/foreign Warning ReferenceInvalid
+        - Gateway/infra/first Note Merged
+        - Gateway/infra/second Note Merged
         - "Gateway/infra/strict Warning HostConflict ... other settings for client certificates"
         - HTTPRoute/infra/admin Warning ListenerInvalid
 
@@ -176,7 +178,8 @@ stories:
       HTTPRoute/a/admin: &admin {created: 3, parentRefs: [{name: internal}], hostnames: [admin.x.io], rules: *web}
     expect:
       findings:
-        - "Gateway/a/internal Warning HostConflict ... is merged with a listener of Gateway a/external"
+        - "Gateway/a/external Note Merged ... Gateway a/internal"
+        - "Gateway/a/internal Warning Merged ... is merged with one of Gateway a/external"
         - "Gateway/a/internal Note FieldIgnored: spec.infrastructure"
 
   a Gateway that asks a shared fleet for infrastructure is not served:

@@ -130,7 +130,7 @@ stories:
       RoutePolicy/b/p: {rules: [{respond: {status: 200}}], targetRefs: [*g]}
     expect:
       actions: {h.x.io:80 prefix /: {policies: [a/p/RoutePolicy]}}
-      findings: [Gateway/b/g Warning, HTTPRoute/b/r Warning NotAttached]
+      findings: [Gateway/a/g Note Merged, Gateway/a/open Note Merged, Gateway/b/g Warning, HTTPRoute/b/r Warning NotAttached]
 
   a missing target or section is reported, and a rule that only responds needs no backend:
     gatewayApi:

@@ -48,6 +48,7 @@ impl Route {
             host: self.host.parse().unwrap(),
             hostname: self.hostname.map(|hostname| hostname.parse().unwrap()),
             exclusive: false,
+            trusted: Vec::new(),
             grpc: false,
             matches: vec![Match::stream(key)],
         })

@@ -87,7 +87,7 @@ impl Engine {
     }
 
     pub(super) fn host(&mut self, unit: &Unit, key: &HostKey) {
-        let claimed = self.stages.is_claimed(key);
+        let claimed = self.stages.is_claimed(key) || self.stages.is_assigned_host(key);
         self.declare_while(unit, claimed);
         self.subdomains.set(key, claimed);
         let decided = claimed.then(|| View::new(&self.cluster, &self.stages, unit).decide_host(key));

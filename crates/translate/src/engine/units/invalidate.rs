@@ -184,7 +184,9 @@ impl Engine {
         });
         // The catch-all does not affect a host that only Ingresses claim, since they serve both default ports.
         let is_any = host.domain.is_any();
-        let below = self.subdomains.below(host).filter(|key| !is_any || self.stages.gateway.claims.get(key).is_some());
+        let below = self.subdomains.below(host).filter(|key| {
+            !is_any || self.stages.gateway.claims.get(key).is_some() || self.stages.is_assigned_host(key)
+        });
         let fleet = is_any.then(|| Unit::FleetOutput(host.fleet.clone()));
         claimants.chain(below.cloned().map(Unit::host)).chain(fleet).collect()
     }

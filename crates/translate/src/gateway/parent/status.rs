@@ -77,11 +77,13 @@ pub(crate) fn draft(
         let client_certificate = resolved.client_certificate.as_ref().and_then(|found| found.as_ref().err());
         findings.extend(client_certificate.map(|problem| problem.finding(reasons::REFERENCE_INVALID)));
         conditions.extend(gateway_conditions(parent, resolved, client_certificate));
-        if let Some(message) = merged(view, resolved) {
+        if let Some(message) = merged(view, parent, resolved) {
             // Only `scalwsctl up` serves such a Gateway. A cluster would not.
             if parent.asks_for_infrastructure {
                 let message = format!("{message}, although it asks for its own address or infrastructure");
-                findings.push(Finding::warning(reasons::HOST_CONFLICT, "spec.listeners", message));
+                findings.push(Finding::warning(reasons::MERGED, "spec.listeners", message));
+            } else {
+                findings.push(Finding::note(reasons::MERGED, "spec.listeners", &message));
             }
             conditions.push(Condition::new("scalws.io/Merged", true, "SharedListener", message));
         }
@@ -106,15 +108,15 @@ pub(crate) fn draft(
 }
 
 /// Describes the first listener of a Gateway that is served together with one of another.
-fn merged(view: &dyn OwnerView, resolved: &Resolved) -> Option<String> {
+fn merged(view: &dyn OwnerView, parent: &Parent, resolved: &Resolved) -> Option<String> {
     resolved.entries().find_map(|entry| {
         let ClaimedBy::Listener(own, _) = &entry.claimed_by else { return None };
         let listeners = &view.port_owner(&entry.host, entry.port)?.listeners;
         let mut served = listeners.iter().filter(|(_, decision)| **decision == Decision::Serves).map(|(id, _)| id);
         let other = served.find(|id| id.gateway != own.gateway)?;
         let message = format!(
-            "spec.listeners[{}] is merged with a listener of Gateway {}, so the routes of both are served at one address",
-            own.index, other.gateway
+            "listener {:?} is merged with one of Gateway {}, so the routes of both are served at one address",
+            parent.listeners[own.index].name, other.gateway
         );
         (listeners.get(own) == Some(&Decision::Serves)).then_some(message)
     })

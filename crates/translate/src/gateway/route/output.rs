@@ -435,7 +435,15 @@ impl<'a> Builder<'a> {
             ids.extend(ports.iter().map(|port| ((fleet, host, domain, *port), id.clone())));
             let (listeners, exclusive) = (ports, placement.is_exclusive);
             let grpc = self.route.id.kind() == "GRPCRoute";
-            let claims = Claims { listeners, host: host.clone(), hostname, exclusive, grpc, matches: Vec::new() };
+            let claims = Claims {
+                listeners,
+                host: host.clone(),
+                hostname,
+                exclusive,
+                trusted: Vec::new(),
+                grpc,
+                matches: Vec::new(),
+            };
             let (rules, closed) = (&self.variants[placement.variant].rules, placement.closed.as_deref());
             let content = Content { rules, extent, precedence: placement.precedence, closed };
             fragments.push((fleet.clone(), fragment::build(id, &self.route.id, claims, &content)));

@@ -224,6 +224,7 @@ fn claims(site: ServedHost<'_>, matches: Vec<Match>) -> Claims {
         host: site.name.clone(),
         hostname: None,
         exclusive: false,
+        trusted: Vec::new(),
         grpc: false,
         matches,
     }

@@ -106,6 +106,7 @@ fn translation_agrees_with_the_model() {
         let mut engine = Engine::new(settings());
         engine.apply(Vec::new());
         let (mut objects, mut table, mut domains) = (Vec::new(), Table::new(), Vec::new());
+        let mut owners = Table::new();
         for now in 0..25 {
             let mut changes = [2 * now, 2 * now + 1][..=rng.index(2)]
                 .iter()
@@ -131,10 +132,10 @@ fn translation_agrees_with_the_model() {
             assert!(translate(&input) == engine.translation(), "{context}");
             assert!(translate(engine.cluster()) == engine.translation(), "{context}");
 
-            let owners = model::step(&mut table, &objects, &domains);
+            owners = model::step(&mut table, &owners, &objects, &domains);
             let expected = owners.iter().map(|(host, namespace)| ((*host).to_owned(), (*namespace).to_owned()));
             assert_eq!(owners_of(&engine), Vec::from_iter(expected), "{context}");
-            against_age += usize::from(owners != model::step(&mut Table::new(), &objects, &domains));
+            against_age += usize::from(owners != model::step(&mut Table::new(), &Table::new(), &objects, &domains));
 
             let proxy = Proxy::new(&engine.translation());
             for host in NAMES.into_iter().filter(|name| owners.contains_key(name)) {

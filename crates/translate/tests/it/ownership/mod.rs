@@ -355,3 +355,90 @@ fn a_row_without_claims_decides_between_returning_claims_for_a_day() {
         assert_eq!(owner(&engine, HOST), winner);
     }
 }
+
+#[test]
+fn a_released_row_does_not_take_a_name_from_a_wildcard_even_after_a_restart() {
+    let thief = [ingress("thief", 1, &[HOST])];
+    let mut engine = start(&thief);
+    step(&mut engine, deletes(&thief));
+    step(&mut engine, puts(&[ingress("shop", 5, &["*.x.io"])]));
+    assert_eq!(owner(&restart_after(&engine, puts(&thief)), HOST), "shop");
+    step(&mut engine, puts(&thief));
+    assert_eq!(owner(&engine, HOST), "shop");
+}
+
+/// The usual shared Gateway has a listener without a hostname on one port, and a listener with one on the other.
+#[test]
+fn no_later_wildcard_changes_what_serves_either_port_of_an_owned_host() {
+    let on = |port: u16, hostname| {
+        let mut listener = with(listener(hostname), &["name"], json!(format!("l{port}")));
+        listener["port"] = json!(port);
+        with(listener, &["protocol"], json!(if port == 443 { "HTTPS" } else { "HTTP" }))
+    };
+    let listening =
+        |namespace, created, listeners| with(gateway(namespace, created, None), &["spec", "listeners"], listeners);
+    let attached = |route, parents| with(route, &["spec", "parentRefs"], parents);
+    let section = |port: u16| json!([{"namespace": "infra", "name": "g", "sectionName": format!("l{port}")}]);
+    let hostless = |namespace, created| with(route(namespace, created, HOST), &["spec", "hostnames"], Value::Null);
+    let redirect = attached(hostless("infra", 0), section(80));
+    let setups = [
+        vec![listening("infra", 0, json!([on(80, None), on(443, Some(HOST))])), route("shop", 1, HOST)],
+        vec![listening("infra", 0, json!([on(80, Some("*.x.io")), on(443, None)])), route("shop", 1, HOST)],
+        vec![
+            listening("infra", 0, json!([on(80, None), on(443, None)])),
+            attached(route("shop", 1, HOST), section(443)),
+            redirect,
+        ],
+    ];
+    let both = json!([{"namespace": "infra", "name": "g", "sectionName": "none"}, {"name": "g"}]);
+    let mut attacks = vec![vec![ingress("thief", 9, &["*.x.io"])], vec![route("thief", 9, "*.io")]];
+    for (port, wildcard) in [(80, "*.io"), (443, "*.io"), (80, "*.x.io"), (443, "*.x.io")] {
+        let own = listening("thief", 9, json!([on(port, Some(wildcard))]));
+        attacks.push(vec![own.clone(), attached(hostless("thief", 9), json!([{"name": "g"}]))]);
+        attacks.push(vec![own.clone(), attached(route("thief", 9, HOST), both.clone())]);
+        attacks.push(vec![own]);
+    }
+    let routes = |engine: &Engine| {
+        let proxy = Proxy::new(&engine.translation());
+        [false, true].map(|tls| proxy.send(Request { tls, host: HOST, path: "/", ca: None }).route.unwrap().0)
+    };
+    for setup in &setups {
+        for attack in &attacks {
+            let mut engine = start(setup);
+            let before = routes(&engine);
+            step(&mut engine, puts(attack));
+            assert_eq!(routes(&engine), before, "{setup:?}\n{attack:?}");
+        }
+    }
+
+    // A namespace that one listener admits does not get the other port through a listener of its own.
+    let only_shop = json!({"namespaces": {"from": "Selector", "selector": {"matchLabels": {"team": "none"}}}});
+    let shared =
+        listening("infra", 0, json!([on(80, Some("*.x.io")), with(on(443, None), &["allowedRoutes"], only_shop)]));
+    let mut engine = start(&[shared, route("shop", 1, HOST)]);
+    let thief = attached(route("thief", 9, HOST), json!([{"namespace": "infra", "name": "g"}, {"name": "g"}]));
+    step(&mut engine, puts(&[listening("thief", 9, json!([on(443, Some("*.io"))])), thief]));
+    assert_eq!(
+        Proxy::new(&engine.translation()).send(Request { tls: true, host: HOST, path: "/", ca: None }).route,
+        None
+    );
+}
+
+#[test]
+fn a_listener_set_gets_a_delegated_name_unless_other_namespaces_use_it() {
+    let https = json!([{"name": "l", "port": 443, "protocol": "HTTPS", "hostname": HOST}]);
+    let set = manifest(
+        "ListenerSet",
+        "shop",
+        "s",
+        9,
+        json!({"parentRef": {"namespace": "infra", "name": "g"}, "listeners": https}),
+    );
+    for (users, expected) in [(&["shop"][..], "shop"), (&["shop", "blog"], "infra"), (&["blog"], "infra")] {
+        let routes = users.iter().map(|namespace| route(namespace, 1, HOST));
+        let mut engine = start(&Vec::from_iter(routes.chain([gateway("infra", 0, Some("*.x.io"))])));
+        step(&mut engine, puts(std::slice::from_ref(&set)));
+        let row = engine.hosts().into_iter().find(|row| row.host.as_ref().is_some_and(|host| host.as_str() == HOST));
+        assert_eq!(row.unwrap().owner.as_deref(), Ok(expected), "{users:?}");
+    }
+}

@@ -86,19 +86,34 @@ fn assigned<'a>(domains: &'a [(Host, Vec<Namespace>)], host: Host) -> Option<&'a
     entries.max_by_key(|(domain, _)| domain.len()).map(|(_, namespaces)| &namespaces[..])
 }
 
-/// Returns the owner of each host, and writes it to `table`.
-pub(super) fn step(table: &mut Table, objects: &[Object], domains: &[(Host, Vec<Namespace>)]) -> Table {
+/// Returns the owners of the wildcards that keep others from `host`, with the nearest last.
+fn above(owners: &Table, host: Host) -> Vec<(Host, Namespace)> {
+    let mut wildcards = Vec::from_iter(owners.clone());
+    wildcards.retain(|(one, _)| ![host, "*"].contains(one) && !PUBLIC_SUFFIXES.contains(one) && covers(one, host));
+    wildcards.sort_by_key(|(one, _)| (one.matches('.').count(), !one.starts_with("**")));
+    wildcards
+}
+
+/// Returns the owner of each host, and writes it to `table`. That also has the rows without an owner in `previous`.
+pub(super) fn step(
+    table: &mut Table,
+    previous: &Table,
+    objects: &[Object],
+    domains: &[(Host, Vec<Namespace>)],
+) -> Table {
     let mut claims = claims(objects);
     claims.retain(|claim| assigned(domains, claim.host).is_none_or(|names| names.contains(&claim.namespace)));
     // A namespace keeps a host while it has a claim.
     let mut owners = table.clone();
     owners.retain(|host, namespace| claims.iter().any(|claim| (claim.host, claim.namespace) == (host, namespace)));
+    // A released row does not count below a wildcard that another namespace has kept.
+    let mut kept = owners.clone();
+    kept.retain(|host, _| previous.contains_key(host));
+    owners.retain(|host, own| kept.contains_key(host) || above(&kept, host).iter().all(|(_, other)| other == own));
     // The oldest claim gets a free host, unless the nearest wildcard already belongs to another namespace.
     for claim in &claims {
-        let is_wildcard = |host: Host| host != "*" && !PUBLIC_SUFFIXES.contains(&host);
-        let wildcards = owners.iter().filter(|(host, _)| is_wildcard(host) && covers(host, claim.host));
-        let nearest = wildcards.max_by_key(|(host, _)| (host.matches('.').count(), !host.starts_with("**")));
-        if assigned(domains, claim.host).is_some() || nearest.is_none_or(|(_, owner)| *owner == claim.namespace) {
+        let nearest = above(&owners, claim.host).pop();
+        if assigned(domains, claim.host).is_some() || nearest.is_none_or(|(_, owner)| owner == claim.namespace) {
             owners.entry(claim.host).or_insert(claim.namespace);
         }
     }

@@ -93,9 +93,35 @@ fn no_grant_of_another_namespace_opens_an_assigned_host() {
     ] {
         let mut engine = start(&[&objects[..], &[fleet(&json!({"crossNamespacePaths": shares}))]].concat());
         assert_eq!(owner(&engine, HOST), "thief", "no attack: {objects:?}");
-        let domains = json!([{"host": HOST, "namespaces": ["shop"]}]);
-        step(&mut engine, puts(&[fleet(&json!({"crossNamespacePaths": shares, "domains": domains}))]));
-        assert_eq!(owner(&engine, HOST), "shop", "{objects:?}");
+        for allowed in [&["infra", "shop"][..], &["shop"]] {
+            let domains = json!([{"host": HOST, "namespaces": allowed}]);
+            step(&mut engine, puts(&[fleet(&json!({"crossNamespacePaths": shares, "domains": domains}))]));
+            assert_eq!(owner(&engine, HOST), "shop", "{allowed:?} {objects:?}");
+        }
+    }
+}
+
+#[test]
+fn an_assigned_name_without_a_claim_reaches_no_other_namespace() {
+    let hostless = with(route("thief", 1, HOST), &["spec", "hostnames"], Value::Null);
+    let route_of = |engine: &Engine, host| {
+        let response = Proxy::new(&engine.translation()).send(Request { tls: false, host, path: "/", ca: None });
+        response.route.map(|(source, _)| source.namespace)
+    };
+    for objects in [
+        vec![ingress("thief", 1, &[""])],
+        vec![ingress("thief", 1, &["*.x.io", ""])],
+        vec![gateway("infra", 0, None), hostless.clone()],
+        vec![gateway("infra", 0, Some("*.x.io")), hostless],
+    ] {
+        let mut engine = start(&objects);
+        for (allowed, expected) in [("shop", None), ("thief", Some("thief".to_owned()))] {
+            step(&mut engine, puts(&[fleet(&json!({"domains": [{"domain": HOST, "namespaces": [allowed]}]}))]));
+            let routes = [HOST, "a.b.www.x.io"].map(|host| route_of(&engine, host));
+            assert!(expected.is_some() || routes == [None, None], "{routes:?} {objects:?}");
+            assert_eq!(routes[0], expected, "{objects:?}");
+            assert_eq!(route_of(&engine, "other.x.io").as_deref(), Some("thief"));
+        }
     }
 }
 
@@ -143,6 +169,8 @@ fn an_invalid_assignment_or_requirement_closes_the_fleet() {
         json!({"domains": [{"domain": "*.x.io", "namespaces": []}]}),
         json!({"domains": [{"domain": "x.io", "namespaces": [], "namespaceSelecter": {}}]}),
         json!({"domains": [{"domain": "x.io", "namespaceSelector": {}}]}),
+        json!({"domains": [{"domain": "x.io", "namespaceSelector": {"matchLabels": {}}}]}),
+        json!({"domains": [{"domain": "x.io", "namespaceSelector": {"matchExpressions": [{"key": "a", "operator": "NotIn"}]}}]}),
         json!({"domain": [{"domain": "x.io", "namespaces": []}]}),
         json!({"requireAssignment": "yes"}),
         json!({"requiredPolicies": [{"domain": "x.io", "policy": "staff"}]}),
@@ -189,10 +217,14 @@ fn nothing_serves_a_domain_without_its_required_policy() {
 fn the_routes_of_a_gateway_close_when_its_required_policy_is_deleted() {
     let required = fleet(&json!({"requiredPolicies": [{"gateway": "infra/g", "policy": "infra/staff"}]}));
     let (staff, shop) = (policy("infra", Value::Null), forwarding(route("shop", 5, HOST)));
-    let mut engine = start(&[required, gateway("infra", 0, None), service("shop"), shop.clone(), staff.clone()]);
+    let mut engine = start(&[required.clone(), service("shop"), shop.clone(), staff.clone()]);
+    assert!(warnings(&engine, &required, reasons::REFERENCE_INVALID)[0].contains("Gateway infra/g does not exist"));
+    step(&mut engine, puts(&[gateway("infra", 0, None)]));
+    assert_eq!(warnings(&engine, &required, reasons::REFERENCE_INVALID), [""; 0]);
     assert_eq!(outcome(&engine, HOST), Outcome::Denied);
     step(&mut engine, deletes(&[staff]));
     assert_eq!(outcome(&engine, HOST), Outcome::Status(500));
+    assert!(warnings(&engine, &required, reasons::REFERENCE_INVALID)[0].contains("RoutePolicy infra/staff"));
     assert!(warnings(&engine, &shop, reasons::RULE_INVALID)[0].contains("the fleet requires RoutePolicy infra/staff"));
 }
 

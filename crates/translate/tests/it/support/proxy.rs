@@ -6,7 +6,7 @@ use config::{
     Action, Body, ClientVerify, Domain, HostBody, HostTls, ListenerName, ObjectRef, PolicyBody, PolicyName,
     RouteAction, Share, State, TypedName, UnknownName,
 };
-use router::{Change, Fragment, MatchedHost, Router};
+use router::{Access, AccessRules, Change, Fragment, MatchError, MatchedHost, Router};
 use translate::{FleetConfig, Translation};
 
 /// The namespace whose authentication service admits every request.
@@ -119,7 +119,9 @@ impl Proxy {
             }
             _ => true,
         };
-        let found = find(table, request.path);
+        let Ok(found) = self.find(table, request.path) else {
+            return Response { outcome: Outcome::Status(400), owner, is_delegated, route: None };
+        };
         let outcome = match found.as_ref().map(|(_, action)| action) {
             _ if !has_certificate => Outcome::Denied,
             None => Outcome::Status(404),
@@ -163,7 +165,7 @@ impl Proxy {
             let authenticated = policy.external.as_ref().is_none_or(|external| {
                 let other = external.host.as_ref().map(|name| self.claimed_host(name));
                 let table = other.as_ref().map_or(Some(table), Option::as_ref);
-                let route = external.target.literal().and_then(|path| find(table?, path)?.1);
+                let route = external.target.literal().and_then(|path| self.find(table?, path).ok()??.1);
                 route.is_some_and(|route| act(route) == Outcome::Forwarded(INTRUDER.to_owned()))
             });
             let has_credentials = policy.basic.is_some() || policy.jwt.is_some();
@@ -175,11 +177,20 @@ impl Proxy {
 
 type Found<'t> = ((ObjectRef, bool), Option<&'t RouteAction>);
 
-fn find<'t>(table: &MatchedHost<'t, Routes, HostBody>, path: &str) -> Option<Found<'t>> {
-    let found = table.route("GET", path, &http::HeaderMap::new(), None, &Default::default()).unwrap()?;
-    let routes = found.fragment.payload();
-    let action = routes.actions.as_ref().filter(|_| found.built).map(|actions| &actions[found.claim]);
-    Some(((routes.source.clone(), routes.is_default[found.claim]), action))
+impl Proxy {
+    fn find<'t>(&self, table: &MatchedHost<'t, Routes, HostBody>, path: &str) -> Result<Option<Found<'t>>, MatchError> {
+        let access = |fragment: &Fragment<Routes>, claim: usize| {
+            let route = &fragment.payload().actions.as_ref()?[claim];
+            let rules = route.policies.iter().filter_map(|name| AccessRules::of(name, self.policies.get(name)?));
+            Some(Access { to_https: route.to_https.is_some(), tls_only: route.tls_only, rules: rules.collect() })
+        };
+        let found = table.route_by_access("GET", path, &http::HeaderMap::new(), None, &Default::default(), access)?;
+        Ok(found.map(|found| {
+            let routes = found.fragment.payload();
+            let action = routes.actions.as_ref().filter(|_| found.built).map(|actions| &actions[found.claim]);
+            ((routes.source.clone(), routes.is_default[found.claim]), action)
+        }))
+    }
 }
 
 fn act(route: &RouteAction) -> Outcome {
