@@ -156,8 +156,10 @@ pub(crate) fn decide(
     candidates.retain(|candidate| is_allowed(candidate.namespace));
     let may_win = |one: &&Candidate<'_>| is_assigned || holder == Some(one.namespace) || !is_covered(one, wildcards);
     // An explicit claim takes the catch-all from a default backend that only implies it.
-    let winner =
-        candidates.iter().filter(may_win).min_by_key(|one| (one.claim.weak, holder != Some(one.namespace), &one.claim));
+    let winner = candidates.iter().filter(may_win).min_by_key(|one| {
+        let is_for_listener = one.namespace != one.claim.namespace();
+        (one.claim.weak, holder != Some(one.namespace), &one.claim, !is_for_listener)
+    });
     let Some(winner) = winner else {
         return Err(match (assignment, wildcards.first()) {
             (Assignment::Open, Some(wildcard)) => wildcard.owner.conflict(Some(wildcard.domain)),

@@ -74,7 +74,8 @@ fn change(rng: &mut Rng, objects: &mut Vec<Object>, now: usize) -> Vec<Change> {
     if action < 2 {
         let kind = *rng.pick(&['i', 'g', 'r', 'r']);
         let spec = random_spec(rng, kind, objects);
-        objects.push(Object { namespace: *rng.pick(&NAMESPACES), name: format!("{kind}{now}"), created: now, spec });
+        let namespace = *rng.pick(&NAMESPACES);
+        objects.push(Object { namespace, name: format!("{kind}{now}"), created: now, spec });
         return vec![put(&objects[objects.len() - 1])];
     }
     let old = objects.swap_remove(rng.index(objects.len()));

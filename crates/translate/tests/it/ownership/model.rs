@@ -81,7 +81,7 @@ fn claims(objects: &[Object]) -> Vec<Claim> {
 }
 
 /// Returns the namespaces of the most specific entry of `tenancy.domains`. Each entry is a domain.
-fn assigned<'a>(domains: &'a [(Host, Vec<Namespace>)], host: Host) -> Option<&'a [Namespace]> {
+fn assigned(domains: &[(Host, Vec<Namespace>)], host: Host) -> Option<&[Namespace]> {
     let entries = domains.iter().filter(|(domain, _)| host == *domain || host.ends_with(&format!(".{domain}")));
     entries.max_by_key(|(domain, _)| domain.len()).map(|(_, namespaces)| &namespaces[..])
 }

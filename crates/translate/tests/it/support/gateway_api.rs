@@ -7,7 +7,8 @@ use testkit::Rng;
 
 /// The namespaces that may have a Gateway `g0` or `g1` and a ListenerSet `s0`.
 pub(crate) const NAMESPACES: [&str; 5] = ["a", "a", "a", "b", "c"];
-const HOSTNAMES: [&str; 7] = ["h.x.io", "h.x.io", "g.x.io", "www.h.x.io", "*.x.io", "*.h.x.io", "*.io"];
+// A wildcard for a public suffix owns no name below it, so only the ownership model has one.
+const HOSTNAMES: [&str; 7] = ["h.x.io", "h.x.io", "g.x.io", "www.h.x.io", "*.x.io", "*.h.x.io", "*.x.io"];
 const GROUP: &str = "gateway.networking.k8s.io";
 
 pub(crate) fn api_version(kind: &str) -> String {
