@@ -8,7 +8,7 @@ use scalwsctl::client::{Controller, Target};
 use scalwsctl::explain::{self, Explanation, Need, Outcome, Resources, Stage};
 use status::Excerpts;
 use testkit::Rng;
-use translate::{Change, ClusterState, FleetConfig, Settings};
+use translate::{Change, Engine, FleetConfig, Settings};
 
 use super::random::{self, CREDENTIALS, TOKEN};
 use crate::ingress::fixture::IngressFixture;
@@ -53,11 +53,12 @@ fn explain_agrees_with_the_proxy() -> Result<()> {
     let Some(fixture) = IngressFixture::start("explain against the proxy")? else { return Ok(()) };
     let seeds = std::env::var("SCALWS_EXPLAIN_SEEDS").map_or(Ok(SEEDS), |count| count.parse())?;
     let (base_objects, mut seen) = (random::base_objects(&fixture)?, BTreeMap::<String, usize>::new());
+    let mut engine = Engine::new(Settings::local(80, 443));
     for seed in 0..seeds {
         let mut rng = Rng::new(seed);
         let generated = random::objects(&fixture, &mut rng);
         fixture.serve(&[base_objects.as_slice(), &generated].concat())?;
-        let fleet = translated(&fixture)?;
+        let fleet = translated(&fixture, &mut engine)?;
         let resources = Resources::of_fleet(&fleet)?;
         for _ in 0..REQUESTS {
             let request = random::request(&mut rng);
@@ -76,15 +77,17 @@ fn explain_agrees_with_the_proxy() -> Result<()> {
     Ok(())
 }
 
-fn translated(fixture: &IngressFixture) -> Result<FleetConfig> {
-    let mut generated = ClusterState::new(Settings::local(80, 443));
+/// `engine` has seen the same earlier objects as the controller, so it has the same owner table.
+fn translated(fixture: &IngressFixture, engine: &mut Engine) -> Result<FleetConfig> {
+    let mut changes: Vec<_> = engine.cluster().iter().map(|object| Change::Delete(object.reference())).collect();
     let mut dir = manifests::read(&fixture.path("manifests"))?;
     for object in dir.objects() {
-        generated.apply(&Change::Put(Arc::clone(object)));
+        changes.push(Change::Put(Arc::clone(object)));
     }
+    engine.apply(changes);
     let findings = dir.take_findings();
     ensure!(findings.iter().all(|(_, findings)| findings.is_empty()), "an API server would refuse: {findings:?}");
-    translate::translate(&generated).fleets.into_values().next().context("no fleet")
+    translate::translate(engine.cluster()).fleets.into_values().next().context("no fleet")
 }
 
 fn to_explain(request: &Request) -> Result<explain::Request> {

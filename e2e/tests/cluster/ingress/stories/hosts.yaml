@@ -82,14 +82,15 @@
 
 - story: The aliases of all Ingresses of a host count, but none takes an older host away.
   of: [bug 82 https://github.com/kubernetes/ingress-nginx/issues/3394]
-  ingresses: {a: {server-alias: one.test}, b: {at: h.test/b, server-alias: "two.test, c.test"}, other/c: {at: c.test/, created: 1}}
+  ingresses: {a: {server-alias: one.test}, b: {at: h.test/b, server-alias: "two.test, older.test"}, other/c: {at: older.test/, created: 1}}
   requests: |
     one.test/ two.test/ => a
     one.test/b two.test/b => b
-    c.test/b => c
-  findings: [b HostConflict*c.test]
+    older.test/b => c
+  findings: [b HostConflict*older.test]
   then:
-  - {ingresses: {other/c: {created: 50}}, requests: c.test/b => b, findings: [other/c HostConflict*shop/b]}
+  - {ingresses: {other/c: missing}, requests: older.test/b => b}
+  - {ingresses: {other/c: {at: older.test/, created: 50}}, requests: older.test/b => b, findings: [other/c HostConflict*shop/b]}
 
 - story: A duplicate path is admitted and the oldest Ingress of our class wins, so a path can move.
   of: [bug 83 https://github.com/kubernetes/ingress-nginx/issues/7759]
@@ -131,10 +132,17 @@
   ingresses:
     a: {created: 5, tls: true, server-alias: alias.test}
     z: {created: 5, at: h.test/ + ~h.test/z+, use-regex: true}
-    then/b: {created: 5, at: h.test/ + b.test/, server-alias: alias.test}
   inAnyOrder: true
   requests: https://h.test/ https://alias.test/ => a
-  findings: [z PathConflict, then/b HostConflict]
+  findings: [z PathConflict]
+
+- story: Among namespaces whose Ingresses have the same age and arrive together, the first by name wins.
+  of: [hazard 11]
+  ingresses:
+    then/b: {created: 5, at: tie.test/ + b.test/, server-alias: alias.tie.test}
+    a: {created: 5, at: tie.test/, server-alias: alias.tie.test}
+  requests: tie.test/ alias.tie.test/ => a
+  findings: [then/b HostConflict]
 
 - story: Age decides before the name.
   of: [seed 4]
