@@ -106,7 +106,10 @@ impl Engine {
                 all.extend(claims.listeners().map(|(claim, id, _)| (claim.clone(), holds(id))));
             }
             let of_routes = if decided.route_owner.is_some() { Scope::Routes(*port) } else { *of_port };
-            for (group, _) in claims.route_groups().filter(|_| scope == of_routes) {
+            if scope != of_routes {
+                continue;
+            }
+            for (group, _) in claims.route_groups() {
                 let is_served = self.stages.serves_routes(key, *port, &group.namespace);
                 all.extend(claims.routes(group).map(|(claim, _)| (claim.clone(), is_served)));
             }

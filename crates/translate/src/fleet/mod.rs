@@ -43,11 +43,11 @@ pub(crate) enum FleetState {
 impl FleetState {
     /// Returns the hosts that `tenancy.domains` names in the fleet `name`.
     pub(crate) fn assigned_hosts(&self, name: &FleetName) -> Vec<HostKey> {
-        let rules = self.rules().into_iter().filter(|_| !name.is_of_gateway());
-        rules
-            .flat_map(|rules| rules.domains.assigned_hosts())
-            .map(|domain| HostKey { fleet: name.clone(), domain })
-            .collect()
+        if name.is_of_gateway() {
+            return Vec::new();
+        }
+        let Some(rules) = self.rules() else { return Vec::new() };
+        rules.domains.assigned_hosts().map(|domain| HostKey { fleet: name.clone(), domain }).collect()
     }
 
     pub(crate) fn required_policies(&self) -> BTreeSet<NamespacedName> {

@@ -52,7 +52,7 @@ impl View<'_> {
         let of_name = (self.stages.claims.host(key).is_some() || is_assigned_host).then_some(Scope::Host);
         for scope in ports.keys().copied().map(scope_of).chain(of_name).collect::<BTreeSet<_>>() {
             let in_scope = || ports.iter().filter(|(port, _)| scope_of(**port) == scope);
-            let ingresses = self.stages.claims.host(key).filter(|_| scope == Scope::Host);
+            let ingresses = if scope == Scope::Host { self.stages.claims.host(key) } else { None };
             let has_names = in_scope().all(|(_, claims)| claims.has_hostnames());
             let assignment = if has_names { rules.domains.find(&key.domain) } else { Assignment::Open };
             let is_allowed = |namespace: &str| assignment.allows(namespace, |name| self.namespace_labels(name));
@@ -81,7 +81,7 @@ impl View<'_> {
                 let contest = Contest {
                     domain: &key.domain,
                     grants: &grants,
-                    ingress: ingress.filter(|_| is_default_port).map(Claim::of_ingress),
+                    ingress: if is_default_port { ingress.map(Claim::of_ingress) } else { None },
                     claims: ports.get(&port).unwrap_or(&no_claims),
                     wider: wider.iter().filter_map(|(key, owners)| Wider::new(&key.domain, owners, port)).collect(),
                     route_holder: self.row(key, Scope::Routes(port)).map(|row| &*row.namespace),

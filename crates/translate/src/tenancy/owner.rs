@@ -115,7 +115,10 @@ pub(crate) fn candidates<'a>(
             all.push(Candidate { namespace: id.namespace(), claim: claim.clone(), listener: Some(id) });
         }
         // The routes of the catch-all have rows of their own.
-        for (group, claim) in claims.route_groups().filter(|_| !host.is_any()) {
+        if host.is_any() {
+            continue;
+        }
+        for (group, claim) in claims.route_groups() {
             let candidate = |namespace| Candidate { namespace, claim: claim.clone(), listener: Some(&group.listener) };
             if !group.host.is_any() {
                 all.push(candidate(group.listener.namespace()));

@@ -175,7 +175,8 @@ fn decide_modes(
 ) -> Option<Box<Modes>> {
     let (claims, requests) = view.claims(key)?;
     let none = HostRequests::default();
-    let (of_owner, mut requests) = (claims.of(namespace), Cow::Borrowed(requests.unwrap_or(&none)));
+    let of_owner = claims.of(namespace);
+    let mut requests = Cow::Borrowed(requests.unwrap_or(&none));
     let rules = view.rules(&key.fleet)?;
     let shared = rules.settings.tenancy.cross_namespace_paths && claims.is_shared();
     let size = if shared { claims.size() } else { of_owner.map_or(0, |claims| claims.size) };
