@@ -33,7 +33,7 @@ pub use body::forwarding::{
     Affinity, BODY_BYTES_DEFAULT, Balancing, Canary, CanaryHeader, CanaryRule, ErrorPages, ForwardOptions, Mirror,
     Replace, Retry, SameSite, ShareChanges,
 };
-pub use body::host::{CertificateBody, ClientAuth, ClientVerify, HostBody, HostTls};
+pub use body::host::{CertificateBody, ClientAuth, ClientVerify, HostBody, HostOptions, HostTls};
 pub use body::listener::{
     AccessLogFormat, ClientLimits, Compression, ContentEncoding, Forwarded, ListenerBody, ListenerOptions,
     ListenerProtocol, TlsVersions, UnknownName,

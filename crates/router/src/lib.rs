@@ -1,11 +1,12 @@
-//! Matches requests to routes, without I/O.
+//! Matches requests to routes and decides whether they are admitted, without I/O.
 //!
 //! A [`Router`] has one [`HostTable`] per listener and domain, merged from the [`Fragment`]s that claim it. The match
 //! with the lowest [`config::OrderKey`] wins, even if its fragment's body is invalid. Fragments with a hostname
 //! are indexed separately and tried first. Callers first normalize the request with [`authority()`] and [`normalize`].
 //!
-//! - `authority`, `forwarded`, `networks`: identify the host and the client.
-//! - `health_check`, `routing`: recognize a load balancer's probe, or find the route.
+//! - `authority`, `forwarded`, `networks`, `subrequest`: identify the host and the client.
+//! - `handling`: the order of all checks for a request. **Start here.**
+//! - `routing`: find the route.
 //! - `rules`: find the rule of a policy that responds instead of the route.
 //! - `template`, `rewrite`, `redirect`, `canary`, `cors`: evaluate the route's settings for the request.
 
@@ -13,22 +14,26 @@ mod authority;
 mod canary;
 pub mod cors;
 mod forwarded;
-mod health_check;
+mod handling;
 mod networks;
 pub mod redirect;
 mod rewrite;
 mod routing;
 mod rules;
 mod shared_map;
+pub mod subrequest;
 mod template;
 
 pub use authority::{AuthorityError, authority};
 pub use canary::{CanaryDecision, CanaryRule};
 pub use config::{Captures, MatchBudget, OverBudget, PathError, normalize};
 pub use forwarded::{Hop, TrustedProxies};
-pub use health_check::is_health_check;
+pub use handling::{
+    Check, CheckedRequest, Environment, HostSettings, IncomingRequest, MatchedRoute, Pending, Policy, RouteChecks,
+    RuleResponse, Verdict, find_route,
+};
 pub use networks::Networks;
-pub use rewrite::upstream_target;
+pub use rewrite::{upstream_host, upstream_target};
 pub use routing::access::{Access, AccessRules};
 pub use routing::ambiguity::{merged as merged_path, paths_to_authorize};
 pub use routing::fragment::{Fragment, Unbuilt};

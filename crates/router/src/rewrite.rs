@@ -1,8 +1,32 @@
-//! Builds the path and query of the upstream request.
+//! Builds the `Host`, path and query of the upstream request.
+
+use std::borrow::Cow;
 
 use config::{PathError, PathRewrite, Template, normalize};
 
-use crate::RequestInfo;
+use crate::{AuthorityError, RequestInfo, authority};
+
+/// Returns the upstream `Host`, or `None` to keep the client's. That of the share comes first, then the route's template
+/// unless it expands to nothing, and then the route's fixed value.
+///
+/// # Errors
+/// Fails if the template does not expand to a valid host.
+pub fn upstream_host<'a>(
+    of_share: Option<&'a str>,
+    template: Option<&Template>,
+    of_route: Option<&'a str>,
+    request: &RequestInfo<'_>,
+) -> Result<Option<Cow<'a, str>>, AuthorityError> {
+    if let Some(host) = of_share {
+        return Ok(Some(host.into()));
+    }
+    let computed = template.map(|template| request.text(template)).unwrap_or_default();
+    if computed.is_empty() {
+        return Ok(of_route.map(Cow::from));
+    }
+    authority(&computed)?;
+    Ok(Some(computed.into()))
+}
 
 /// Returns the upstream path and query, or `None` if they are unchanged. Dot segments are resolved so that the backend
 /// serves the path that was matched. `covered` is the length of the matched prefix in bytes.

@@ -49,6 +49,7 @@ pub use cluster::{
 pub use engine::{Engine, HostOwner};
 pub use fleet::{Addresses, default_backend_fragment};
 pub use full::translate;
+pub use gateway::host::GATEWAY_LISTENER;
 pub use gateway::placement::GATEWAY_CLASS_LABEL;
 pub use ingress::annotations;
 pub use ingress::class::ForeignClass;

@@ -65,6 +65,20 @@ pub struct ForwardOptions {
 }
 
 impl ForwardOptions {
+    /// Returns the maximum size of a request body in bytes, which is `u64::MAX` if it is unlimited.
+    pub fn body_limit(&self) -> u64 {
+        match self.body_bytes {
+            None => BODY_BYTES_DEFAULT,
+            Some(0) => u64::MAX,
+            Some(bytes) => bytes,
+        }
+    }
+
+    /// Returns the template for the upstream `Host` header.
+    pub fn computed_host(&self) -> Option<&Template> {
+        self.computed_headers.iter().rfind(|(name, _)| name == "host").map(|(_, host)| host)
+    }
+
     /// Returns options that stream bodies of any size and do not retry after a timeout.
     pub fn streaming() -> ForwardOptions {
         let retry = Retry { on_timeout: false, ..Retry::default() };

@@ -15,10 +15,27 @@ pub struct HostBody {
     /// The TLS mode. Unset on listeners without TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<HostTls>,
-    /// Whether the host is a listener of a Gateway. Its responses get no HSTS header, and a request gets 421 if only
-    /// one of its SNI and its `Host` selects this host (GEP-3567).
+    /// How requests for the host are handled.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub gateway_listener: bool,
+    pub options: HostOptions,
+}
+
+/// Options for all requests of a host.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct HostOptions {
+    /// Returns 421 if only one of a request's SNI and its `Host` selects this host (GEP-3567).
+    #[serde(skip_serializing_if = "is_default")]
+    pub strict_sni: bool,
+    /// Omits the listener's `Strict-Transport-Security` header.
+    #[serde(skip_serializing_if = "is_default")]
+    pub omit_hsts: bool,
+    /// Reports the proxy's own errors to gRPC clients as a gRPC status.
+    #[serde(skip_serializing_if = "is_default")]
+    pub grpc_errors: bool,
+    /// On the catch-all host, lets a route serve `/healthz` for requests with a DNS name. Otherwise the proxy responds.
+    #[serde(skip_serializing_if = "is_default")]
+    pub routes_health_checks: bool,
 }
 
 /// How a host handles TLS.

@@ -49,6 +49,13 @@ pub struct PolicyBody {
     pub response_headers: Vec<ResponseHeader>,
 }
 
+impl PolicyBody {
+    /// Returns whether the policy asks for credentials.
+    pub fn has_authentication(&self) -> bool {
+        self.basic.is_some() || self.jwt.is_some() || self.external.is_some()
+    }
+}
+
 /// How the access controls of a policy are combined.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

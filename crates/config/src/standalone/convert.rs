@@ -198,7 +198,7 @@ impl Converter<'_> {
         };
         for (name, protocol) in &listeners {
             let tls = (*protocol == ListenerProtocol::Tls).then(|| tls.clone());
-            let body = HostBody { owner: NAMESPACE.to_owned(), tls, gateway_listener: false };
+            let body = HostBody { owner: NAMESPACE.to_owned(), tls, options: Default::default() };
             let name = HostName { listener: *name, domain: domain.clone() };
             self.put(Kind::Host, name.to_name(), None, &Body::Host(body))?;
         }

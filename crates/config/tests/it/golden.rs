@@ -82,7 +82,7 @@ fn a_full_listener() {
 fn hosts_without_tls_with_termination_and_passed_through() {
     let name = |port| HostName { listener: ListenerName::tcp(port), domain: "*.shop.io".parse().expect("a domain") };
     let origin = r#"{"origin":[{"kind":"Ingress","namespace":"demo","name":"shop"}],"body":"#;
-    let host = |tls| Body::Host(HostBody { owner: "demo".into(), tls, gateway_listener: false });
+    let host = |tls| Body::Host(HostBody { owner: "demo".into(), tls, options: Default::default() });
     check(Kind::Host, name(80).to_name(), None, host(None), &format!(r#"{origin}{{"owner":"demo"}}}}"#));
     let tls = HostTls::Terminate { certificates: vec![], fallback: UnknownName::Default, client_auth: None };
     let wanted = format!(r#"{origin}{{"owner":"demo","tls":{{"terminate":{{}}}}}}}}"#);

@@ -405,7 +405,7 @@ fn body() -> impl Strategy<Value = Body> {
         pool_name().prop_map(|pool| HostTls::Passthrough { pool, policies: vec![] }),
     ];
     let host = (text(), prop::option::of(tls))
-        .prop_map(|(owner, tls)| Body::Host(HostBody { owner, tls, gateway_listener: false }));
+        .prop_map(|(owner, tls)| Body::Host(HostBody { owner, tls, options: Default::default() }));
     let certificate = (text(), text())
         .prop_map(|(chain, key)| Body::Certificate(CertificateBody { chain, key: SecretDigest(key.as_str().into()) }));
     let policy = prop::collection::vec(text(), 0..3).prop_map(|response_headers| {

@@ -20,6 +20,11 @@ impl AccessRules {
         let is_open = body == PolicyBody { satisfy: body.satisfy, ..PolicyBody::default() };
         (!is_open).then(|| Arc::new(AccessRules { body, counters }))
     }
+
+    /// Returns the policy without the settings that deny nothing.
+    pub fn body(&self) -> &PolicyBody {
+        &self.body
+    }
 }
 
 /// What a route requires of a request.

@@ -1,13 +1,15 @@
 //! Explains listener selection, host selection and the TLS handshake.
 
 use config::{
-    Body, CertificateName, ClientAuth, ClientVerify, HostName, HostTls, Kind, ListenerBody, ListenerName,
-    ListenerProtocol, ObjectRef, State, TypedName, UnknownName,
+    Action, Body, CertificateName, ClientAuth, ClientVerify, HostName, HostTls, Kind, ListenerBody, ListenerName,
+    ListenerProtocol, ObjectRef, RouteAction, State, TypedName, UnknownName,
 };
 use k8s_openapi::jiff::Timestamp;
 use status::display_name;
 
 use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
+
+const NO_CERTIFICATE: &str = "no valid client certificate";
 
 impl<'a> Explainer<'a> {
     /// Selects the listener by scheme. The port only breaks ties, because a Service may map any port to it: the public
@@ -47,10 +49,9 @@ impl<'a> Explainer<'a> {
         let (origin, body) = self.resources.get(Kind::Host, name);
         let Ok(Body::Host(host)) = body else {
             self.record(Stage::Host, display_name(&name.domain), origin, "not served");
-            let why = format!("the host is not served: {}", body.err().unwrap_or_default());
-            return Err(if self.request.tls { Outcome::closed(why) } else { Outcome::response(503, why) });
+            return if self.request.tls { Err(Outcome::closed(self.why_not_served(name))) } else { Ok(false) };
         };
-        let what = if host.gateway_listener { "a Gateway listener, " } else { "" };
+        let what = if host.options == translate::GATEWAY_LISTENER { "a Gateway listener, " } else { "" };
         self.record(
             Stage::Host,
             display_name(&name.domain),
@@ -63,12 +64,17 @@ impl<'a> Explainer<'a> {
                 if !self.certificates(certificates, "the host's certificate") {
                     self.fall_back(listener, *fallback)?;
                 }
-                client_auth.iter().for_each(|auth| self.client_certificate(auth, origin));
+                if let Some(auth) = client_auth
+                    && auth.fail_handshake
+                {
+                    self.require_certificate(auth, origin, Outcome::closed(NO_CERTIFICATE));
+                }
                 Ok(false)
             }
             Some(HostTls::Passthrough { pool, policies }) => {
                 self.record(Stage::Tls, "passthrough", origin, "the backend terminates TLS, so paths are ignored");
-                self.connection_policies(policies)?;
+                let action = Action::Stream(Vec::new());
+                self.admit_stream(&RouteAction { policies: policies.clone(), ..RouteAction::of(action) })?;
                 Err(self.stream(pool))
             }
             Some(HostTls::Stream { terminate: None }) => {
@@ -106,7 +112,25 @@ impl<'a> Explainer<'a> {
         Ok(())
     }
 
-    fn client_certificate(&mut self, auth: &ClientAuth, origin: &[ObjectRef]) {
+    pub(super) fn why_not_served(&self, name: &HostName) -> String {
+        format!("the host is not served: {}", self.resources.get(Kind::Host, name).1.err().unwrap_or_default())
+    }
+
+    /// Adds the conditions on the client certificate that are checked for each request.
+    pub(super) fn certificate_conditions(&mut self, name: &HostName) {
+        let (origin, Ok(Body::Host(host))) = self.resources.get(Kind::Host, name) else { return };
+        let Some(HostTls::Terminate { client_auth: Some(auth), .. }) = &host.tls else { return };
+        if !auth.fail_handshake {
+            self.require_certificate(auth, origin, Outcome::response(400, NO_CERTIFICATE));
+        }
+        if let Some(subject) = &auth.subject {
+            self.record(Stage::Tls, "client subject", origin, format!("must match {subject}"));
+            let otherwise = Outcome::response(403, "the subject does not match");
+            self.conditions.push(Condition { any_of: vec![Need::Subject], otherwise });
+        }
+    }
+
+    fn require_certificate(&mut self, auth: &ClientAuth, origin: &[ObjectRef], otherwise: Outcome) {
         let (detail, any_of) = match auth.verify {
             ClientVerify::Required => ("required", vec![Need::Certificate]),
             ClientVerify::Optional => ("verified if presented", vec![Need::Certificate, Need::NoCertificate]),
@@ -114,16 +138,7 @@ impl<'a> Explainer<'a> {
         };
         self.record(Stage::Tls, "client certificate", origin, detail);
         if !any_of.is_empty() {
-            let why = "no valid client certificate";
-            let otherwise = if auth.fail_handshake { Outcome::closed(why) } else { Outcome::response(400, why) };
             self.conditions.push(Condition { any_of, otherwise });
-        }
-        if let Some(subject) = &auth.subject {
-            self.record(Stage::Tls, "client subject", origin, format!("must match {subject}"));
-            self.conditions.push(Condition {
-                any_of: vec![Need::Subject],
-                otherwise: Outcome::response(403, "the subject does not match"),
-            });
         }
     }
 }

@@ -1,10 +1,9 @@
 //! Explains backend selection: weights, canaries, mirrors and error pages.
 
 use config::{
-    BODY_BYTES_DEFAULT, Balancing, Body, Canary, CanaryHeader, ErrorPages, ForwardAction, Kind, MemberSource,
-    ObjectRef, PoolBody, PoolName, Share, ShareChanges, SubjectAltName, UpstreamProtocol,
+    Balancing, Body, Canary, CanaryHeader, ErrorPages, ForwardAction, Kind, MemberSource, ObjectRef, PoolBody,
+    PoolName, Share, ShareChanges, SubjectAltName, UpstreamProtocol,
 };
-use http::header::CONTENT_LENGTH;
 use router::{CanaryDecision, CanaryRule, RequestInfo};
 
 use super::{Branch, Explainer, Outcome, Resources, Stage, StepResult};
@@ -113,7 +112,7 @@ impl<'a> Explainer<'a> {
                 Ok(sent) => sent,
                 Err(own) => return own,
             };
-            let body = check_body_size(action, info);
+            let body = check_body_size(action, self.request.body_length());
             let is_empty = matches!(candidate, Err(Outcome::Response { status: 503, .. }));
             if let Some((_, pool)) = pages.as_ref().filter(|(pages, _)| pages.when_empty && is_empty) {
                 return body.err().unwrap_or_else(|| pool.forward_outcome(&host, &target, candidate.err()));
@@ -189,10 +188,9 @@ impl<'a> Explainer<'a> {
     }
 }
 
-fn check_body_size(action: &ForwardAction, info: &RequestInfo<'_>) -> StepResult {
-    let limit = action.options.body_bytes.unwrap_or(BODY_BYTES_DEFAULT);
-    let length = info.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
-    if limit > 0 && length > Some(limit) {
+fn check_body_size(action: &ForwardAction, length: Option<u64>) -> StepResult {
+    let limit = action.options.body_limit();
+    if length > Some(limit) {
         return Err(Outcome::response(413, format!("the body exceeds the route's limit of {limit} bytes")));
     }
     Ok(())
@@ -209,13 +207,10 @@ fn upstream(
     let path = changes.and_then(|it| it.path.as_ref()).or(action.path.as_ref());
     let target = router::upstream_target(path, options.query.as_ref(), info, covered)
         .map_err(|why| Outcome::response(400, format!("after the rewrite: {why}")))?;
-    let computed = options.computed_headers.iter().rfind(|(name, _)| name == "host").map(|(_, host)| info.text(host));
-    let computed = computed.filter(|host| !host.is_empty());
-    if let Some(Err(why)) = computed.as_deref().map(router::authority) {
-        return Err(Outcome::response(400, format!("invalid upstream Host: {why}")));
-    }
-    let host = computed.or_else(|| changes.and_then(|it| it.host.clone())).or_else(|| action.host.clone());
-    Ok((host.unwrap_or_else(|| info.authority.to_owned()), target.unwrap_or_else(|| info.target.to_owned())))
+    let of_share = changes.and_then(|it| it.host.as_deref());
+    let host = router::upstream_host(of_share, options.computed_host(), action.host.as_deref(), info)
+        .map_err(|why| Outcome::response(400, format!("invalid upstream Host: {why}")))?;
+    Ok((host.as_deref().unwrap_or(info.authority).to_owned(), target.unwrap_or_else(|| info.target.to_owned())))
 }
 
 fn balancing(balancing: &Balancing) -> String {

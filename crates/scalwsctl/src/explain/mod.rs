@@ -1,4 +1,4 @@
-//! Predicts how a proxy handles a request by replaying the steps of `scalwsd` with `router`, without I/O.
+//! Predicts how a proxy handles a request by running the checks of `router`, as `scalwsd` does.
 //!
 //! Credentials and rate limits become [`Condition`]s, and weighted choices become several [`Branch`]es.
 
@@ -11,15 +11,17 @@ mod routing;
 mod settings;
 mod stream;
 
-use std::borrow::Cow;
 use std::net::IpAddr;
 
-use config::{ACME_CHALLENGE_PATH, Action, ListenerBody, ListenerName, ObjectRef, RouteAction, Transport};
+use config::{Action, ListenerBody, ListenerName, ObjectRef, RouteAction, Transport};
 use http::HeaderMap;
-use router::{Hop, MatchBudget, RequestInfo, TrustedProxies, redirect};
+use http::header::CONTENT_LENGTH;
+use router::subrequest::Subrequest;
+use router::{CheckedRequest, Hop, MatchBudget, RequestInfo, TrustedProxies, Verdict, redirect};
 
 pub use explanation::{Branch, Condition, Explanation, Need, Outcome, Stage, Step};
 pub use resources::Resources;
+pub(crate) use resources::{MatchedHost, Router};
 
 /// A request on a new connection whose SNI equals its host.
 #[derive(Clone, Debug)]
@@ -41,13 +43,24 @@ pub struct Request {
 }
 
 impl Request {
-    /// Returns the normalized path.
-    fn path(&self) -> StepResult<Cow<'_, str>> {
-        if self.method == "CONNECT" {
-            return Err(Outcome::response(405, "CONNECT is not supported"));
+    /// Returns the path as it is sent, and the query.
+    fn split_target(&self) -> (&str, Option<&str>) {
+        self.target.split_once('?').map_or((&self.target, None), |(path, query)| (path, Some(query)))
+    }
+
+    /// Returns the declared length of the body in bytes.
+    fn body_length(&self) -> Option<u64> {
+        self.headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
+    }
+}
+
+impl From<Verdict> for Outcome {
+    fn from(verdict: Verdict) -> Outcome {
+        let status = verdict.status().as_u16();
+        match verdict.location() {
+            Some(location) => Outcome::Redirect { status, location: location.to_owned() },
+            None => Outcome::response(status, verdict),
         }
-        let written = self.target.split_once('?').map_or(self.target.as_str(), |(path, _)| path);
-        router::normalize(written).map_err(|why| Outcome::response(400, why))
     }
 }
 
@@ -72,7 +85,7 @@ struct Explainer<'a> {
     canaries: Vec<ObjectRef>,
 }
 
-impl Explainer<'_> {
+impl<'a> Explainer<'a> {
     fn all(&mut self) -> StepResult<Vec<Branch>> {
         let Request { method, authority, target, headers, .. } = self.request;
         let (host, port) = router::authority(authority).map_err(|why| Outcome::response(400, why))?;
@@ -81,58 +94,51 @@ impl Explainer<'_> {
         }
         let (listener, body) = self.listener(port)?;
         let client = self.client(listener, body);
-        if !self.request.tls && target.strip_prefix(ACME_CHALLENGE_PATH).is_some_and(|rest| rest.starts_with('/')) {
-            self.record(Stage::Listener, "ACME", &[], "the token of an open order gets 200 here; others continue");
-        }
-        let router = self.resources.router(&host);
+        let router = self.resources.router(|domain| domain.covers(&host));
         let table = router.find_host(listener, &host);
         let is_stream = self.connect(body, table.as_ref().map(|table| table.name()))?;
-        if let Some(table) = table.as_ref().filter(|_| is_stream) {
+        if is_stream && let Some(table) = &table {
             return self.stream_route(table);
         }
-        let written = target.split('?').next().unwrap_or_default();
-        let budget = &MatchBudget::default();
-        if router::is_health_check(&host, written, table.as_ref(), |table| {
-            let (_, host) = self.resources.get(config::Kind::Host, table.name().to_name());
-            matches!(host, Ok(config::Body::Host(host)) if host.gateway_listener)
-                && !matches!(self.find(table, written, budget), Ok(None))
-        }) {
-            self.conditions.clear();
-            return Err(Outcome::response(200, "the proxy responds to health checks on unclaimed hosts"));
+        if method == "CONNECT" {
+            return Err(Outcome::response(405, "CONNECT is not supported"));
         }
-        // An invalid path is rejected regardless of the client certificate.
-        let path = self.request.path().inspect_err(|_| self.conditions.clear())?;
-        let table =
-            table.ok_or_else(|| Outcome::response(404, format!("no object of this fleet has the host {host}")))?;
-        let (found, route) = self.route(&table, &host, &path, budget)?;
-        let (https, captures) = (client.https, found.captures.as_ref());
+        let budget = &MatchBudget::default();
+        let (matched, route) = self.route(table.as_ref(), &host, budget)?;
         let info = RequestInfo {
             client: client.address,
-            https,
+            https: client.https,
             method,
             host: &host,
             authority,
             target,
-            path: &path,
+            path: &matched.path,
             headers,
-            captures,
+            captures: matched.found.captures.as_ref(),
             budget,
         };
-        self.admit(route, &info)?;
-        let outcomes = match &route.action {
-            Action::Forward(forward) => self.forward(forward, &info, found.covered),
-            Action::Redirect(to) => {
-                let location = redirect::location(to, &info, found.covered, client.port);
-                Outcome::Redirect { status: to.status, location }.always()
-            }
-            Action::RedirectTo { status, url } => {
-                Outcome::Redirect { status: *status, location: info.url(url) }.always()
-            }
-            Action::Respond(status) => Outcome::response(*status, "the route has no usable backend").always(),
-            Action::Stream(_) => Outcome::response(421, "the route takes no HTTP requests").always(),
-        };
+        let subrequests = &Subrequest::chain(headers);
+        let request =
+            CheckedRequest { info: &info, tls: self.request.tls, subrequests, body_length: self.request.body_length() };
+        self.admit(route, &request)?;
+        let outcomes = self.act(route, &info, matched.found.covered, client.port);
+        budget.check().map_err(Verdict::from)?;
         self.settings(route);
         Ok(outcomes)
+    }
+
+    /// `covered` is the length of the matched path prefix in bytes, and `port` is the one that the client used.
+    fn act(&mut self, route: &'a RouteAction, info: &RequestInfo<'_>, covered: usize, port: u16) -> Vec<Branch> {
+        let outcome = match &route.action {
+            Action::Forward(forward) => return self.forward(forward, info, covered),
+            Action::Redirect(to) => {
+                Outcome::Redirect { status: to.status, location: redirect::location(to, info, covered, port) }
+            }
+            Action::RedirectTo { status, url } => Outcome::Redirect { status: *status, location: info.url(url) },
+            Action::Respond(status) => Outcome::response(*status, "the route has no usable backend"),
+            Action::Stream(_) => Outcome::response(421, "the route takes no HTTP requests"),
+        };
+        outcome.always()
     }
 
     /// Returns the client, honoring forwarded headers from trusted proxies.
@@ -150,19 +156,6 @@ impl Explainer<'_> {
             );
         }
         client
-    }
-
-    fn admit(&mut self, route: &RouteAction, info: &RequestInfo<'_>) -> StepResult {
-        if let Some(to) = route.to_https.as_ref().filter(|_| !info.https) {
-            return Err(Outcome::Redirect {
-                status: to.status,
-                location: redirect::to_https(info, to.port, to.trim_slash),
-            });
-        }
-        if route.tls_only && !self.request.tls {
-            return Err(Outcome::response(403, "the route is served only over TLS"));
-        }
-        self.policies(&route.policies, info)
     }
 
     fn record(&mut self, stage: Stage, name: impl ToString, origin: &[ObjectRef], detail: impl Into<String>) {

@@ -1,10 +1,10 @@
-//! Explains a route's policies in [`PolicyBody`] order, as the proxy evaluates them.
+//! Describes the checks of a route as `router` runs them, and turns limits and credentials into conditions.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use config::{Body, ExternalAuth, Jwks, Jwt, Kind, Network, ObjectRef, PolicyBody, PolicyName, Satisfy};
-use router::{MatchError, Networks, RequestInfo, Rules, cors};
+use config::{ExternalAuth, Jwks, Jwt, Kind, Network, ObjectRef, PolicyBody, RouteAction};
+use router::{Check, CheckedRequest, Networks, Pending, RequestInfo, Verdict, cors};
 
 use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
 use crate::output::count;
@@ -17,15 +17,66 @@ struct Policy<'a> {
 }
 
 impl<'a> Explainer<'a> {
-    pub(super) fn policies(&mut self, names: &[PolicyName], info: &RequestInfo<'_>) -> StepResult {
-        let policies = self.live(names).map_err(|why| Outcome::response(503, why))?;
-        self.list(&policies);
-        if policies.iter().any(|policy| self.denies(*policy, info.client)) {
-            return Err(Outcome::response(403, format!("{} is on a deny list", info.client)));
+    pub(super) fn admit(&mut self, route: &RouteAction, request: &CheckedRequest<'_>) -> StepResult {
+        let checks = self.resources.checks(route);
+        let live = self.live(route);
+        let policies = live.as_deref().unwrap_or_default();
+        let info = request.info;
+        for check in checks.order() {
+            let result = checks.run(check, request);
+            match check {
+                Check::Route if result.is_ok() => self.list(policies),
+                Check::Route | Check::Limits(_) => {}
+                Check::DenyList(at) => self.deny_list(policies[at], info.client),
+                Check::Preflight => self.cors(checks.cors_policy().map(|at| policies[at]), info),
+                Check::Rules(at) => self.rules(policies[at], result.as_ref().err()),
+                Check::Access(at) => {
+                    self.allow_list(policies[at], info.client);
+                    if result == Ok(None) && policies[at].body.has_authentication() {
+                        self.record(Stage::Policy, "satisfy any", policies[at].origin, "no credentials are required");
+                    }
+                }
+            }
+            let forbidden = |why: String| Outcome::response(403, why);
+            match result {
+                Ok(None) => {}
+                Ok(Some(Pending::Limits(at))) => self.limits(policies[at], info.client),
+                Ok(Some(Pending::Credentials(at))) => {
+                    self.credentials(policies[at], checks.policies()[at].has_alternatives(), info)?;
+                }
+                Err(Verdict::OnDenyList) => return Err(forbidden(format!("{} is on a deny list", info.client))),
+                Err(Verdict::NotOnAllowList) => {
+                    return Err(forbidden(format!("{} is not on an allow list", info.client)));
+                }
+                Err(verdict @ Verdict::PolicyNotLive) => {
+                    let why = live.err().unwrap_or_else(|| verdict.to_string());
+                    return Err(Outcome::response(verdict.status().as_u16(), why));
+                }
+                Err(verdict) => return Err(verdict.into()),
+            }
         }
-        policies.iter().for_each(|policy| self.limits(*policy, info.client));
-        self.cors(&policies, info)?;
-        policies.iter().try_for_each(|policy| self.rules(*policy, info).and_then(|()| self.access(*policy, info)))
+        Ok(())
+    }
+
+    /// Applies the policies of a route to a stream, of which only the peer address is known.
+    pub(super) fn admit_stream(&mut self, route: &RouteAction) -> StepResult {
+        let peer = self.request.peer;
+        let policies = self.live(route).map_err(Outcome::closed)?;
+        self.list(&policies);
+        for policy in &policies {
+            self.deny_list(*policy, peer);
+            self.allow_list(*policy, peer);
+        }
+        if self.resources.checks(route).admits_stream(peer) {
+            return Ok(());
+        }
+        Err(if policies.iter().any(|policy| !policy.body.rules.is_empty()) {
+            Outcome::closed("a policy has rules, which apply only to HTTP requests")
+        } else if policies.iter().any(|policy| policy.body.has_authentication()) {
+            Outcome::closed("a policy requires credentials, which the proxy cannot see with TLS passthrough")
+        } else {
+            Outcome::closed(format!("{peer} is denied"))
+        })
     }
 
     /// Lists the policies in order, including those that an earlier response keeps from being evaluated.
@@ -35,50 +86,31 @@ impl<'a> Explainer<'a> {
         }
     }
 
-    /// Applies policies to a passthrough connection, where only the peer address is known.
-    pub(super) fn connection_policies(&mut self, names: &[PolicyName]) -> StepResult {
-        let peer = self.request.peer;
-        let policies = self.live(names).map_err(Outcome::closed)?;
-        self.list(&policies);
-        for policy in policies {
-            if self.denies(policy, peer) || self.allows(policy, peer) == Some(false) {
-                return Err(Outcome::closed(format!("{peer} is denied")));
-            }
-            if !policy.body.rules.is_empty() {
-                return Err(Outcome::closed("a policy has rules, which apply only to HTTP requests"));
-            }
-            if has_authentication(policy.body) {
-                return Err(Outcome::closed(
-                    "a policy requires credentials, which the proxy cannot see with TLS passthrough",
-                ));
-            }
+    fn live(&self, route: &RouteAction) -> Result<Vec<Policy<'a>>, String> {
+        let mut policies = Vec::new();
+        for name in &route.policies {
+            let (origin, state) = self.resources.get(Kind::Policy, name);
+            let Some(body) = self.resources.policy(name) else {
+                return Err(format!("the policy {name} is not live: {}", state.err().unwrap_or_default()));
+            };
+            policies.push(Policy { origin, body });
         }
-        Ok(())
+        Ok(policies)
     }
 
-    fn live(&self, names: &[PolicyName]) -> Result<Vec<Policy<'a>>, String> {
-        let live = |name| match self.resources.get(Kind::Policy, name) {
-            (origin, Ok(Body::Policy(body))) => Ok(Policy { origin, body }),
-            (_, other) => Err(format!("the policy {name} is not live: {}", other.err().unwrap_or_default())),
-        };
-        names.iter().map(live).collect()
+    fn deny_list(&mut self, Policy { origin, body }: Policy<'_>, client: IpAddr) {
+        if !body.deny.is_empty() {
+            self.address_list("deny list", origin, &body.deny, client);
+        }
     }
 
-    fn denies(&mut self, Policy { origin, body }: Policy<'_>, client: IpAddr) -> bool {
-        !body.deny.is_empty() && self.is_listed("deny list", origin, &body.deny, client)
+    fn allow_list(&mut self, Policy { origin, body }: Policy<'_>, client: IpAddr) {
+        if let Some(allow) = &body.allow {
+            self.address_list("allow list", origin, allow, client);
+        }
     }
 
-    /// Returns `None` if there is no allow list.
-    fn allows(&mut self, Policy { origin, body }: Policy<'_>, client: IpAddr) -> Option<bool> {
-        body.allow.as_ref().map(|allow| self.is_listed("allow list", origin, allow, client))
-    }
-
-    /// Returns whether the address alone decides that the client is denied.
-    fn excludes(&mut self, policy: Policy<'_>, client: IpAddr) -> bool {
-        self.allows(policy, client) == Some(false) && !has_choice(policy.body)
-    }
-
-    fn is_listed(&mut self, list: &str, origin: &[ObjectRef], networks: &[Network], client: IpAddr) -> bool {
+    fn address_list(&mut self, list: &str, origin: &[ObjectRef], networks: &[Network], client: IpAddr) {
         let found = networks.iter().find(|network| Networks::new(std::slice::from_ref(network)).contains(client));
         let detail = match (found, networks) {
             (Some(network), _) => format!("{client} is in {network}"),
@@ -86,7 +118,6 @@ impl<'a> Explainer<'a> {
             (None, _) => format!("{client} is in none of {}", count(networks.len(), "network")),
         };
         self.record(Stage::Policy, list, origin, detail);
-        found.is_some()
     }
 
     fn limits(&mut self, Policy { origin, body }: Policy<'_>, client: IpAddr) {
@@ -102,60 +133,27 @@ impl<'a> Explainer<'a> {
         self.conditions.push(Condition { any_of: vec![Need::WithinLimits], otherwise });
     }
 
-    /// Applies the first policy that configures CORS.
-    fn cors(&mut self, policies: &[Policy<'_>], info: &RequestInfo<'_>) -> StepResult {
-        let mut all = policies.iter().enumerate();
-        let Some((at, origin, rule)) = all.find_map(|(at, it)| Some((at, it.origin, it.body.cors.as_ref()?))) else {
-            return Ok(());
-        };
+    fn cors(&mut self, policy: Option<Policy<'_>>, info: &RequestInfo<'_>) {
+        let Some(Policy { origin, body: PolicyBody { cors: Some(rule), .. } }) = policy else { return };
         let detail = match cors::allowed_origin(rule, info.headers) {
             Some(allowed) => format!("the response allows origin {}", allowed.to_str().unwrap_or_default()),
             None => format!("no CORS headers, because Origin is not one of {}", rule.origins.join(", ")),
         };
         self.record(Stage::Policy, "CORS", origin, detail);
-        if cors::is_preflight(rule, info.method, info.headers) {
-            if rule.gateway_api && policies[..at].iter().any(|it| self.excludes(*it, info.client)) {
-                return Err(Outcome::response(403, format!("{} is not on an allow list", info.client)));
-            }
-            return Err(Outcome::response(204, "a CORS preflight, which needs no credentials"));
-        }
-        Ok(())
     }
 
-    fn rules(&mut self, Policy { origin, body }: Policy<'_>, info: &RequestInfo<'_>) -> StepResult {
-        if body.rules.is_empty() {
-            return Ok(());
-        }
-        let found = Rules::new(&body.rules).map_err(|why| Outcome::response(503, why))?.find(info);
-        let detail = match found {
-            Ok(Some(index)) => format!("rules[{index}] matches"),
-            Ok(None) => "no rule matches".to_owned(),
-            Err(MatchError::OverBudget(why)) => return Err(Outcome::response(400, why)),
-            Err(MatchError::Ambiguous) => "a rule may match another interpretation of the path".to_owned(),
+    fn rules(&mut self, Policy { origin, body }: Policy<'_>, verdict: Option<&Verdict>) {
+        let detail = match verdict {
+            None if body.rules.is_empty() => return,
+            None => "no rule matches".to_owned(),
+            Some(Verdict::Rule(response)) => format!("rules[{}] matches", response.index),
+            Some(other) => other.to_string(),
         };
         self.record(Stage::Policy, "rules", origin, detail);
-        let found =
-            found.map_err(|_| Outcome::response(400, "the path or method is ambiguous and could bypass a rule"))?;
-        let Some(rule) = found.and_then(|index| body.rules.get(index)) else { return Ok(()) };
-        Err(match &rule.location {
-            Some(url) => Outcome::Redirect { status: rule.status, location: info.url(url) },
-            None => Outcome::response(rule.status, "a rule of a policy responds"),
-        })
     }
 
-    fn access(&mut self, policy: Policy<'_>, info: &RequestInfo<'_>) -> StepResult {
+    fn credentials(&mut self, policy: Policy<'_>, one_suffices: bool, info: &RequestInfo<'_>) -> StepResult {
         let Policy { origin, body } = policy;
-        let has_choice = has_choice(body);
-        match (self.allows(policy, info.client), has_choice) {
-            (Some(false), false) => {
-                return Err(Outcome::response(403, format!("{} is not on an allow list", info.client)));
-            }
-            (Some(true), true) => {
-                self.record(Stage::Policy, "satisfy any", origin, "no credentials are required");
-                return Ok(());
-            }
-            _ => {}
-        }
         let password = body.basic.as_ref().map(|basic| {
             self.record(Stage::Policy, "basic auth", origin, format!("realm {:?}", basic.realm));
             Condition {
@@ -166,11 +164,12 @@ impl<'a> Explainer<'a> {
         let token = body.jwt.as_ref().map(|jwt| self.jwt(jwt, origin));
         let approval = body.external.as_ref().map(|external| self.external(external, origin, info));
         let mut checks = password.into_iter().chain(token).map(Ok).chain(approval);
-        if !has_choice {
+        if !one_suffices {
             return checks.try_for_each(|check| check.map(|condition| self.conditions.push(condition)));
         }
         // The last check decides the response if none passes.
-        let (mut any_of, mut last) = (Vec::new(), None);
+        let mut any_of = Vec::new();
+        let mut last = None;
         for check in checks {
             let Condition { any_of: needs, otherwise } =
                 check.unwrap_or_else(|otherwise| Condition { any_of: Vec::new(), otherwise });
@@ -215,15 +214,6 @@ impl<'a> Explainer<'a> {
         };
         Ok(Condition { any_of: vec![Need::Approval], otherwise })
     }
-}
-
-/// Returns whether credentials can replace an address on the allow list.
-fn has_choice(body: &PolicyBody) -> bool {
-    body.satisfy == Satisfy::Any && has_authentication(body)
-}
-
-fn has_authentication(body: &PolicyBody) -> bool {
-    body.basic.is_some() || body.jwt.is_some() || body.external.is_some()
 }
 
 /// Names what a policy configures. Header values are omitted, because they may be credentials.

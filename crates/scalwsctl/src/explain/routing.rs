@@ -3,30 +3,85 @@
 use std::cmp::Reverse;
 
 use config::{
-    Action, Body, Claims, Domain, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName, ValueMatch,
+    ACME_CHALLENGE_PATH, Claims, Domain, HostBody, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName,
+    ValueMatch,
 };
-use router::{Access, AccessRules, Change, Found, Fragment, MatchBudget, MatchError, MatchedHost, Router};
+use router::{Access, Change, Found, Fragment, IncomingRequest, MatchBudget, MatchedRoute, Verdict};
 use status::display_name;
 
-use super::{Explainer, Outcome, Stage, StepResult};
+use super::{Explainer, MatchedHost, Outcome, Router, Stage, StepResult};
 
 /// How many of a host's paths are listed when none matches.
 const MAX_LISTED: usize = 5;
 
+impl router::Environment<(), Option<HostBody>> for Explainer<'_> {
+    type Response = Verdict;
+
+    fn acme_challenge(&mut self) -> Result<(), Verdict> {
+        if self.request.target.strip_prefix(ACME_CHALLENGE_PATH).is_some_and(|rest| rest.starts_with('/')) {
+            self.record(Stage::Listener, "ACME", &[], "the token of an open order gets 200 here; others continue");
+        }
+        Ok(())
+    }
+
+    fn client_certificate(&mut self, host: &MatchedHost<'_>) -> Result<(), Verdict> {
+        self.certificate_conditions(host.name());
+        Ok(())
+    }
+
+    fn access(&self, fragment: &Fragment<()>, claim: usize) -> Option<Access> {
+        self.resources.access(fragment, claim)
+    }
+}
+
 impl<'a> Explainer<'a> {
-    /// `name` is the request's lowercase host name, and `path` must be normalized.
+    /// Returns the match and its route. `name` is the request's lowercase host name.
     pub(super) fn route<'t>(
         &mut self,
-        table: &MatchedHost<'t, &'a Claims, ()>,
+        host: Option<&'t MatchedHost<'t>>,
         name: &str,
-        path: &str,
         budget: &MatchBudget,
-    ) -> StepResult<(Found<'t, &'a Claims>, &'a RouteAction)> {
-        let host = table.name();
+    ) -> StepResult<(MatchedRoute<'t, (), Option<HostBody>>, &'a RouteAction)> {
+        let request = self.request;
+        let (path, query) = request.split_target();
+        let incoming = IncomingRequest {
+            method: &request.method,
+            name,
+            path,
+            query,
+            headers: &request.headers,
+            tls: request.tls,
+            has_sni: true,
+            host,
+            sni_host: host,
+            budget,
+        };
+        let matched = router::find_route(&incoming, self).map_err(|verdict| {
+            let why = match (&verdict, host.map(MatchedHost::name)) {
+                (Verdict::NoHost, _) => format!("no object of this fleet has the host {name}"),
+                (Verdict::HostNotLive, Some(host)) => self.why_not_served(host),
+                (Verdict::NoRoute, Some(host)) => no_match_message(host, path, &self.matches(host, name)),
+                _ => verdict.to_string(),
+            };
+            Outcome::response(verdict.status().as_u16(), why)
+        })?;
+        let found = &matched.found;
+        self.record_matches(matched.host.name(), name, found, &matched.path);
+        let why = match self.resources.route(found.fragment.name(), found.claim) {
+            Some(route) if found.built => return Ok((matched, route)),
+            _ => match self.resources.get(Kind::Fragment, found.fragment.name().clone()) {
+                (_, Ok(_)) => "the route's matcher failed to compile".to_owned(),
+                (_, Err(why)) => format!("the route is refused but still claims its path: {why}"),
+            },
+        };
+        Err(Outcome::response(Verdict::RouteNotLive.status().as_u16(), why))
+    }
+
+    /// Records the match that wins and those that it outranks. `path` must be normalized.
+    fn record_matches(&mut self, host: &HostName, name: &str, found: &Found<'_, ()>, path: &str) {
         let matches = self.matches(host, name);
-        let found = self.find(table, path, budget).map_err(|why| Outcome::response(400, why))?;
-        let found = found.ok_or_else(|| Outcome::response(404, no_match_message(host, path, &matches)))?;
-        let winner = found.fragment.payload().matches.get(found.claim);
+        let Some(claims) = self.resources.claims(found.fragment.name()) else { return };
+        let winner = claims.matches.get(found.claim);
         for (fragment, one) in matches {
             let TypedName::Fragment(name) = &fragment.name else { continue };
             let hostname = hostname(fragment);
@@ -39,8 +94,8 @@ impl<'a> Explainer<'a> {
             } else if self.matches_alone(host, fragment, one, path) {
                 let is_equal = winner.is_some_and(|winner| winner.key.rank == one.key.rank);
                 let why = match is_equal {
-                    _ if hostname != found.fragment.payload().hostname.as_ref() => "a less specific hostname",
-                    _ if fragment.claims.as_ref().is_some_and(|own| own.grpc != found.fragment.payload().grpc) => {
+                    _ if hostname != claims.hostname.as_ref() => "a less specific hostname",
+                    _ if fragment.claims.as_ref().is_some_and(|own| own.grpc != claims.grpc) => {
                         "a gRPC call tries GRPCRoutes first, and any other request HTTPRoutes"
                     }
                     true => "newer, or later by name",
@@ -49,40 +104,6 @@ impl<'a> Explainer<'a> {
                 self.record(Stage::Outranked, describe(one), source, why);
             }
         }
-        let (_, body) = self.resources.get(Kind::Fragment, found.fragment.name().clone());
-        match body {
-            Ok(Body::Fragment(body)) if found.built && found.claim < body.actions.len() => {
-                let route = &body.actions[found.claim];
-                Ok((found, route))
-            }
-            Ok(_) => Err(Outcome::response(503, "the route's matcher failed to compile")),
-            Err(why) => Err(Outcome::response(503, format!("the route is refused but still claims its path: {why}"))),
-        }
-    }
-
-    pub(super) fn find<'t, F>(
-        &self,
-        table: &MatchedHost<'t, F, ()>,
-        path: &str,
-        budget: &MatchBudget,
-    ) -> Result<Option<Found<'t, F>>, MatchError> {
-        let query = self.request.target.split_once('?').map(|(_, query)| query);
-        let access = |fragment: &Fragment<F>, claim| self.access_of(fragment, claim);
-        table.route_by_access(&self.request.method, path, &self.request.headers, query, budget, access)
-    }
-
-    /// Returns what the route of a match requires of a request, or `None` if it serves none.
-    fn access_of<F>(&self, fragment: &Fragment<F>, claim: usize) -> Option<Access> {
-        let (_, Ok(Body::Fragment(body))) = self.resources.get(Kind::Fragment, fragment.name().clone()) else {
-            return None;
-        };
-        let route = body.actions.get(claim).filter(|route| !matches!(route.action, Action::Respond(_)))?;
-        let mut rules = Vec::new();
-        for name in &route.policies {
-            let (_, Ok(Body::Policy(policy))) = self.resources.get(Kind::Policy, name) else { return None };
-            rules.extend(AccessRules::of(name, policy));
-        }
-        Some(Access { to_https: route.to_https.is_some(), tls_only: route.tls_only, rules })
     }
 
     /// Returns a host's matches for a name, and their fragments, in precedence order.
@@ -111,9 +132,10 @@ impl<'a> Explainer<'a> {
             matches: vec![one.clone()],
         };
         let alone = Router::default().update([Change::Fragment(Fragment::new(fragment.id.name.clone(), claims, ()))]);
-        alone
-            .find_host(host.listener, host.domain.as_str())
-            .is_some_and(|table| matches!(self.find(&table, path, &MatchBudget::default()), Ok(Some(_))))
+        let Some(table) = alone.find_host(host.listener, host.domain.as_str()) else { return false };
+        let request = self.request;
+        let query = request.split_target().1;
+        matches!(table.route(&request.method, path, &request.headers, query, &MatchBudget::default()), Ok(Some(_)))
     }
 }
 

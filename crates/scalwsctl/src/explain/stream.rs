@@ -1,12 +1,9 @@
 //! Explains where a TLSRoute, TCPRoute or UDPRoute sends a connection or flow.
 
-use config::{
-    Action, Body, Claims, Kind, ListenerName, ListenerProtocol, PoolName, Share, State, Transport, TypedName,
-};
-use router::MatchedHost;
+use config::{Action, Body, Kind, ListenerName, ListenerProtocol, PoolName, Share, State, Transport, TypedName};
 use status::display_name;
 
-use super::{Branch, Explainer, Outcome, Stage, StepResult};
+use super::{Branch, Explainer, MatchedHost, Outcome, Stage, StepResult};
 
 impl Explainer<'_> {
     /// Explains traffic for a TCP or UDP listener. The public port is tried first, and then the proxy's own.
@@ -26,15 +23,15 @@ impl Explainer<'_> {
             listener.ok_or_else(|| Outcome::closed(format!("the fleet has no {scheme} listener on this port")))?;
         self.record(Stage::Listener, listener, &[], scheme);
         // The name is not used, because such a listener has only the catch-all host.
-        let router = self.resources.router("localhost");
+        let router = self.resources.router(|domain| domain.is_any());
         let table = router.find_host(listener, "localhost");
         self.stream_route(&table.ok_or_else(|| Outcome::closed("no Gateway has a listener on this port"))?)
     }
 
-    pub(super) fn stream_route(&mut self, table: &MatchedHost<'_, &Claims, ()>) -> StepResult<Vec<Branch>> {
+    pub(super) fn stream_route(&mut self, table: &MatchedHost<'_>) -> StepResult<Vec<Branch>> {
         let found = table.stream().ok_or_else(|| Outcome::closed("no route of the listener takes it"))?;
         let (origin, body) = self.resources.get(Kind::Fragment, found.fragment.name().clone());
-        let hostname = found.fragment.payload().hostname.as_ref();
+        let hostname = self.resources.claims(found.fragment.name()).and_then(|claims| claims.hostname.as_ref());
         let detail = hostname.map(|hostname| format!("for the hostname {}", display_name(hostname)));
         self.record(Stage::Route, "stream", origin, detail.unwrap_or_default());
         let route = match body {
@@ -45,7 +42,7 @@ impl Explainer<'_> {
         let Some((route, Action::Stream(shares))) = route.map(|route| (route, &route.action)) else {
             return Err(Outcome::closed("the route takes only HTTP requests"));
         };
-        self.connection_policies(&route.policies)?;
+        self.admit_stream(route)?;
         let weight = |(Share::Pool { weight, .. } | Share::Status { weight, .. }): &Share| f64::from(*weight);
         let total: f64 = shares.iter().map(weight).sum();
         let unusable = || Outcome::closed("the route has no usable backend");

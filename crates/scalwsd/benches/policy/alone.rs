@@ -7,7 +7,7 @@ use std::time::Duration;
 use config::ListenerName;
 use http::Response;
 use router::Hop;
-use scalwsd::policy::{Admission, AdmissionRequest, Admitted};
+use scalwsd::policy::{Admission, AdmissionRequest};
 use scalwsd::protocol::body::UnreadBody;
 use scalwsd::protocol::headers::{ForwardingOptions, Origin};
 use scalwsd::protocol::validate::Authority;
@@ -29,7 +29,7 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
         let info = origin.request_info(&head, head.uri.path(), None, &budget);
         let host = snapshot.router.find_host(ListenerName::tcp(port), info.host).unwrap();
         let found = host.route(info.method, info.path, info.headers, head.uri.query(), &budget).unwrap().unwrap();
-        let mut admission = Admission::new(&scalwsd::snapshot::route::of(&found).unwrap().policies, info.headers);
+        let mut admission = Admission::new(&scalwsd::snapshot::route::of(&found).unwrap().checks, info.headers);
         let admitted = admission
             .decide(
                 &AdmissionRequest { info, origin: &origin, host: &host, rewrites_path: false },
@@ -37,7 +37,7 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
                 &mut Vec::new(),
             )
             .await;
-        assert_eq!(admitted.unwrap(), Admitted::Request);
+        admitted.unwrap();
         admission.decorate(&mut response);
         black_box(&mut response).headers_mut().clear();
     }

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use config::{BODY_BYTES_DEFAULT, ForwardAction, ForwardOptions, PathRewrite, Replace, Retry, Template};
+use config::{ForwardAction, ForwardOptions, PathRewrite, Replace, Retry, Template};
 use http::header::HOST;
 use http::uri::PathAndQuery;
 use http::{HeaderName, HeaderValue, Request, StatusCode};
@@ -11,7 +11,7 @@ use router::{OverBudget, RequestInfo};
 use super::destination::{Balancer, Canary, Destination, Shares};
 use super::error_pages::ErrorPages;
 use super::mirror::Mirror;
-use crate::protocol::headers::{Changes, as_host};
+use crate::protocol::headers::HeaderEdits;
 use crate::upstream::{Pool, Pools, SendError, Timeouts};
 
 /// The runtime form of a [`ForwardAction`].
@@ -19,8 +19,8 @@ use crate::upstream::{Pool, Pools, SendError, Timeouts};
 pub struct Forward {
     pub(super) shares: Shares,
     path: Option<Box<PathRewrite>>,
-    host: Option<Box<HeaderValue>>,
-    pub(super) request_headers: Changes,
+    host: Option<Box<str>>,
+    pub(super) request_headers: HeaderEdits,
     pub(super) timeouts: Timeouts,
     pub(super) retries: u8,
     pub(super) body_bytes: u64,
@@ -52,19 +52,18 @@ pub(super) struct Options {
 #[derive(Debug)]
 pub(super) struct ShareChanges {
     path: Option<PathRewrite>,
-    host: Option<HeaderValue>,
-    pub(super) request_headers: Changes,
-    pub(super) response_headers: Changes,
+    host: Option<String>,
+    pub(super) request_headers: HeaderEdits,
+    pub(super) response_headers: HeaderEdits,
 }
 
 impl ShareChanges {
     fn build(changes: &config::ShareChanges) -> Result<ShareChanges, String> {
-        let host = changes.host.as_deref().map(HeaderValue::from_str).transpose();
         Ok(ShareChanges {
             path: changes.path.clone(),
-            host: host.map_err(|_| "invalid host")?,
-            request_headers: Changes::compile(&changes.request_headers)?,
-            response_headers: Changes::compile(&changes.response_headers)?,
+            host: changes.host.clone(),
+            request_headers: HeaderEdits::compile(&changes.request_headers)?,
+            response_headers: HeaderEdits::compile(&changes.response_headers)?,
         })
     }
 }
@@ -74,6 +73,13 @@ impl Forward {
     pub fn rewrites_path(&self) -> bool {
         let mut shares = self.options.iter().flat_map(|options| &options.share_changes);
         self.path.is_some() || shares.any(|changes| changes.path.is_some())
+    }
+
+    /// Returns the request headers that the route or one of its shares changes.
+    pub(super) fn request_header_names(&self) -> impl Iterator<Item = &HeaderName> {
+        let options = self.options();
+        let of_shares = options.share_changes.iter().flat_map(|changes| changes.request_headers.names());
+        self.request_headers.names().chain(of_shares).chain(options.computed_headers.iter().map(|(name, _)| name))
     }
 
     /// Returns the live pools of the shares and of the canary.
@@ -86,18 +92,17 @@ impl Forward {
     /// # Errors
     /// Fails if a header, status or canary rule is invalid.
     pub fn build(action: &ForwardAction, pools: &Pools) -> Result<Forward, String> {
-        let host = action.host.as_deref().map(HeaderValue::from_str).transpose();
         let ForwardOptions { body_bytes, stream_request, .. } = *action.options;
         let is_default = *action.options == ForwardOptions { body_bytes, stream_request, ..ForwardOptions::default() };
         Ok(Forward {
             shares: Shares::build(&action.shares, pools)?,
             path: action.path.clone().map(Box::new),
-            host: host.map_err(|_| "host: invalid header value".to_owned())?.map(Box::new),
-            request_headers: Changes::compile(&action.request_headers)
+            host: action.host.as_deref().map(Box::from),
+            request_headers: HeaderEdits::compile(&action.request_headers)
                 .map_err(|why| format!("requestHeaders: {why}"))?,
             timeouts: Timeouts::from(&action.timeouts),
             retries: action.retries,
-            body_bytes: body_bytes.map_or(BODY_BYTES_DEFAULT, |bytes| if bytes == 0 { u64::MAX } else { bytes }),
+            body_bytes: action.options.body_limit(),
             stream_request,
             options: if is_default { None } else { Some(Box::new(Options::build(action, pools)?)) },
         })
@@ -129,7 +134,7 @@ impl Forward {
         target.ok_or_else(|| SendError::new(StatusCode::BAD_REQUEST, "the rewritten path is invalid"))
     }
 
-    /// Returns the upstream `Host`, or `None` to keep the client's. A template that expands to nothing is ignored.
+    /// Returns the upstream `Host`, or `None` to keep the client's.
     ///
     /// # Errors
     /// Fails with status 400 if the result is not a valid host.
@@ -138,13 +143,10 @@ impl Forward {
         share: Option<&ShareChanges>,
         info: &RequestInfo<'_>,
     ) -> Result<Option<HeaderValue>, SendError> {
-        if let Some(host) = share.and_then(|share| share.host.clone()) {
-            return Ok(Some(host));
-        }
-        match self.options().host.as_ref().map(|host| info.text(host)).filter(|host| !host.is_empty()) {
-            Some(host) => as_host(host).map(Some).ok_or_else(SendError::invalid_request),
-            None => Ok(self.host.as_deref().cloned()),
-        }
+        let of_share = share.and_then(|share| share.host.as_deref());
+        let host = router::upstream_host(of_share, self.options().host.as_ref(), self.host.as_deref(), info);
+        let Some(host) = host.map_err(|_| SendError::invalid_request())? else { return Ok(None) };
+        HeaderValue::from_str(&host).map(Some).map_err(|_| SendError::invalid_request())
     }
 }
 
@@ -152,14 +154,14 @@ impl Options {
     fn build(action: &ForwardAction, pools: &Pools) -> Result<Options, String> {
         let options = &action.options;
         let live = |name: &config::PoolName| pools.get(&name.to_name()).cloned();
-        let (hosts, computed): (Vec<_>, Vec<_>) = options.computed_headers.iter().partition(|(name, _)| name == "host");
-        let computed = computed.into_iter().map(|(name, value)| name.parse().map(|name| (name, value.clone())));
+        let computed = options.computed_headers.iter().filter(|(name, _)| name != "host");
+        let computed = computed.map(|(name, value)| name.parse().map(|name| (name, value.clone())));
         let canary = options.canary.as_ref().and_then(|c| Some(Canary::build(c, live(&c.pool)?, &options.balancing)));
         let pages = options.error_pages.as_ref().and_then(|pages| Some(ErrorPages::build(pages, live(&pages.pool)?)));
         let share_changes: Result<_, _> = options.share_changes.iter().map(ShareChanges::build).collect();
         Ok(Options {
             query: options.query.clone(),
-            host: hosts.last().map(|(_, host)| host.clone()),
+            host: options.computed_host().cloned(),
             computed_headers: computed.collect::<Result<_, _>>().map_err(|why| format!("computedHeaders: {why}"))?,
             pass_client_certificate: options.pass_client_certificate,
             buffer_response: options.buffer_response,

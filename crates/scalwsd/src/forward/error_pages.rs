@@ -14,7 +14,7 @@ use super::local_response;
 use crate::budget::Charge;
 use crate::policy::Admission;
 use crate::protocol::body::ResponseBody;
-use crate::protocol::headers::{Changes, for_client, remove_all_spellings};
+use crate::protocol::headers::{HeaderEdits, for_client};
 use crate::telemetry::RequestRecord;
 use crate::upstream::{Pool, UpstreamResponse};
 
@@ -35,12 +35,13 @@ pub(super) struct ErrorPages {
     statuses: Box<[u16]>,
     only_own: bool,
     when_empty: bool,
-    headers: Changes,
+    headers: HeaderEdits,
 }
 
 impl ErrorPages {
     pub(super) fn build(pages: &config::ErrorPages, pool: Arc<Pool>) -> Result<ErrorPages, String> {
-        let headers = Changes::compile(&config::HeaderChanges { set: pages.headers.clone(), ..Default::default() })?;
+        let headers =
+            HeaderEdits::compile(&config::HeaderChanges { set: pages.headers.clone(), ..Default::default() })?;
         let config::ErrorPages { only_own, when_empty, .. } = *pages;
         Ok(ErrorPages { pool, statuses: pages.statuses.as_slice().into(), only_own, when_empty, headers })
     }
@@ -67,9 +68,7 @@ impl ErrorPages {
     }
 
     fn set_error_headers(&self, original: &Parts, headers: &mut HeaderMap) {
-        for name in RESERVED_HEADERS {
-            remove_all_spellings(headers, &HeaderName::from_static(name));
-        }
+        HeaderEdits::removing(&RESERVED_HEADERS.map(HeaderName::from_static)).apply(headers);
         self.headers.apply(headers);
         if let Some(format) = headers.get(ACCEPT).cloned() {
             headers.insert(FORMAT, format);
@@ -94,7 +93,7 @@ impl ErrorPages {
         *request.method_mut() = if original.method == Method::HEAD { Method::HEAD } else { Method::GET };
         *request.headers_mut() = kept.map(|(name, value)| (name.clone(), value.clone())).collect();
         // Removed but not set: a value may be a credential for the backend, and the error backend may be shared.
-        admission.request_header_names().for_each(|name| remove_all_spellings(request.headers_mut(), name));
+        HeaderEdits::removing(admission.request_header_names()).apply(request.headers_mut());
         self.set_error_headers(original, request.headers_mut());
         admission.apply_filters(request.headers_mut());
         admission.set_identity(request.headers_mut());

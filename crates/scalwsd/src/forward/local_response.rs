@@ -1,11 +1,13 @@
 //! Builds the responses that the proxy generates itself.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
 use router::OverBudget;
 
-use crate::policy::Denial;
+use crate::policy::{Denial, Reason};
 use crate::protocol::body::ResponseBody;
 use crate::telemetry::RequestRecord;
 
@@ -30,9 +32,28 @@ pub fn local_response(record: Box<RequestRecord>, status: StatusCode) -> Respons
 /// Logs and counts a request whose budget for regexes and variables is spent, and returns its status.
 pub fn over_budget(record: &mut RequestRecord, error: OverBudget) -> StatusCode {
     let denial = Denial::from(error);
-    record.telemetry().metrics.count_denial(denial.reason);
-    record.set_reason(denial.why);
+    record_denial(record, denial.reason, denial.why);
     denial.status
+}
+
+/// Returns the response of a denial, and finishes `record`.
+pub fn denied(mut record: Box<RequestRecord>, denial: Denial) -> Response<ResponseBody> {
+    record_denial(&mut record, denial.reason, denial.why);
+    let mut response = match denial.body {
+        Some(body) => fixed_response(record, denial.status, body),
+        None => local_response(record, denial.status),
+    };
+    response.headers_mut().extend(denial.headers);
+    response
+}
+
+fn record_denial(record: &mut RequestRecord, reason: Option<Reason>, why: Cow<'static, str>) {
+    if let Some(reason) = reason {
+        record.telemetry().metrics.count_denial(reason);
+    }
+    if !why.is_empty() {
+        record.set_reason(why);
+    }
 }
 
 /// Returns a response with this body and no headers, and finishes `record`.

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 
 use crate::budget;
 use crate::protocol::body::RequestBody;
-use crate::protocol::headers::subrequest::Subrequest;
+use crate::protocol::headers::subrequest;
 use crate::protocol::headers::{Origin, as_host};
 use crate::upstream::Pool;
 
@@ -44,7 +44,7 @@ impl Mirror {
     /// Returns `None` if the request is not sampled or is a looped copy, or if the mirror request would be invalid.
     pub(super) fn prepare(&self, info: &RequestInfo<'_>, origin: &Origin<'_>) -> Option<MirrorRequest<'_>> {
         let is_sampled = self.config.fraction.is_none_or(|(part, whole)| rand::random_range(0..whole.max(1)) < part);
-        if !is_sampled || origin.subrequests.iter().any(Subrequest::is_from_this_process) {
+        if !is_sampled || origin.subrequests.iter().any(subrequest::is_from_this_process) {
             return None;
         }
         let mut headers = origin.client_headers(info.headers);

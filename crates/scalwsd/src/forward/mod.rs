@@ -19,14 +19,14 @@ use bytes::Bytes;
 use config::UpstreamProtocol;
 use http::header::{CONNECTION, CONTENT_LENGTH, HOST, TRAILER};
 use http::request::Parts;
-use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, Version};
+use http::{HeaderValue, Request, Response, StatusCode, Uri, Version};
 use hyper::body::Body;
 use tokio::time::Instant;
 
 use crate::budget::{Charge, EVICTED};
-use crate::policy::{Admission, header_value};
+use crate::policy::{Admission, expand_headers};
 use crate::protocol::body::{Account, BodyError, RequestBody, ResponseBody, UnreadBody};
-use crate::protocol::headers::{self, Origin};
+use crate::protocol::headers::{self, HeaderEdits, Origin};
 use crate::telemetry::RequestRecord;
 use crate::telemetry::route_metrics::FragmentSeries;
 use crate::upstream::{Attempts, Client, SendError, UpstreamResponse};
@@ -34,7 +34,7 @@ pub use action::Forward;
 use action::ShareChanges;
 use destination::Destination;
 pub(crate) use destination::Shares;
-pub use local_response::{fixed_response, local_response, over_budget};
+pub use local_response::{denied, fixed_response, local_response, over_budget};
 use response_rewrite::Replacements;
 use upgrade::UpgradeRequest;
 
@@ -79,7 +79,8 @@ impl<'a> ForwardContext<'a> {
         origin: &Origin<'_>,
     ) -> Response<ResponseBody> {
         let (mut body, progress) = RequestBody::new(body, self.forward.body_bytes);
-        body.strip_trailers(self.admission.reserved());
+        let of_fleet = origin.options.request_headers.names();
+        body.strip_trailers(of_fleet.chain(self.forward.request_header_names()).chain(self.admission.reserved()));
         record.progress = progress;
         let mut plan = match self.plan(head, origin).await {
             Ok(plan) => plan,
@@ -155,8 +156,7 @@ impl<'a> ForwardContext<'a> {
         let share = forward.share_changes(plan.destination.share);
         let target = forward.target(share, &info, self.covered)?.or_else(|| head.uri.path_and_query().cloned());
         let host = forward.host(share, &info)?;
-        let computed =
-            options.computed_headers.iter().map(|(name, value)| (name, header_value(&info, value))).collect();
+        let computed = expand_headers(&options.computed_headers, &info);
         let of_policies = self.admission.request_headers(&info);
         let copies: Vec<_> = options.mirrors.iter().filter_map(|mirror| mirror.prepare(&info, origin)).collect();
         if let Err(error) = self.budget.check() {
@@ -179,16 +179,15 @@ impl<'a> ForwardContext<'a> {
             Some(pages) => plan.page = pages.request(head, headers, self.admission),
             None => {}
         }
-        self.change_headers(headers, origin, share, host, computed);
-        replace_headers(headers, of_policies);
-        self.admission.set_identity(headers);
+        self.change_headers(headers, origin, share, host, &computed, &of_policies);
         if request.body().size_hint().lower() > forward.body_bytes {
             return Err(BodyError::TooLarge.into());
         }
         for copy in copies {
             copy.send_after(request, origin);
         }
-        if plan.upgrade.take_if(|_| http2).is_some_and(|upgrade| upgrade.is_websocket()) {
+        let declined = if http2 { plan.upgrade.take() } else { None };
+        if declined.is_some_and(|upgrade| upgrade.is_websocket()) {
             return Err(SendError::new(
                 StatusCode::NOT_IMPLEMENTED,
                 "WebSocket is not supported with an HTTP/2 upstream",
@@ -200,13 +199,15 @@ impl<'a> ForwardContext<'a> {
         Ok(())
     }
 
+    /// Applies the changes from the innermost level to the outermost, which therefore wins.
     fn change_headers(
         &self,
         headers: &mut http::HeaderMap,
         origin: &Origin<'_>,
         share: Option<&ShareChanges>,
         host: Option<HeaderValue>,
-        computed: Vec<(&HeaderName, Option<HeaderValue>)>,
+        computed: &HeaderEdits,
+        of_policies: &[HeaderEdits],
     ) {
         self.admission.apply_filters(headers);
         self.forward.request_headers.apply(headers);
@@ -216,10 +217,14 @@ impl<'a> ForwardContext<'a> {
         if let Some(host) = host {
             headers.insert(HOST, host);
         }
-        replace_headers(headers, computed);
+        computed.apply(headers);
         if self.forward.options().pass_client_certificate {
             origin.pass_certificate(headers);
         }
+        for edits in of_policies {
+            edits.apply(headers);
+        }
+        self.admission.set_identity(headers);
     }
 
     async fn send(
@@ -273,12 +278,4 @@ async fn buffer(
     request.headers_mut().insert(CONTENT_LENGTH, length.into());
     request.headers_mut().remove(TRAILER);
     Ok(())
-}
-
-/// Replaces each header and its CGI aliases. `None` removes them.
-fn replace_headers(headers: &mut http::HeaderMap, changes: Vec<(&HeaderName, Option<HeaderValue>)>) {
-    for (name, value) in changes {
-        headers::remove_all_spellings(headers, name);
-        headers.extend(value.map(|value| (name.clone(), value)));
-    }
 }

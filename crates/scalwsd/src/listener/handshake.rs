@@ -14,10 +14,10 @@ use super::client_hello;
 use super::connection::{Accepted, Version, serve_tls, stopped};
 use super::stream::Stream;
 use crate::budget::{Cost, MeteredStream};
-use crate::handler::{Proxy, is_unrouted_stream};
+use crate::handler::Proxy;
 use crate::protocol::headers::subrequest::ALPN_MARK;
 use crate::protocol::http1::Connection;
-use crate::snapshot::{Handshake, Protocol};
+use crate::snapshot::{Handshake, Protocol, is_unrouted_stream};
 use crate::tls::client_auth::{ClientAuth, PresentedChain};
 use crate::upstream::SendError;
 

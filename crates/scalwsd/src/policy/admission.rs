@@ -1,59 +1,57 @@
 //! Evaluates a route's policies for one request, and applies their header changes.
 
-use std::sync::Arc;
-
-use config::Satisfy;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
-use router::RequestInfo;
+use router::{CheckedRequest, Pending, RequestInfo};
 
 use super::cors::{Cors, Grant};
 use super::external::AuthOutput;
-use super::header_changes::{HeaderChanges, ResponseHeader, header_value};
-use super::{AdmissionRequest, Denial, Policy, Reason, Slot};
+use super::header_changes::{HeaderChanges, expand_headers, header_value};
+use super::{AdmissionRequest, Denial, PolicyState, RouteChecks, Slot};
 use crate::clock;
 use crate::protocol::body::UnreadBody;
-use crate::protocol::headers::{self, X_REQUEST_ID};
-
-/// The next step for an allowed request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Admitted {
-    /// Run the route's action.
-    Request,
-    /// Respond to the CORS preflight with 204.
-    Preflight,
-}
+use crate::protocol::headers::{self, HeaderEdits, X_REQUEST_ID};
 
 /// The policy state of one request.
 #[derive(Debug)]
 pub struct Admission<'a> {
-    policies: &'a [Arc<Policy>],
-    /// The first CORS policy, and what it grants to the request.
+    checks: &'a RouteChecks,
+    /// The CORS policy, and what it grants to the request.
     cors: Option<(&'a Cors, Option<Grant>)>,
     auth_output: AuthOutput,
-    /// The changes to the response, in order, with their expanded values.
-    response_headers: Vec<(&'a ResponseHeader, Option<HeaderValue>)>,
+    /// The expanded values of the response headers, in the order of [`Admission::header_changes`].
+    response_values: Vec<Option<HeaderValue>>,
     /// Whether `Authorization` holds a token that a policy has validated.
     has_valid_token: bool,
 }
 
+/// A way to authenticate.
+#[derive(Clone, Copy)]
+enum Method {
+    Basic,
+    Jwt,
+    External,
+}
+
 impl<'a> Admission<'a> {
-    /// Prepares to evaluate `policies` for a request with these headers.
-    pub fn new(policies: &'a [Arc<Policy>], headers: &HeaderMap) -> Admission<'a> {
-        let cors = policies.iter().find_map(|policy| policy.cors.as_deref());
-        let cors = cors.map(|cors| (cors, cors.grant(headers)));
-        Admission {
-            policies,
-            cors,
-            auth_output: AuthOutput::default(),
-            response_headers: Vec::new(),
-            has_valid_token: false,
-        }
+    /// Prepares to run `checks` for a request with these headers.
+    pub fn new(checks: &'a RouteChecks, headers: &HeaderMap) -> Admission<'a> {
+        let cors = checks.cors_policy().and_then(|at| {
+            let policy = &checks.policies()[at];
+            let cors = policy.payload.cors.as_deref()?;
+            Some((cors, cors.grant(policy.cors()?, headers)))
+        });
+        let auth_output = AuthOutput::default();
+        Admission { checks, cors, auth_output, response_values: Vec::new(), has_valid_token: false }
+    }
+
+    fn policies(&self) -> impl DoubleEndedIterator<Item = &'a PolicyState> + use<'a> {
+        self.checks.policies().iter().map(|policy| &policy.payload)
     }
 
     /// Returns the header changes from the last policy to the first, so that the outer level wins.
     fn header_changes(&self) -> impl Iterator<Item = &'a HeaderChanges> + use<'a> {
-        self.policies.iter().rev().filter_map(|policy| policy.headers.as_deref())
+        self.policies().rev().filter_map(|policy| policy.headers.as_deref())
     }
 
     /// Expands the response headers for [`Admission::decorate`], which runs after the request has been sent.
@@ -61,146 +59,133 @@ impl<'a> Admission<'a> {
         if self.header_changes().all(|changes| changes.response.is_empty()) {
             return;
         }
-        let hidden = without_password(self.policies, None, info.headers);
+        let hidden = self.checks.headers_for_response(info.headers);
         let info = RequestInfo { headers: hidden.as_ref().unwrap_or(info.headers), ..*info };
         for header in self.header_changes().flat_map(|changes| &changes.response) {
-            self.response_headers.push((header, header_value(&info, &header.value)));
+            self.response_values.push(header_value(&info, &header.value));
         }
     }
 
     /// Returns the memory of the headers that wait for the response, in bytes.
     pub(crate) fn memory(&self) -> u64 {
-        let of_policies = self.response_headers.iter().flat_map(|(_, value)| value);
         let of_services = self.auth_output.for_client.iter().map(|(_, value, _)| value);
-        of_policies.chain(of_services).map(headers::value_memory).sum()
+        self.response_values.iter().flatten().chain(of_services).map(headers::value_memory).sum()
     }
 
-    /// Checks deny lists, limits and CORS preflight, each across all policies, and then the rules and access controls
-    /// of each policy in turn. The caller must keep `slots` until the response ends.
+    /// Runs all checks of the route. The caller must keep `slots` until the response ends.
     ///
     /// # Errors
-    /// Fails if the request is denied.
+    /// The error is the response.
     pub async fn decide(
         &mut self,
         incoming: &AdmissionRequest<'_>,
         body: &mut UnreadBody,
         slots: &mut Vec<Slot>,
-    ) -> Result<Admitted, Denial> {
-        let RequestInfo { client, method, headers, .. } = incoming.info;
-        let clients = || incoming.origin.clients();
-        if self.policies.iter().any(|policy| clients().any(|client| policy.deny.contains(client))) {
-            return Err(forbidden("the address is on the deny list"));
-        }
-        for limits in self.policies.iter().filter_map(|policy| policy.limits.as_ref()) {
-            slots.extend(limits.take(client, clock::now_ns())?);
-        }
-        // Preflight requests carry no credentials.
-        if let Some((cors, _)) =
-            self.cors.as_ref().filter(|(cors, _)| router::cors::is_preflight(&cors.config, method, headers))
-        {
-            let mut earlier = self.policies.iter().take_while(|policy| policy.cors.is_none());
-            if cors.config.gateway_api && earlier.any(|policy| clients().any(|it| policy.excludes_address(it))) {
-                return Err(forbidden("the address is not on the allow list"));
+    ) -> Result<(), Denial> {
+        let checks = self.checks;
+        let request = CheckedRequest {
+            info: &incoming.info,
+            tls: incoming.origin.tls,
+            subrequests: incoming.origin.subrequests,
+            body_length: body.length(),
+        };
+        for check in checks.order() {
+            match checks.run(check, &request)? {
+                None => {}
+                Some(Pending::Limits(at)) => {
+                    if let Some(limits) = &checks.policies()[at].payload.limits {
+                        slots.extend(limits.take(incoming.info.client, clock::now_ns())?);
+                    }
+                }
+                // Boxed to keep the future small for requests that need no credentials.
+                Some(Pending::Credentials(at)) => Box::pin(self.authenticate(at, incoming, body)).await?,
             }
-            return Ok(Admitted::Preflight);
         }
-        let policies = self.policies;
-        for (at, policy) in policies.iter().enumerate() {
-            // Boxed to keep the future small.
-            let hidden = without_password(&policies[..at], Some(&policy.namespace), headers).map(Box::new);
-            let info = RequestInfo { headers: hidden.as_deref().unwrap_or(headers), ..incoming.info };
-            if let Some(rules) = &policy.rules {
-                clients().try_for_each(|client| rules.check(&RequestInfo { client, ..info }))?;
-            }
-            self.satisfy(policy, incoming, info.headers, body).await?;
-        }
-        Ok(Admitted::Request)
+        Ok(())
     }
 
-    /// Evaluates a policy's access controls, stopping once `satisfy` determines the result. An authentication
-    /// service gets `visible_headers`.
-    async fn satisfy(
+    /// Verifies the credentials for the policy at index `at`.
+    async fn authenticate(
         &mut self,
-        policy: &Policy,
+        at: usize,
         incoming: &AdmissionRequest<'_>,
-        visible_headers: &HeaderMap,
         body: &mut UnreadBody,
     ) -> Result<(), Denial> {
+        let one_suffices = self.checks.policies()[at].has_alternatives();
         let mut denied = None;
-        let mut conclude = |vote: Result<(), Denial>| match (policy.satisfy, vote) {
-            (Satisfy::All, Ok(())) => None,
-            (Satisfy::Any, Err(denial)) => {
-                denied = Some(denial.after(denied.take()));
-                None
-            }
-            (_, outcome) => Some(outcome),
-        };
-        if let Some(allow) = &policy.allow {
-            let listed = incoming.origin.clients().all(|client| allow.contains(client)).then_some(());
-            if let Some(outcome) = conclude(listed.ok_or_else(|| forbidden("the address is not on the allow list"))) {
-                return outcome;
-            }
-        }
-        if let Some(basic) = &policy.basic
-            && let Some(outcome) = conclude(basic.check(incoming.info.headers, incoming.info.client).await)
-        {
-            return outcome;
-        }
-        // Both are boxed to keep the future small for requests that do not need them.
-        if let Some(jwt) = &policy.jwt {
-            let vote = Box::pin(jwt.check(incoming.info.headers)).await;
-            self.has_valid_token |= vote.is_ok();
-            if let Some(outcome) = conclude(vote.map(|claims| self.auth_output.add_claims(claims))) {
-                return outcome;
-            }
-        }
-        if let Some(external) = &policy.external {
-            self.auth_output.claim_names = claim_names(self.policies).cloned().collect();
-            let vote = Box::pin(async {
-                let info = RequestInfo { headers: visible_headers, ..incoming.info };
-                external.check(&AdmissionRequest { info, ..*incoming }, body, &mut self.auth_output).await
-            });
-            if let Some(outcome) = conclude(vote.await) {
-                return outcome;
+        for method in [Method::Basic, Method::Jwt, Method::External] {
+            match self.verify(at, method, incoming, body).await {
+                Some(Ok(())) if one_suffices => return Ok(()),
+                Some(Err(denial)) if one_suffices => denied = Some(denial.after(denied)),
+                Some(Err(denial)) => return Err(denial),
+                Some(Ok(())) | None => {}
             }
         }
         denied.map_or(Ok(()), Err)
     }
 
+    /// Returns `None` if the policy does not have this method.
+    async fn verify(
+        &mut self,
+        at: usize,
+        method: Method,
+        incoming: &AdmissionRequest<'_>,
+        body: &mut UnreadBody,
+    ) -> Option<Result<(), Denial>> {
+        let checks = self.checks;
+        let policy = &checks.policies()[at].payload;
+        let RequestInfo { client, headers, .. } = incoming.info;
+        match method {
+            Method::Basic => Some(policy.basic.as_ref()?.check(headers, client).await),
+            Method::Jwt => {
+                let claims = Box::pin(policy.jwt.as_ref()?.check(headers)).await;
+                self.has_valid_token |= claims.is_ok();
+                Some(claims.map(|claims| self.auth_output.add_claims(claims)))
+            }
+            Method::External => {
+                let external = policy.external.as_ref()?;
+                self.auth_output.claim_names = self.claim_names().cloned().collect();
+                let hidden = checks.headers_for_policy(at, headers);
+                let info = RequestInfo { headers: hidden.as_ref().unwrap_or(headers), ..incoming.info };
+                let incoming = AdmissionRequest { info, ..*incoming };
+                Some(Box::pin(external.check(&incoming, body, &mut self.auth_output)).await)
+            }
+        }
+    }
+
     /// Removes Basic credentials and spoofed identity headers, whichever control allowed the request.
     pub fn redact(&self, headers: &mut HeaderMap) {
-        if !self.has_valid_token && self.policies.iter().any(|policy| policy.basic.is_some()) {
+        if !self.has_valid_token && self.policies().any(|policy| policy.basic.is_some()) {
             headers.remove(AUTHORIZATION);
         }
-        self.identity_names().for_each(|name| headers::remove_all_spellings(headers, name));
+        HeaderEdits::removing(self.identity_names()).apply(headers);
         if let Some(id) = self.request_id() {
             headers.insert(X_REQUEST_ID, id);
         }
     }
 
     fn identity_names(&self) -> impl Iterator<Item = &HeaderName> {
-        let services = self.policies.iter().flat_map(|policy| &policy.external);
-        services.flat_map(|external| &external.response_headers).chain(claim_names(self.policies))
+        let services = self.policies().flat_map(|policy| &policy.external);
+        services.flat_map(|external| &external.response_headers).chain(self.claim_names())
+    }
+
+    fn claim_names(&self) -> impl Iterator<Item = &HeaderName> {
+        self.policies().flat_map(|policy| &policy.jwt).flat_map(|jwt| jwt.header_names())
     }
 
     /// Returns the request headers that the policies set or remove.
     pub fn request_header_names(&self) -> impl Iterator<Item = &HeaderName> {
-        self.policies
-            .iter()
-            .flat_map(|policy| &policy.headers)
-            .flat_map(|changes| &changes.request)
-            .map(|(name, _)| name)
+        self.header_changes().flat_map(|changes| &changes.request).map(|(name, _)| name)
     }
 
-    /// Expands the request headers of the policies, in the order to apply them. `None` removes a header.
-    pub fn request_headers(&self, info: &RequestInfo<'_>) -> Vec<(&'a HeaderName, Option<HeaderValue>)> {
-        let templates = self.header_changes().flat_map(|changes| &changes.request);
-        templates.map(|(name, template)| (name, header_value(info, template))).collect()
+    /// Expands the request headers of each policy, in the order to apply them.
+    pub fn request_headers(&self, info: &RequestInfo<'_>) -> Vec<HeaderEdits> {
+        self.header_changes().map(|changes| expand_headers(&changes.request, info)).collect()
     }
 
     /// Returns the headers that policies and authentication services control, and that a client must not send as trailers.
     pub fn reserved(&self) -> impl Iterator<Item = &HeaderName> {
-        let edited = self.auth_output.edits.iter().map(|(name, _)| name);
+        let edited = self.auth_output.edits.iter().flat_map(HeaderEdits::names);
         self.identity_names().chain(self.request_header_names()).chain(edited)
     }
 
@@ -221,8 +206,14 @@ impl<'a> Admission<'a> {
 
     /// Applies the response headers of the policies, and then adds those from authentication services and CORS.
     pub fn decorate<B>(self, response: &mut Response<B>) {
-        for (header, value) in self.response_headers {
-            header.apply(value, response);
+        let all_changes = self.header_changes();
+        let mut values = self.response_values.into_iter();
+        for changes in all_changes {
+            let mut edits = HeaderEdits::default();
+            for (header, value) in changes.response.iter().zip(&mut values) {
+                header.edit(value, response.status(), &mut edits);
+            }
+            edits.apply(response.headers_mut());
         }
         for (name, value, always) in self.auth_output.for_client {
             if always || response.status() < StatusCode::BAD_REQUEST {
@@ -233,23 +224,4 @@ impl<'a> Admission<'a> {
             cors.decorate(grant, response.headers_mut());
         }
     }
-}
-
-/// Returns the headers without Basic credentials, if one of `owners` hides them and is not in the namespace `reader`.
-fn without_password(owners: &[Arc<Policy>], reader: Option<&str>, headers: &HeaderMap) -> Option<HeaderMap> {
-    let is_basic = |value: &HeaderValue| value.as_bytes().get(..5).is_some_and(|it| it.eq_ignore_ascii_case(b"basic"));
-    let is_hidden = owners.iter().any(|owner| owner.hides_password && reader != Some(&owner.namespace));
-    (is_hidden && headers.get_all(AUTHORIZATION).iter().any(is_basic)).then(|| {
-        let mut headers = headers.clone();
-        headers.remove(AUTHORIZATION);
-        headers
-    })
-}
-
-fn claim_names(policies: &[Arc<Policy>]) -> impl Iterator<Item = &HeaderName> {
-    policies.iter().flat_map(|policy| &policy.jwt).flat_map(|jwt| jwt.header_names())
-}
-
-fn forbidden(why: &'static str) -> Denial {
-    Denial::new(Reason::Address, StatusCode::FORBIDDEN, why)
 }

@@ -12,7 +12,8 @@ use crate::resource::Fault;
 /// The runtime form of [`config::Cors`].
 #[derive(Debug)]
 pub(super) struct Cors {
-    pub(super) config: config::Cors,
+    /// Whether the response does not depend on the origin of the request.
+    is_constant: bool,
     /// The headers sent to allowed origins.
     granted: Box<[(HeaderName, HeaderValue)]>,
     /// Response headers that repeat a request header in place of `*`.
@@ -51,12 +52,17 @@ impl Cors {
             is_replaced(&cors.headers).then_some((ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_REQUEST_HEADERS)),
         ];
         let exposes_all = cors.expose.as_deref().is_some_and(is_replaced);
-        Ok(Cors { config: cors.clone(), granted, echoed: echoed.into_iter().flatten().collect(), exposes_all })
+        Ok(Cors {
+            is_constant: router::cors::is_constant(cors),
+            granted,
+            echoed: echoed.into_iter().flatten().collect(),
+            exposes_all,
+        })
     }
 
     /// Returns `None` unless the origin of the request is allowed.
-    pub(super) fn grant(&self, request: &HeaderMap) -> Option<Grant> {
-        let origin = router::cors::allowed_origin(&self.config, request)?;
+    pub(super) fn grant(&self, config: &config::Cors, request: &HeaderMap) -> Option<Grant> {
+        let origin = router::cors::allowed_origin(config, request)?;
         let echoed = self.echoed.iter().flat_map(|(name, asked)| {
             request.get_all(asked).iter().filter(|value| !value.is_empty()).map(|value| (name.clone(), value.clone()))
         });
@@ -81,7 +87,7 @@ impl Cors {
             headers.extend(echoed);
         }
         // Needed for disallowed origins too, or a cache could serve this response to an allowed one.
-        if !router::cors::is_constant(&self.config) && !has_token(headers, &VARY, "origin") {
+        if !self.is_constant && !has_token(headers, &VARY, "origin") {
             headers.append(VARY, HeaderValue::from_static("Origin"));
         }
     }

@@ -1,10 +1,11 @@
-//! Describes why a request was denied.
+//! Describes a response that the proxy sends instead of running the action of a route.
 
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderName, HeaderValue, StatusCode};
-use router::OverBudget;
+use router::{OverBudget, Verdict};
 
 /// The check that denied a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,9 +57,10 @@ impl Reason {
 /// The reason and the response for a denied request.
 #[derive(Debug)]
 pub struct Denial {
-    pub(crate) reason: Reason,
+    /// `None` if the response is not counted as a denial.
+    pub(crate) reason: Option<Reason>,
     pub(crate) status: StatusCode,
-    /// For the access log.
+    /// For the access log, unless it is empty.
     pub(crate) why: Cow<'static, str>,
     /// The response headers, such as `WWW-Authenticate` or `Location`.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
@@ -72,10 +74,50 @@ impl From<OverBudget> for Denial {
     }
 }
 
+impl From<Verdict> for Denial {
+    fn from(verdict: Verdict) -> Denial {
+        let mut denial = match verdict.location() {
+            Some(location) => Denial::redirect(verdict.status(), location),
+            None => Denial::uncounted(verdict.status(), ""),
+        };
+        if denial.why.is_empty() && !matches!(verdict, Verdict::ToHttps { .. } | Verdict::Preflight) {
+            denial.why = verdict.to_string().into();
+        }
+        denial.reason = match verdict {
+            Verdict::TlsOnly => Some(Reason::TlsOnly),
+            Verdict::OnDenyList | Verdict::NotOnAllowList => Some(Reason::Address),
+            Verdict::Rule(_) | Verdict::AmbiguousRule => Some(Reason::Rule),
+            Verdict::TooManyInterpretations | Verdict::TooLargeToAuthorize(_) => Some(Reason::External),
+            Verdict::OverBudget(_) => Some(Reason::RegexBudget),
+            _ => None,
+        };
+        if let Verdict::Rule(response) = verdict
+            && let Some(body) = response.body
+        {
+            denial.headers.extend(HeaderValue::try_from(response.content_type).map(|value| (CONTENT_TYPE, value)));
+            denial.body = Some(body.into());
+        }
+        denial
+    }
+}
+
 impl Denial {
     /// Creates a denial. `why` goes to the access log, never to the client.
     pub fn new(reason: Reason, status: StatusCode, why: impl Into<Cow<'static, str>>) -> Denial {
-        Denial { reason, status, why: why.into(), headers: Vec::new(), body: None }
+        Denial { reason: Some(reason), ..Denial::uncounted(status, why) }
+    }
+
+    /// Creates a response that no access control caused.
+    pub(crate) fn uncounted(status: StatusCode, why: impl Into<Cow<'static, str>>) -> Denial {
+        Denial { reason: None, status, why: why.into(), headers: Vec::new(), body: None }
+    }
+
+    /// Creates a redirect.
+    pub(crate) fn redirect(status: StatusCode, location: &str) -> Denial {
+        match HeaderValue::from_str(location) {
+            Ok(location) => Denial::uncounted(status, "").with(LOCATION, [&location]),
+            Err(_) => Denial::uncounted(StatusCode::BAD_REQUEST, "the redirect location is invalid"),
+        }
     }
 
     pub(super) fn with<'v>(mut self, name: HeaderName, values: impl IntoIterator<Item = &'v HeaderValue>) -> Denial {

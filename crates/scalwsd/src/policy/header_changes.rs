@@ -3,10 +3,11 @@
 use std::fmt;
 
 use config::{PolicyBody, SecretDigest, Template};
-use http::{HeaderName, HeaderValue, Response};
+use http::{HeaderName, HeaderValue, StatusCode};
 use proxy_api::admin::codes;
 use router::RequestInfo;
 
+use crate::protocol::headers::HeaderEdits;
 use crate::resource::{Fault, Keys};
 
 /// The statuses to which nginx's `add_header` applies without `always`.
@@ -54,22 +55,30 @@ impl HeaderChanges {
 }
 
 impl ResponseHeader {
-    /// Applies the change with its expanded value.
-    pub(super) fn apply<B>(&self, value: Option<HeaderValue>, response: &mut Response<B>) {
-        if self.only_on_success && !SUCCESS.contains(&response.status().as_u16()) {
+    /// Adds the change with its expanded value to `edits`, if it applies to a response with this status.
+    pub(super) fn edit(&self, value: Option<HeaderValue>, status: StatusCode, edits: &mut HeaderEdits) {
+        if self.only_on_success && !SUCCESS.contains(&status.as_u16()) {
             return;
         }
         if !self.append {
-            response.headers_mut().remove(&self.name);
-        }
-        if let Some(value) = value {
-            response.headers_mut().append(&self.name, value);
+            edits.set(self.name.clone(), value);
+        } else if let Some(value) = value {
+            edits.add(self.name.clone(), value);
         }
     }
 }
 
+/// Expands templates into the edits that set their headers. A value that is empty or invalid removes its header.
+pub(crate) fn expand_headers(templates: &[(HeaderName, Template)], info: &RequestInfo<'_>) -> HeaderEdits {
+    let mut edits = HeaderEdits::default();
+    for (name, template) in templates {
+        edits.set(name.clone(), header_value(info, template));
+    }
+    edits
+}
+
 /// Expands a header's template. Returns `None` for a value that is empty or invalid.
-pub(crate) fn header_value(info: &RequestInfo<'_>, template: &Template) -> Option<HeaderValue> {
+pub(super) fn header_value(info: &RequestInfo<'_>, template: &Template) -> Option<HeaderValue> {
     HeaderValue::from_str(info.text(template).trim()).ok().filter(|value| !value.is_empty())
 }
 

@@ -5,7 +5,7 @@ use http::Response;
 use http::header::{HeaderValue, STRICT_TRANSPORT_SECURITY};
 use router::{Networks, TrustedProxies};
 
-use crate::protocol::headers::{Changes, ForwardingOptions};
+use crate::protocol::headers::{ForwardingOptions, HeaderEdits};
 
 /// The runtime form of [`config::ListenerOptions`].
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub struct ListenerOptions {
     pub clients: ClientLimits,
     /// The idle timeout of streams and UDP flows, unless it is the default.
     pub stream_idle_ms: Option<u64>,
-    response_headers: Changes,
+    response_headers: HeaderEdits,
     hsts: Option<HeaderValue>,
     /// Response compression, if it is on.
     pub compression: Option<Compression>,
@@ -40,11 +40,11 @@ impl ListenerOptions {
                 append_forwarded: options.forwarded.as_ref().is_some_and(|forwarded| forwarded.append),
                 public_port: options.public_port,
                 underscores: options.underscores_in_headers,
-                request_headers: Changes::compile(&options.request_headers)?,
+                request_headers: HeaderEdits::compile(&options.request_headers)?,
             },
             clients: options.clients,
             stream_idle_ms: options.stream_idle_ms,
-            response_headers: Changes::compile(&options.response_headers)?,
+            response_headers: HeaderEdits::compile(&options.response_headers)?,
             hsts: hsts.map_err(|_| "hsts: invalid header value")?,
             compression: options.compression.clone(),
             access_log: options.access_log,

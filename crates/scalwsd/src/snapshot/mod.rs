@@ -8,7 +8,7 @@ pub(crate) mod stream;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use config::ListenerName;
+use config::{HostOptions, ListenerName};
 
 use crate::tls::Termination;
 use crate::tls::certificate::Candidates;
@@ -21,9 +21,7 @@ use route::{Route, Routes};
 #[derive(Clone, Debug)]
 pub enum Host {
     /// The host is served, with its TLS handling if it has any.
-    Live(Option<Handshake>),
-    /// As `Live`, for a listener of a Gateway. Boxed, so that other hosts stay small.
-    GatewayListener(Option<Box<Handshake>>),
+    Live(Option<Handshake>, HostOptions),
     /// Handshakes are rejected and plain requests get 503, without falling back to a wildcard host.
     NotLive,
 }
@@ -32,16 +30,30 @@ impl Host {
     /// Returns the TLS handling of a live host that has any.
     pub fn handshake(&self) -> Option<&Handshake> {
         match self {
-            Host::Live(handshake) => handshake.as_ref(),
-            Host::GatewayListener(handshake) => handshake.as_deref(),
+            Host::Live(handshake, _) => handshake.as_ref(),
             Host::NotLive => None,
         }
     }
 }
 
-/// Returns whether a host is a live listener of a Gateway.
-pub fn is_gateway_listener(host: &MatchedHost<'_>) -> bool {
-    host.host().is_some_and(|host| matches!(**host, Host::GatewayListener(_)))
+impl router::HostSettings for Host {
+    fn options(&self) -> Option<HostOptions> {
+        match self {
+            Host::Live(_, options) => Some(*options),
+            Host::NotLive => None,
+        }
+    }
+
+    fn serves_https(&self) -> bool {
+        matches!(self.handshake(), Some(Handshake::Terminate { .. }))
+    }
+}
+
+/// Returns whether a name reaches only a stream host `*` that has no route for it. Such a name counts as unknown, so
+/// that a TLS listener without a hostname does not take health checks and clients without SNI from a shared port.
+pub(crate) fn is_unrouted_stream(host: &MatchedHost<'_>) -> bool {
+    let is_stream = matches!(host.host().and_then(|host| host.handshake()), Some(Handshake::Stream { .. }));
+    is_stream && host.is_catch_all() && host.stream().is_none()
 }
 
 /// The router of a proxy.

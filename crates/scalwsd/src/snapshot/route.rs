@@ -9,9 +9,9 @@ use router::{Access, Fragment, RequestInfo};
 
 use super::MatchedHost;
 use crate::forward::{Forward, Shares};
-use crate::policy::{Policies, Policy, SubrequestRouter};
+use crate::policy::{Policies, RouteChecks, SubrequestRouter};
 use crate::protocol::final_status;
-use crate::protocol::headers::{Changes, Origin};
+use crate::protocol::headers::{HeaderEdits, Origin};
 use crate::telemetry::route_metrics::FragmentSeries;
 use crate::upstream::{Pool, Pools};
 
@@ -27,16 +27,12 @@ pub struct Routes {
 /// The runtime form of a [`RouteAction`].
 #[derive(Debug)]
 pub struct Route {
-    /// Redirects plain HTTP requests to HTTPS, before any policy.
-    pub to_https: Option<ToHttps>,
-    /// Whether connections without TLS get 403.
-    pub tls_only: bool,
-    /// The policies that a request must pass.
-    pub policies: Box<[Arc<Policy>]>,
+    /// What a request must pass.
+    pub checks: RouteChecks,
     /// The action for allowed requests.
     pub action: Action,
     /// Changes to the response headers.
-    pub response_headers: Changes,
+    pub response_headers: HeaderEdits,
     /// Non-default access log and tracing settings.
     pub recording: Option<Box<config::Recording>>,
 }
@@ -52,17 +48,6 @@ impl Route {
         let forward = if let Action::Forward(forward) = &self.action { Some(&**forward) } else { None };
         forward.into_iter().flat_map(Forward::pools)
     }
-}
-
-/// The redirect from http to https.
-#[derive(Clone, Copy, Debug)]
-pub struct ToHttps {
-    /// The redirect status.
-    pub status: StatusCode,
-    /// The port of the https listener.
-    pub port: u16,
-    /// Whether to remove a trailing `/` from the path.
-    pub trim_slash: bool,
 }
 
 /// What a route does.
@@ -96,19 +81,16 @@ pub struct StreamAction {
 }
 
 /// Returns the route of a match, or `None` if it is not live.
-pub fn of<'t>(found: &router::Found<'t, Routes>) -> Option<&'t Route> {
-    let routes = found.fragment.payload().by_claim.as_ref().filter(|_| found.built)?;
-    routes.get(found.claim).map(|route| &**route)
+pub fn of<'t>(found: &router::Found<'t, Routes>) -> Option<&'t Arc<Route>> {
+    if !found.built {
+        return None;
+    }
+    found.fragment.payload().by_claim.as_ref()?.get(found.claim)
 }
 
 /// Returns what the route of a match requires of a request, or `None` if it serves none.
 pub fn access(fragment: &Fragment<Routes>, claim: usize) -> Option<Access> {
-    let route = fragment.payload().by_claim.as_ref()?.get(claim)?;
-    (!matches!(route.action, Action::Respond(_) | Action::Unavailable | Action::Stream(_))).then(|| Access {
-        to_https: route.to_https.is_some(),
-        tls_only: route.tls_only,
-        rules: route.policies.iter().filter_map(|policy| policy.access_rules.clone()).collect(),
-    })
+    fragment.payload().by_claim.as_ref()?.get(claim)?.checks.access()
 }
 
 /// Builds a fragment's routes. A route returns 503 if its pool or one of its policies is not live.
@@ -142,9 +124,9 @@ pub fn build(
 /// # Errors
 /// Fails if the action is invalid.
 pub fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Result<Route, String> {
-    let policies = policies.all(&route.policies);
+    let checks = RouteChecks::new(route, |name| policies.get(name));
     let action = match &route.action {
-        _ if policies.is_none() => Action::Unavailable,
+        _ if !checks.is_live() => Action::Unavailable,
         config::Action::RedirectTo { status: code, url } => {
             Action::RedirectTo(final_status(*code)?, Box::new(url.clone()))
         }
@@ -158,21 +140,10 @@ pub fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Res
             pools: shares.iter().map(|share| share.pool().cloned()).collect(),
         })),
     };
-    let to_https = match &route.to_https {
-        Some(to) => Some(ToHttps { status: final_status(to.status)?, port: to.port, trim_slash: to.trim_slash }),
-        None => None,
-    };
     let response_headers =
-        Changes::compile(&route.response_headers).map_err(|why| format!("responseHeaders: {why}"))?;
+        HeaderEdits::compile(&route.response_headers).map_err(|why| format!("responseHeaders: {why}"))?;
     let recording = (route.recording != config::Recording::default()).then(|| Box::new(route.recording.clone()));
-    Ok(Route {
-        to_https,
-        tls_only: route.tls_only,
-        policies: policies.unwrap_or_default(),
-        action,
-        response_headers,
-        recording,
-    })
+    Ok(Route { checks, action, response_headers, recording })
 }
 
 impl SubrequestRouter for MatchedHost<'_> {
@@ -188,7 +159,7 @@ impl SubrequestRouter for MatchedHost<'_> {
             .map_err(|e| e.to_string())?;
         let found = found.ok_or("the host has no route to the service")?;
         let route = of(&found).ok_or("the route to the service is not live")?;
-        let admits = |client| route.policies.iter().all(|it| it.admits_subrequest(&RequestInfo { client, ..*info }));
+        let admits = |client| route.checks.admits_subrequest(&RequestInfo { client, ..*info });
         if !origin.clients().all(admits) {
             return Err(
                 "the route to the service requires credentials, denies the client address or has a rule that matches"

@@ -86,8 +86,7 @@ impl Snapshot {
             _ => return Err(Refusal::NO_ROUTE),
         }
         let found = host.stream().ok_or(Refusal::NO_ROUTE)?;
-        let routes = found.fragment.payload().by_claim.as_ref().filter(|_| found.built);
-        let route = routes.and_then(|routes| routes.get(found.claim)).ok_or(Refusal::NOT_LIVE)?;
+        let route = super::route::of(&found).ok_or(Refusal::NOT_LIVE)?;
         StreamRoute::new(route, Some(found.fragment.name()))
     }
 }
@@ -103,11 +102,7 @@ impl<'a> StreamRoute<'a> {
 
     /// Checks the address lists of the route.
     pub(crate) fn admit(self, client: IpAddr) -> Result<StreamRoute<'a>, Refusal> {
-        if self.route.policies.iter().all(|policy| policy.admits_address(client)) {
-            Ok(self)
-        } else {
-            Err(Refusal::DENIED)
-        }
+        if self.route.checks.admits_stream(client) { Ok(self) } else { Err(Refusal::DENIED) }
     }
 
     pub(crate) fn is_logged(self) -> bool {

@@ -241,13 +241,15 @@ pub(crate) fn host(port: u16, domain: &str, tls: Option<HostTls>) -> Edit {
         Kind::Host,
         host_id(port, domain).name,
         None,
-        &Body::Host(HostBody { owner: "t".to_owned(), tls, gateway_listener: false }),
+        &Body::Host(HostBody { owner: "t".to_owned(), tls, options: Default::default() }),
     )
 }
 
 /// A host that is a listener of a Gateway.
 pub(crate) fn gateway_listener(port: u16, domain: &str, tls: Option<HostTls>) -> Edit {
-    let body = Body::Host(HostBody { owner: "t".to_owned(), tls, gateway_listener: true });
+    let options =
+        config::HostOptions { strict_sni: true, omit_hsts: true, grpc_errors: true, routes_health_checks: true };
+    let body = Body::Host(HostBody { owner: "t".to_owned(), tls, options });
     put(Kind::Host, host_id(port, domain).name, None, &body)
 }
 

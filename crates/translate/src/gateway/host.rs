@@ -13,6 +13,10 @@ use crate::tenancy::owner::Owner;
 use crate::tenancy::port_claims::{ListenerMode, PortClaims};
 use crate::tenancy::port_owner::{Decision, Fallback, HostOwners};
 
+/// How the listener of a Gateway differs from the host of an Ingress, which follows ingress-nginx.
+pub const GATEWAY_LISTENER: config::HostOptions =
+    config::HostOptions { strict_sni: true, omit_hsts: true, grpc_errors: true, routes_health_checks: true };
+
 /// The resources of one hostname, one per port that listeners own or that has a [`Fallback`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ListenerHosts {
@@ -64,7 +68,7 @@ pub(crate) fn build(
             ListenerMode::TlsPassthrough => Some(HostTls::Stream { terminate: None }),
             ListenerMode::Http | ListenerMode::Tcp | ListenerMode::Udp => None,
         });
-        let body = HostBody { owner: owner.claim.namespace().to_owned(), tls, gateway_listener: true };
+        let body = HostBody { owner: owner.claim.namespace().to_owned(), tls, options: GATEWAY_LISTENER };
         hosts.resources.push(Envelope::with_body(key.resource_id(*port), origin, None, &Body::Host(body)));
     }
     (!hosts.resources.is_empty()).then_some(hosts)
@@ -84,7 +88,8 @@ fn unused_port(
     let Fallback::TrustedRoutes(listener) = fallback else {
         // A host without routes and certificates responds with 404, and refuses handshakes.
         let refuse = HostTls::Terminate { certificates: Vec::new(), fallback: UnknownName::Refuse, client_auth: None };
-        let body = Body::Host(HostBody { owner: namespace, tls: is_tls.then_some(refuse), gateway_listener: false });
+        let body =
+            Body::Host(HostBody { owner: namespace, tls: is_tls.then_some(refuse), options: Default::default() });
         return Envelope::with_body(key.resource_id(port), vec![source], None, &body);
     };
     let trusted = owner.iter().flat_map(|owner| owner.trusted.keys()).map(ToString::to_string);

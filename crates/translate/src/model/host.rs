@@ -137,7 +137,7 @@ impl HostPorts {
     pub(crate) fn resources(self, key: &HostKey, owner: &str, origin: &[ObjectRef], tls: HostTls) -> Vec<Resource> {
         let ports = self.http.map(|port| (port, None)).into_iter().chain(self.https.map(|port| (port, Some(tls))));
         let resource = |(port, tls)| {
-            let body = HostBody { owner: owner.to_owned(), tls, gateway_listener: false };
+            let body = HostBody { owner: owner.to_owned(), tls, options: Default::default() };
             Envelope::with_body(key.resource_id(ListenerName::tcp(port)), origin.to_vec(), None, &Body::Host(body))
         };
         ports.map(resource).collect()

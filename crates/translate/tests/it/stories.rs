@@ -218,7 +218,11 @@ fn summary(translation: &Translation) -> Map<String, Value> {
             bodies.insert(resource.id.to_string(), body);
             match (&loaded.name, &loaded.state) {
                 (TypedName::Host(name), State::Live(Body::Host(body))) => {
-                    let port = if body.gateway_listener { port_of(name.listener) } else { String::new() };
+                    let port = if body.options == translate::GATEWAY_LISTENER {
+                        port_of(name.listener)
+                    } else {
+                        String::new()
+                    };
                     let host = hosts.entry(place(&name.domain) + &port).or_default();
                     host.insert("owner".to_owned(), json!(body.owner));
                     if let Some(

@@ -168,7 +168,7 @@ stories:
     gatewayApi:
       Gateway/a/g: {created: 1, gatewayClassName: scalws, listeners: [{name: l, port: 80, protocol: HTTP, hostname: h.x.io}]}
     expect:
-      resources: {host/tcp/80/h.x.io: {gatewayListener: true}, host/tcp/443/h.x.io: {gatewayListener: null}}
+      resources: {host/tcp/80/h.x.io: {options: {strictSni: true}}, host/tcp/443/h.x.io: {options: null}}
       findings: ["Ingress/a/i Warning HostConflict ... is not served over HTTP, because Gateway a/g claims it"]
 
   merged Gateways say so, and are warned on this machine if they ask for infrastructure:

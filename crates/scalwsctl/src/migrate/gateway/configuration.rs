@@ -4,18 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use config::{
-    Action, Body, Domain, HostTls, Kind, ListenerName, ListenerOptions, Loaded, Name, ObjectRef, PathMatch, PolicyBody,
-    PolicyName, PoolBody, PoolName, ResourceId, RouteAction, State, TypedName,
+    Action, Body, Domain, HostTls, Kind, ListenerName, ListenerOptions, ObjectRef, PathMatch, PolicyBody, PolicyName,
+    PoolBody, PoolName, RouteAction, State, TypedName,
 };
-use router::{AccessRules, Change, Fragment, Router};
-use translate::{FleetName, NamespacedName, Translation};
+use router::AccessRules;
+use translate::{FleetName, GATEWAY_LISTENER, NamespacedName, Translation};
 
+use crate::explain::{Resources, Router};
 use crate::migrate::plan::FLEET;
 
 /// The resources of the fleet and their routing table.
 pub(super) struct Configuration {
-    resources: BTreeMap<ResourceId, Loaded>,
-    pub(super) router: Router<(), ()>,
+    pub(super) resources: Resources,
+    pub(super) router: Router,
 }
 
 /// A name that Ingresses or the fleet claim.
@@ -47,43 +48,20 @@ pub(super) fn ingress_of(object: &ObjectRef) -> Option<NamespacedName> {
 
 impl Configuration {
     pub(super) fn of(translation: &Translation) -> Result<Configuration> {
-        let fleet = translation.fleets.get(&FleetName::new(FLEET.0, FLEET.1));
-        let mut resources = BTreeMap::new();
-        for (id, resource) in fleet.iter().flat_map(|fleet| &fleet.resources) {
-            resources.insert(id.clone(), config::load(id.clone(), &resource.bytes)?);
-        }
-        let changes = resources.values().filter_map(|loaded| match (&loaded.name, &loaded.claims) {
-            (TypedName::Host(host), _) => Some(Change::Host(host.clone(), ())),
-            (_, Some(claims)) => Some(Change::Fragment(Fragment::new(loaded.id.name.clone(), claims.clone(), ()))),
-            _ => None,
-        });
-        let router = Router::default().update(changes);
-        Ok(Configuration { resources, router })
-    }
-
-    /// Returns the body of a resource if it is live.
-    pub(super) fn body(&self, kind: Kind, name: Name) -> Option<&Body> {
-        match &self.resources.get(&ResourceId { kind, name })?.state {
-            State::Live(body) => Some(body),
-            _ => None,
-        }
-    }
-
-    /// Returns the action for a match of a live fragment.
-    pub(super) fn action(&self, fragment: &Name, index: usize) -> Option<&RouteAction> {
-        let Body::Fragment(body) = self.body(Kind::Fragment, fragment.clone())? else { return None };
-        body.actions.get(index)
+        let resources = match translation.fleets.get(&FleetName::new(FLEET.0, FLEET.1)) {
+            Some(fleet) => Resources::of_fleet(fleet)?,
+            None => Resources::new(BTreeMap::new()),
+        };
+        Ok(Configuration { router: resources.router(|_| true), resources })
     }
 
     pub(super) fn policy(&self, name: &PolicyName) -> Option<&PolicyBody> {
-        let Body::Policy(body) = self.body(Kind::Policy, name.to_name())? else { return None };
-        Some(body)
+        self.resources.policy(name)
     }
 
     /// Returns whether a policy comes from an object of this kind.
     pub(super) fn is_policy_of(&self, name: &PolicyName, kind: &str) -> bool {
-        let loaded = self.resources.get(&ResourceId { kind: Kind::Policy, name: name.to_name() });
-        loaded.is_some_and(|loaded| loaded.origin.iter().any(|origin| origin.kind == kind))
+        self.resources.get(Kind::Policy, name).0.iter().any(|origin| origin.kind == kind)
     }
 
     /// Returns whether a policy other than the fleet's can deny a request.
@@ -93,13 +71,14 @@ impl Configuration {
     }
 
     pub(super) fn pool(&self, name: &PoolName) -> Option<&PoolBody> {
-        let Body::Pool(body) = self.body(Kind::Pool, name.to_name())? else { return None };
+        let (_, Ok(Body::Pool(body))) = self.resources.get(Kind::Pool, name) else { return None };
         Some(body)
     }
 
     /// Returns the options of the listener on a TCP port.
     pub(super) fn listener(&self, port: u16) -> Option<&ListenerOptions> {
-        let Body::Listener(body) = self.body(Kind::Listener, ListenerName::tcp(port).to_name())? else { return None };
+        let name = ListenerName::tcp(port).to_name();
+        let (_, Ok(Body::Listener(body))) = self.resources.get(Kind::Listener, name) else { return None };
         Some(&body.options)
     }
 
@@ -107,9 +86,9 @@ impl Configuration {
     pub(super) fn hosts(&self) -> BTreeMap<&Domain, Host<'_>> {
         let mut hosts: BTreeMap<&Domain, Host<'_>> = BTreeMap::new();
         let mut routes = Vec::new();
-        for loaded in self.resources.values() {
+        for loaded in self.resources.all() {
             match (&loaded.name, &loaded.state, &loaded.claims) {
-                (TypedName::Host(name), State::Live(Body::Host(body)), _) if !body.gateway_listener => {
+                (TypedName::Host(name), State::Live(Body::Host(body)), _) if body.options != GATEWAY_LISTENER => {
                     let host = hosts.entry(&name.domain).or_default();
                     (host.owner, host.tls) = (body.owner.as_str(), body.tls.as_ref().or(host.tls));
                 }
@@ -121,7 +100,7 @@ impl Configuration {
                         .ingresses
                         .extend(loaded.origin.iter().filter_map(ingress_of));
                     for (index, one) in claims.matches.iter().enumerate() {
-                        let action = self.action(&loaded.id.name, index);
+                        let action = self.resources.route(&loaded.id.name, index);
                         routes.push((
                             &one.key,
                             &claims.host,

@@ -5,13 +5,18 @@ use std::fmt;
 use std::net::Ipv4Addr;
 
 use config::{
-    Action, BackendTls, Body, ExternalAuth, ForwardAction, FragmentName, HostTls, Kind, ListenerName, ObjectRef,
+    Action, BackendTls, ExternalAuth, ForwardAction, FragmentName, HostBody, HostTls, ListenerName, ObjectRef,
     PolicyBody, PolicyName, PoolName, RouteAction, Share, UpstreamProtocol,
 };
 use http::HeaderMap;
-use router::{Access, AccessRules, CanaryDecision, CanaryRule, Fragment, MatchedHost, RequestInfo};
+use router::{
+    Access, AccessRules, CanaryDecision, CanaryRule, Check, CheckedRequest, Fragment, IncomingRequest, MatchedRoute,
+    RequestInfo, Verdict,
+};
+use translate::GATEWAY_LISTENER;
 
 use super::configuration::Configuration;
+use crate::explain::MatchedHost;
 
 /// A GET request.
 pub(super) struct Request {
@@ -76,7 +81,7 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// Follows the steps of the proxy for a request that comes directly from the client.
+/// Runs the checks of the proxy for a request that comes directly from the client.
 pub(super) fn handle(configuration: &Configuration, request: &Request) -> Handling {
     let mut handler = Handler { configuration, request, handling: Handling::default() };
     let outcome = handler.host().unwrap_or_else(|outcome| outcome);
@@ -89,8 +94,41 @@ struct Handler<'a> {
     handling: Handling,
 }
 
+fn always_responds(policy: &PolicyBody) -> bool {
+    policy.rules.first().is_some_and(|rule| rule.when.is_empty())
+}
+
 fn backend(pool: &PoolName) -> String {
     format!("{}/{}:{}", pool.namespace, pool.service, pool.port)
+}
+
+impl From<Verdict> for Outcome {
+    fn from(verdict: Verdict) -> Outcome {
+        let status = verdict.status().as_u16();
+        match verdict {
+            Verdict::HealthCheck | Verdict::NoHost | Verdict::NoRoute => Outcome::NoRoute,
+            Verdict::NoHttps => Outcome::Closed,
+            Verdict::ToHttps { .. } => Outcome::ToHttps(status),
+            _ => verdict.location().map_or(Outcome::Status(status), |url| Outcome::Redirect(status, url.to_owned())),
+        }
+    }
+}
+
+/// No challenge is open, and the client has a valid certificate.
+impl router::Environment<(), Option<HostBody>> for Handler<'_> {
+    type Response = Outcome;
+
+    fn acme_challenge(&mut self) -> Result<(), Outcome> {
+        Ok(())
+    }
+
+    fn client_certificate(&mut self, _: &MatchedHost<'_>) -> Result<(), Outcome> {
+        Ok(())
+    }
+
+    fn access(&self, fragment: &Fragment<()>, claim: usize) -> Option<Access> {
+        self.configuration.resources.access(fragment, claim)
+    }
 }
 
 impl Handler<'_> {
@@ -99,46 +137,52 @@ impl Handler<'_> {
         let (configuration, request) = (self.configuration, self.request);
         let listener = ListenerName::tcp(if request.https { 443 } else { 80 });
         let table = configuration.router.find_host(listener, &request.host).ok_or(Outcome::NoRoute)?;
-        let Some(Body::Host(host)) = configuration.body(Kind::Host, table.name().to_name()) else {
-            return Err(Outcome::Status(503));
-        };
+        let Some(host) = table.host().and_then(|host| host.as_ref().as_ref()) else { return self.route(&table) };
         match &host.tls {
             Some(HostTls::Passthrough { pool, policies }) => {
-                self.policies(policies, None)?;
+                self.stream_policies(policies)?;
                 Ok(Outcome::Passthrough(backend(pool)))
             }
             Some(HostTls::Stream { .. }) => {
                 let found = table.stream().ok_or(Outcome::Closed)?;
-                let route = configuration.action(found.fragment.name(), found.claim).ok_or(Outcome::Closed)?;
-                self.policies(&route.policies, None)?;
+                let route = configuration.resources.route(found.fragment.name(), found.claim).ok_or(Outcome::Closed)?;
+                self.stream_policies(&route.policies)?;
                 let Action::Stream(shares) = &route.action else { return Err(Outcome::Closed) };
                 let [Share::Pool { name, .. }] = &shares[..] else { return Err(Outcome::Closed) };
                 Ok(Outcome::Passthrough(backend(name)))
             }
-            Some(HostTls::Terminate { certificates, .. }) if certificates.is_empty() && host.gateway_listener => {
+            Some(HostTls::Terminate { certificates, .. })
+                if certificates.is_empty() && host.options == GATEWAY_LISTENER =>
+            {
                 Err(Outcome::Closed)
             }
             _ => self.route(&table),
         }
     }
 
-    fn route(&mut self, table: &MatchedHost<'_, (), ()>) -> Result<Outcome, Outcome> {
-        let (configuration, Request { https, host, target, headers }) = (self.configuration, self.request);
-        let (written, query) = target.split_once('?').map_or((&target[..], None), |(path, query)| (path, Some(query)));
-        let path = router::normalize(written).map_err(|_| Outcome::Status(400))?;
-        let access = |fragment: &Fragment<()>, claim| {
-            let route = configuration.action(fragment.name(), claim)?;
-            let rules = route.policies.iter().filter_map(|name| AccessRules::of(name, configuration.policy(name)?));
-            let access =
-                Access { to_https: route.to_https.is_some(), tls_only: route.tls_only, rules: rules.collect() };
-            (!matches!(route.action, Action::Respond(_))).then_some(access)
-        };
+    fn route(&mut self, table: &MatchedHost<'_>) -> Result<Outcome, Outcome> {
+        let resources = &self.configuration.resources;
+        let Request { https, host, target, headers } = self.request;
+        let (path, query) = target.split_once('?').map_or((&target[..], None), |(path, query)| (path, Some(query)));
         let budget = &router::MatchBudget::default();
-        let found =
-            table.route_by_access("GET", &path, headers, query, budget, access).map_err(|_| Outcome::Status(400))?;
-        let found = found.ok_or(Outcome::NoRoute)?;
+        let incoming = IncomingRequest {
+            method: "GET",
+            name: host,
+            path,
+            query,
+            headers,
+            tls: *https,
+            has_sni: true,
+            host: Some(table),
+            sni_host: Some(table),
+            budget,
+        };
+        let MatchedRoute { found, path, .. } = router::find_route(&incoming, self)?;
         self.handling.source = FragmentName::from_name(found.fragment.name()).ok().map(|name| name.source);
-        let route = configuration.action(found.fragment.name(), found.claim).filter(|_| found.built);
+        let route = match resources.route(found.fragment.name(), found.claim) {
+            Some(route) if found.built => route,
+            _ => return Err(Verdict::RouteNotLive.into()),
+        };
         let info = RequestInfo {
             client: Ipv4Addr::LOCALHOST.into(),
             https: *https,
@@ -151,18 +195,33 @@ impl Handler<'_> {
             captures: found.captures.as_ref(),
             budget,
         };
-        self.action(route.ok_or(Outcome::Status(503))?, &info, found.covered)
+        self.admit(route, &info)?;
+        self.action(route, &info, found.covered)
+    }
+
+    /// Runs the checks whose result is the same for every client, and records the others.
+    fn admit(&mut self, route: &RouteAction, info: &RequestInfo<'_>) -> Result<(), Outcome> {
+        let configuration = self.configuration;
+        let checks = configuration.resources.checks(route);
+        let request = CheckedRequest { info, tls: info.https, subrequests: &[], body_length: None };
+        // A redirect to HTTPS does not end the loop, because the policies apply to the request that follows it.
+        let mut result = Ok(None);
+        for check in checks.order() {
+            match check {
+                Check::Route => result = checks.run(check, &request),
+                Check::Rules(at) if configuration.policy(&route.policies[at]).is_some_and(always_responds) => {
+                    result = result.and_then(|_| checks.run(check, &request));
+                    break;
+                }
+                Check::Access(at) => self.record_access(&route.policies[at]),
+                Check::DenyList(_) | Check::Limits(_) | Check::Preflight | Check::Rules(_) => {}
+            }
+        }
+        result.map(drop).map_err(Outcome::from)
     }
 
     fn action(&mut self, route: &RouteAction, info: &RequestInfo<'_>, covered: usize) -> Result<Outcome, Outcome> {
-        // The policies are recorded first, because they apply to the request that follows the redirect.
-        let admitted = self.policies(&route.policies, Some(info));
-        if let Some(redirect) = route.to_https.as_ref().filter(|_| !info.https) {
-            return Ok(Outcome::ToHttps(redirect.status));
-        }
-        admitted?;
         Ok(match &route.action {
-            _ if route.tls_only && !info.https => Outcome::Status(403),
             Action::Forward(forward) => self.forward(forward, info, covered)?,
             // The conversion uses the `RequestRedirect` filter for nothing else.
             Action::Redirect(redirect) => Outcome::ToHttps(redirect.status),
@@ -172,31 +231,22 @@ impl Handler<'_> {
         })
     }
 
-    /// Records the policies up to one that responds to every request.
-    fn policies(&mut self, names: &[PolicyName], info: Option<&RequestInfo<'_>>) -> Result<(), Outcome> {
+    fn stream_policies(&mut self, names: &[PolicyName]) -> Result<(), Outcome> {
         for name in names {
-            let body = self.configuration.policy(name).ok_or(Outcome::Status(503))?;
-            if let Some(rule) = body.rules.first().filter(|rule| rule.when.is_empty()) {
-                let location = rule.location.as_ref().zip(info).map(|(url, info)| info.url(url));
-                return Err(location.map_or(Outcome::Status(rule.status), |url| Outcome::Redirect(rule.status, url)));
-            }
-            if AccessRules::of(name, body).is_some() {
-                // An annotation and a RoutePolicy store the same subrequest headers in different fields.
-                let external = body.external.clone();
-                self.handling.access.push(PolicyBody {
-                    external: external.map(|auth| ExternalAuth {
-                        request_headers: Vec::new(),
-                        secret_headers: None,
-                        ..auth
-                    }),
-                    cors: None,
-                    request_headers: None,
-                    response_headers: Vec::new(),
-                    ..body.clone()
-                });
-            }
+            self.configuration.policy(name).ok_or(Verdict::PolicyNotLive)?;
+            self.record_access(name);
         }
         Ok(())
+    }
+
+    /// Records a policy if it can deny the request.
+    fn record_access(&mut self, name: &PolicyName) {
+        let Some(rules) = self.configuration.policy(name).and_then(|body| AccessRules::of(name, body)) else { return };
+        let mut body = rules.body().clone();
+        // An annotation and a RoutePolicy store the same subrequest headers in different fields.
+        body.external =
+            body.external.map(|auth| ExternalAuth { request_headers: Vec::new(), secret_headers: None, ..auth });
+        self.handling.access.push(body);
     }
 
     fn forward(&mut self, forward: &ForwardAction, info: &RequestInfo<'_>, covered: usize) -> Result<Outcome, Outcome> {
@@ -227,6 +277,8 @@ impl Handler<'_> {
             self.handling.connections.insert(backend(name), (pool.protocol, pool.tls.clone()));
             shares.insert(backend(name), u64::from(weight) * 1_000_000 / total);
         }
-        Ok(Outcome::Forward { shares, host: forward.host.clone().unwrap_or_else(|| info.host.to_owned()), target })
+        let host = router::upstream_host(None, options.computed_host(), forward.host.as_deref(), info);
+        let host = host.map_err(|_| Outcome::Status(400))?.as_deref().unwrap_or(info.host).to_owned();
+        Ok(Outcome::Forward { shares, host, target })
     }
 }

@@ -1,12 +1,14 @@
-//! Encodes and decodes the messages of `envoy.service.auth.v3.Authorization`.
+//! Builds the request to `envoy.service.auth.v3.Authorization`, and interprets its response.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, StatusCode, Version};
+use prost::Message;
 use router::RequestInfo;
 
-use super::protobuf::{Fields, Writer};
+use super::envoy_messages as wire;
 use crate::protocol::headers::Origin;
 
 pub(super) const CHECK_PATH: &str = "/envoy.service.auth.v3.Authorization/Check";
@@ -26,45 +28,46 @@ pub(super) struct CheckRequest<'a> {
 impl CheckRequest<'_> {
     pub(super) fn encode(&self) -> Vec<u8> {
         let CheckRequest { info, origin, host, id, body, size } = *self;
-        let new = Writer::default;
         let scheme = if info.https { "https" } else { "http" };
-        // `HttpRequest`: id, method, path, host, scheme.
-        let mut http = new().bytes(1, id).bytes(2, info.method).bytes(4, info.target).bytes(5, host).bytes(6, scheme);
-        // `headers` is a map of UTF-8 strings.
-        for (name, value) in
-            [(":authority", host), (":method", info.method), (":path", info.target), (":scheme", scheme)]
-        {
-            http = http.bytes(3, new().bytes(1, name).bytes(2, value));
-        }
+        let pseudo = [(":authority", host), (":method", info.method), (":path", info.target), (":scheme", scheme)];
+        let mut headers: BTreeMap<_, _> = pseudo.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         for name in info.headers.keys() {
             let values = info.headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
-            http = http.bytes(3, new().bytes(1, name).bytes(2, values.collect::<Vec<_>>().join(",")));
+            headers.insert(name.to_string(), values.collect::<Vec<_>>().join(","));
         }
         let protocol = match origin.version {
             Version::HTTP_10 => "HTTP/1.0",
             Version::HTTP_2 => "HTTP/2",
             _ => "HTTP/1.1",
         };
-        // `size` is an int64, and -1 if unknown.
-        http = http.integer(9, size.unwrap_or(u64::MAX)).bytes(10, protocol);
-        if !body.is_empty() {
-            // `raw_body` and `body`, which is a string.
-            http = http.bytes(12, body).bytes(11, str::from_utf8(body).unwrap_or_default());
-        }
+        let http = wire::HttpRequest {
+            id: id.to_vec(),
+            method: info.method.to_owned(),
+            headers,
+            path: info.target.to_owned(),
+            host: host.to_owned(),
+            scheme: scheme.to_owned(),
+            size: size.and_then(|size| size.try_into().ok()).unwrap_or(-1),
+            protocol: protocol.to_owned(),
+            body: str::from_utf8(body).unwrap_or_default().to_owned(),
+            raw_body: body.to_vec(),
+        };
         // Forwarding headers do not carry the client's port.
         let port = if info.client == origin.peer { origin.peer_port } else { 0 };
-        let principal = origin.certificate.and_then(|certificate| certificate.principal.as_deref());
-        let source = peer((info.client, port).into()).bytes(4, principal.unwrap_or_default());
-        let destination = origin.local.map(peer).unwrap_or_default();
-        new().bytes(1, new().bytes(1, source).bytes(2, destination).bytes(4, new().bytes(2, http))).finish()
+        let principal = origin.certificate.and_then(|certificate| certificate.principal.clone()).unwrap_or_default();
+        let attributes = wire::AttributeContext {
+            source: Some(wire::Peer { principal, ..peer((info.client, port).into()) }),
+            destination: Some(origin.local.map(peer).unwrap_or_default()),
+            request: Some(wire::Request { http: Some(http) }),
+        };
+        wire::CheckRequest { attributes: Some(attributes) }.encode_to_vec()
     }
 }
 
-/// Encodes a `Peer` with `address.socket_address`.
-fn peer(address: SocketAddr) -> Writer {
-    let new = Writer::default;
-    let socket = new().bytes(2, address.ip().to_canonical().to_string()).integer(3, address.port().into());
-    new().bytes(1, new().bytes(1, socket))
+fn peer(address: SocketAddr) -> wire::Peer {
+    let socket =
+        wire::SocketAddress { address: address.ip().to_canonical().to_string(), port_value: address.port().into() };
+    wire::Peer { address: Some(wire::Address { socket_address: Some(socket) }), principal: String::new() }
 }
 
 /// The decision of the service.
@@ -92,59 +95,54 @@ pub(super) enum HeaderAction {
 impl CheckResponse {
     /// Returns `None` if the message is malformed or has an invalid header. An empty message is a denial.
     pub(super) fn decode(message: &[u8]) -> Option<CheckResponse> {
-        const STATUS: u64 = 1;
-        const DENIED_RESPONSE: u64 = 2;
-        const OK_RESPONSE: u64 = 3;
-        const ERROR_RESPONSE: u64 = 5;
-        let response = Fields::decode(message)?;
-        let has = |field| response.bytes(field).is_some();
-        let (denial, default_status) = if has(ERROR_RESPONSE) {
-            (ERROR_RESPONSE, StatusCode::INTERNAL_SERVER_ERROR)
-        } else {
-            (DENIED_RESPONSE, StatusCode::FORBIDDEN)
-        };
-        if response.message(STATUS)?.integer(1) == 0 && !has(denial) && (has(STATUS) || has(OK_RESPONSE)) {
-            let ok = response.message(OK_RESPONSE)?;
-            let headers_to_remove = ok.repeated(5).filter_map(|name| HeaderName::from_bytes(name).ok());
-            let headers_to_remove =
-                Some(headers_to_remove.collect::<Vec<_>>()).filter(|names| names.len() <= HEADERS_MAX)?;
-            return Some(CheckResponse::Ok {
-                headers: headers(&ok, 2)?,
-                headers_to_remove,
-                response_headers: headers(&ok, 6)?,
-            });
+        let wire::CheckResponse { status, denied_response, ok_response, error_response } =
+            Message::decode(message).ok()?;
+        if let Some(error) = error_response {
+            return CheckResponse::denied(error, StatusCode::INTERNAL_SERVER_ERROR);
         }
-        let denied = response.message(denial)?;
-        let status = match denied.message(1)?.integer(1) {
+        let is_ok = status.map_or(ok_response.is_some(), |status| status.code == 0);
+        if !is_ok || denied_response.is_some() {
+            return CheckResponse::denied(denied_response.unwrap_or_default(), StatusCode::FORBIDDEN);
+        }
+        let ok = ok_response.unwrap_or_default();
+        let headers_to_remove: Vec<_> =
+            ok.headers_to_remove.iter().filter_map(|name| HeaderName::from_bytes(name).ok()).collect();
+        if headers_to_remove.len() > HEADERS_MAX {
+            return None;
+        }
+        let response_headers = headers(ok.response_headers_to_add)?;
+        Some(CheckResponse::Ok { headers: headers(ok.headers)?, headers_to_remove, response_headers })
+    }
+
+    fn denied(response: wire::DeniedHttpResponse, default_status: StatusCode) -> Option<CheckResponse> {
+        let status = match response.status.unwrap_or_default().code {
             0 => default_status,
             code => StatusCode::from_u16(code.try_into().ok()?).ok()?,
         };
-        let body = Bytes::copy_from_slice(denied.bytes(3).unwrap_or_default());
-        Some(CheckResponse::Denied { status, headers: headers(&denied, 2)?, body })
+        Some(CheckResponse::Denied { status, headers: headers(response.headers)?, body: response.body.into() })
     }
 }
 
 /// Limits the headers in one list, well below the capacity of a `HeaderMap`.
 const HEADERS_MAX: usize = config::limits::HEADER_CHANGES_MAX;
 
-fn headers(message: &Fields<'_>, field: u64) -> Option<Vec<Header>> {
-    let decode = |option| {
-        let option = Fields::decode(option)?;
-        let header = option.message(1)?;
-        // `value` or `raw_value`.
-        let value = header.bytes(2).or(header.bytes(3)).unwrap_or_default();
-        Some(Header {
-            name: HeaderName::from_bytes(header.bytes(1)?).ok()?,
-            value: HeaderValue::from_bytes(value).ok()?,
-            action: match (option.message(2)?.integer(1), option.integer(3)) {
-                (1.., _) => HeaderAction::Append,
-                // Action 0 cannot be told from an unset field, which must replace the client's value.
-                (0, 0 | 2) => HeaderAction::Overwrite,
-                (0, 1) => HeaderAction::AddIfAbsent,
-                (0, 3) => HeaderAction::OverwriteIfExists,
-                _ => return None,
-            },
-        })
+fn headers(options: Vec<wire::HeaderValueOption>) -> Option<Vec<Header>> {
+    if options.len() > HEADERS_MAX {
+        return None;
+    }
+    options.into_iter().map(header).collect()
+}
+
+fn header(option: wire::HeaderValueOption) -> Option<Header> {
+    let wire::HeaderValue { key, value, raw_value } = option.header?;
+    let action = match option.append_action {
+        _ if option.append.is_some_and(|append| append.value) => HeaderAction::Append,
+        // Action 0 cannot be told from an unset field, which must replace the client's value.
+        0 | 2 => HeaderAction::Overwrite,
+        1 => HeaderAction::AddIfAbsent,
+        3 => HeaderAction::OverwriteIfExists,
+        _ => return None,
     };
-    message.repeated(field).map(decode).collect::<Option<Vec<_>>>().filter(|headers| headers.len() <= HEADERS_MAX)
+    let value = if value.is_empty() { raw_value } else { value };
+    Some(Header { name: HeaderName::from_bytes(&key).ok()?, value: HeaderValue::from_bytes(&value).ok()?, action })
 }

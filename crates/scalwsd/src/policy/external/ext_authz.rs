@@ -7,13 +7,13 @@ use config::{ExtAuthz, Piece, Template};
 use http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HOST, TE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
-use router::RequestInfo;
+use router::{RequestInfo, Verdict};
 
 use super::envoy::{self, CheckRequest, CheckResponse, Header, HeaderAction};
 use super::{AuthOutput, External, Service, TIMEOUT, failed, sanitized_headers};
 use crate::policy::{AdmissionRequest, Denial, Reason};
 use crate::protocol::body::UnreadBody;
-use crate::protocol::headers::{Origin, for_client};
+use crate::protocol::headers::{HeaderEdits, Origin, for_client};
 use crate::upstream::{Pool, SendError};
 
 /// The size limit for the body of a denial and for a gRPC response.
@@ -22,7 +22,7 @@ const RESPONSE_BYTES_MAX: usize = 256 << 10;
 /// The header changes of a service that admits a request.
 #[derive(Default)]
 struct Allowed {
-    edits: Vec<(HeaderName, Option<HeaderValue>)>,
+    edits: HeaderEdits,
     for_client: Vec<Header>,
 }
 
@@ -36,9 +36,7 @@ impl External {
     ) -> Result<(), Denial> {
         let Service::Pool(Some(pool)) = &self.service else { return Err(failed("the service's pool is not live")) };
         // The service may compare paths literally, so it must admit each one that a backend could serve.
-        let paths = router::paths_to_authorize(incoming.info.path).ok_or_else(|| {
-            Denial::new(Reason::External, StatusCode::BAD_REQUEST, "the path has too many interpretations to authorize")
-        })?;
+        let paths = router::paths_to_authorize(incoming.info.path).ok_or(Verdict::TooManyInterpretations)?;
         let length = body.length();
         let body = match settings.body_bytes {
             0 => Bytes::new(),
@@ -76,7 +74,7 @@ impl External {
         }
         let Allowed { edits, for_client } = first.unwrap_or_default();
         auth_output.reserved.extend_from_slice(&self.response_headers);
-        auth_output.edits.extend(edits);
+        auth_output.edits.push(edits);
         auth_output.for_client.extend(for_client.into_iter().map(|header| (header.name, header.value, true)));
         Ok(())
     }
@@ -110,7 +108,7 @@ impl External {
 
     /// Returns the edits that replace the client's headers with those of the service (`allowedResponseHeaders`). An
     /// empty value only removes the header.
-    fn copy_headers(&self, response: &HeaderMap) -> Result<Vec<(HeaderName, Option<HeaderValue>)>, Denial> {
+    fn copy_headers(&self, response: &HeaderMap) -> Result<HeaderEdits, Denial> {
         let copied = if self.copies_all_headers {
             // These describe the service's response body, and would make the backend misread the request body.
             select(response, |name| name != CONTENT_TYPE && name != CONTENT_ENCODING)
@@ -120,10 +118,10 @@ impl External {
         if copied.len() > HEADER_CHANGES_MAX {
             return Err(failed(format_args!("the service returned more than {HEADER_CHANGES_MAX} headers to copy")));
         }
-        let mut edits: Vec<_> = copied.keys().map(|name| (name.clone(), None)).collect();
+        let mut edits = HeaderEdits::removing(copied.keys());
         for (name, value) in &copied {
             if !value.is_empty() {
-                edits.push((name.clone(), Some(value.clone())));
+                edits.add(name.clone(), value.clone());
             }
         }
         Ok(edits)
@@ -186,19 +184,18 @@ fn evaluate(response: CheckResponse, request: &HeaderMap) -> Result<Allowed, Den
             return Err(denial(status, &headers, body));
         }
     };
-    let mut edits = Vec::new();
+    // A service may replace a header by both removing and setting it.
+    let mut edits = HeaderEdits::removing(removed.iter().filter(|name| is_changeable(name)));
+    let mut added = Vec::new();
     for Header { name, value, action } in changes.into_iter().filter(|header| is_changeable(&header.name)) {
-        let exists =
-            request.contains_key(&name) && !removed.contains(&name) || edits.iter().any(|(edited, _)| *edited == name);
+        let exists = (request.contains_key(&name) && !removed.contains(&name)) || added.contains(&name);
         match (action, exists) {
             (HeaderAction::AddIfAbsent, true) | (HeaderAction::OverwriteIfExists, false) => continue,
-            (HeaderAction::Append, _) => {}
-            _ => edits.push((name.clone(), None)),
+            (HeaderAction::Append, _) => edits.add(name.clone(), value),
+            _ => edits.set(name.clone(), Some(value)),
         }
-        edits.push((name, Some(value)));
+        added.push(name);
     }
-    // A service may replace a header by both removing and setting it.
-    let removed = removed.into_iter().filter(is_changeable).map(|name| (name, None));
     for_client.retain(|header| is_changeable(&header.name));
-    Ok(Allowed { edits: removed.chain(edits).collect(), for_client })
+    Ok(Allowed { edits, for_client })
 }

@@ -1,8 +1,8 @@
 //! Implements external authentication: a request is allowed only if a subrequest succeeds.
 
 mod envoy;
+mod envoy_messages;
 mod ext_authz;
-mod protobuf;
 
 use std::fmt::{self, Display};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use router::RequestInfo;
 use super::header_changes::read_file;
 use super::{AdmissionRequest, Denial, Reason};
 use crate::protocol::body::UnreadBody;
-use crate::protocol::headers::{self, Changes, X_REQUEST_ID};
+use crate::protocol::headers::{self, HeaderEdits, X_REQUEST_ID};
 use crate::resource::{Fault, Keys};
 use crate::upstream::{Pool, Pools};
 
@@ -42,7 +42,7 @@ pub(super) struct External {
     copies_all_headers: bool,
     signin: Option<UrlTemplate>,
     always_set_cookie: bool,
-    ext_authz: Option<Box<(ExtAuthz, Changes)>>,
+    ext_authz: Option<Box<(ExtAuthz, HeaderEdits)>>,
 }
 
 /// Omits the request headers, whose values may be credentials.
@@ -71,8 +71,8 @@ pub(super) struct AuthOutput {
     reserved: Vec<HeaderName>,
     /// The headers that carry claims in any of the route's policies. No service gets the client's values.
     pub(super) claim_names: Vec<HeaderName>,
-    /// The changes made by a route's filters, in order. See [`headers::edit`].
-    pub(super) edits: Vec<(HeaderName, Option<HeaderValue>)>,
+    /// The changes made by a route's filters and by their services, in order.
+    pub(super) edits: Vec<HeaderEdits>,
     /// Headers for the client, and whether each is also sent with error responses.
     pub(super) for_client: Vec<(HeaderName, HeaderValue, bool)>,
 }
@@ -88,18 +88,13 @@ impl AuthOutput {
     }
 
     pub(super) fn apply_edits(&self, headers: &mut HeaderMap) {
-        for (name, value) in &self.edits {
-            headers::edit(headers, name, value.as_ref());
+        for edits in &self.edits {
+            edits.apply(headers);
         }
     }
 
     pub(super) fn set_identity(&self, headers: &mut HeaderMap) {
-        for (name, _) in &self.identity {
-            headers.remove(name);
-        }
-        for (name, value) in &self.identity {
-            headers.append(name, value.clone());
-        }
+        HeaderEdits::replacing(&self.identity).apply(headers);
     }
 }
 
@@ -119,7 +114,7 @@ impl External {
         let request_headers =
             default_headers(auth).into_iter().chain(given).map(|(text, value)| Ok((name(text)?, value)));
         let ext_authz = auth.ext_authz.as_ref().map(|settings| {
-            Changes::compile(&settings.request_headers).map(|changes| Box::new((settings.clone(), changes)))
+            HeaderEdits::compile(&settings.request_headers).map(|changes| Box::new((settings.clone(), changes)))
         });
         Ok(External {
             service: auth
@@ -154,7 +149,7 @@ impl External {
         auth_output: &mut AuthOutput,
     ) -> Result<(), Denial> {
         if let Some((settings, changes)) = self.ext_authz.as_deref() {
-            auth_output.edits.extend(changes.edits());
+            auth_output.edits.push(changes.clone());
             return Box::pin(self.authorize(settings, incoming, body, auth_output)).await;
         }
         let headers = self.call(incoming, auth_output).await?;
@@ -242,13 +237,12 @@ impl External {
         for name in &[CONTENT_LENGTH, TRAILER] {
             headers.remove(name);
         }
+        let mut edits = HeaderEdits::default();
         for (name, value) in &self.request_headers {
-            headers::remove_all_spellings(&mut headers, name);
             let value = HeaderValue::from_str(&info.text(value)).map_err(failed)?;
-            if !value.is_empty() {
-                headers.insert(name, value);
-            }
+            edits.set(name.clone(), (!value.is_empty()).then_some(value));
         }
+        edits.apply(&mut headers);
         Ok(headers)
     }
 }
@@ -280,7 +274,7 @@ fn sanitized_headers(
         let original = name.get(..10).is_some_and(|front| ["x-original", "x_original"].contains(&front));
         original || FORWARD_AUTH_HEADERS.contains(&name)
     });
-    reserved.iter().for_each(|name| headers::remove_all_spellings(&mut headers, name));
+    HeaderEdits::removing(reserved).apply(&mut headers);
     if let Some(id) = id.take() {
         headers.insert(X_REQUEST_ID, id);
     }

@@ -93,7 +93,7 @@ struct Remaining {
     progress: Arc<Progress>,
     limit: u64,
     tap: Option<Tap>,
-    stripped_trailers: Box<[http::HeaderName]>,
+    stripped_trailers: headers::HeaderEdits,
 }
 
 /// Collects a copy of a body as it is read.
@@ -121,7 +121,7 @@ impl RequestBody {
             return (RequestBody::default(), None);
         }
         let progress = Arc::new(Progress::default());
-        let stripped_trailers = Box::default();
+        let stripped_trailers = headers::HeaderEdits::default();
         let rest =
             Remaining { next: None, unread, progress: Arc::clone(&progress), limit, tap: None, stripped_trailers };
         let body = RequestBody { rest: Some(Box::new(rest)), progress: Some(Arc::clone(&progress)), ..Self::default() };
@@ -131,7 +131,7 @@ impl RequestBody {
     /// Removes trailers with these names, because some upstreams treat trailers as headers.
     pub fn strip_trailers<'n>(&mut self, names: impl Iterator<Item = &'n http::HeaderName>) {
         if let Some(rest) = &mut self.rest {
-            rest.stripped_trailers = names.cloned().collect();
+            rest.stripped_trailers = headers::HeaderEdits::removing(names);
         }
     }
 
@@ -238,7 +238,7 @@ impl Remaining {
         let mut frame = ready!(Pin::new(&mut *incoming).poll_frame(cx)).transpose()?;
         if let Some(trailers) = frame.as_mut().and_then(Frame::trailers_mut) {
             headers::clean_trailers(trailers);
-            self.stripped_trailers.iter().for_each(|name| headers::remove_all_spellings(trailers, name));
+            self.stripped_trailers.apply(trailers);
         }
         let data = frame.as_ref().and_then(Frame::data_ref);
         if let Some(data) = data {

@@ -1,9 +1,13 @@
-//! Removes hop-by-hop and spoofed headers, and applies configured header changes.
+//! Removes hop-by-hop and spoofed headers.
 
+mod edits;
 mod origin;
 pub mod subrequest;
 
 use bytes::Bytes;
+pub use edits::HeaderEdits;
+pub(crate) use edits::remove_where;
+use edits::{cgi_byte, join_cookies};
 use http::header::{
     AUTHORIZATION, CACHE_CONTROL, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, Entry, FORWARDED, HOST, HeaderMap,
     HeaderName, HeaderValue, SET_COOKIE, TE,
@@ -102,38 +106,15 @@ fn is_proxy_only(name: &str) -> bool {
         || ["x-real-ip", "x-scheme"].contains(&name)
 }
 
-/// Normalizes a header name byte as CGI does, which conflates punctuation (RFC 3875 section 4.1.18).
-fn cgi_byte(byte: u8) -> u8 {
-    if byte.is_ascii_alphanumeric() { byte } else { b'-' }
-}
-
 fn is_plain(name: &str) -> bool {
     name.bytes().all(|byte| cgi_byte(byte) == byte)
 }
 
-fn same_cgi_name(one: &str, other: &HeaderName) -> bool {
-    one.bytes().map(cgi_byte).eq(other.as_str().bytes().map(cgi_byte))
-}
-
-/// Returns whether `_` is the only unusual character and the name cannot alias a header that the proxy controls.
-fn has_harmless_underscores(name: &str, changes: &Changes) -> bool {
+/// Returns whether `_` is the only unusual character and the name is no alias of a header that the proxy controls.
+fn has_harmless_underscores(name: &str) -> bool {
     let read = name.replace('_', "-");
-    let reserved = is_hop_by_hop(&read) || matches!(&*read, "content-length" | "x-request-id");
-    let changed =
-        changes.set.iter().map(|(set, _)| set).chain(&changes.remove).any(|changed| same_cgi_name(name, changed));
-    is_plain(&read) && !(is_proxy_only(&read) || is_forwarding(&read) || reserved || changed)
-}
-
-pub(crate) fn remove_where(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool) {
-    let names: Vec<HeaderName> = headers.keys().filter(|name| unwanted(name.as_str())).cloned().collect();
-    for name in names {
-        headers.remove(name);
-    }
-}
-
-/// Removes a header and its CGI aliases, such as `x_user` for `x-user`.
-pub fn remove_all_spellings(headers: &mut HeaderMap, name: &HeaderName) {
-    remove_where(headers, |other| same_cgi_name(other, name));
+    let is_reserved = is_hop_by_hop(&read) || matches!(&*read, "content-length" | "x-request-id");
+    is_plain(&read) && !(is_proxy_only(&read) || is_forwarding(&read) || is_reserved)
 }
 
 /// Removes spoofable request trailers, because some upstreams merge them into the headers (RFC 9110 section 6.5.1).
@@ -161,7 +142,7 @@ pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bo
         // CGI applications read this header as HTTP_PROXY (CVE-2016-5385).
         "proxy" => true,
         _ if is_plain(name) => is_proxy_only(name) || (is_forwarding(name) && !trusted),
-        _ => !(options.underscores && has_harmless_underscores(name, &options.request_headers)),
+        _ => !(options.underscores && has_harmless_underscores(name)),
     });
     if trailers {
         headers.insert(TE, HeaderValue::from_static("trailers"));
@@ -182,16 +163,6 @@ pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bo
     id
 }
 
-/// HTTP/2 clients may split `Cookie`, but many applications read only one value (RFC 9113 section 8.2.3).
-fn join_cookies(headers: &mut HeaderMap) {
-    let lines = headers.get_all(COOKIE);
-    if lines.iter().nth(1).is_some()
-        && let Ok(line) = lines.iter().map(HeaderValue::as_bytes).collect::<Vec<_>>().join(&b"; "[..]).try_into()
-    {
-        headers.insert(COOKIE, line);
-    }
-}
-
 fn text(text: String) -> HeaderValue {
     // Callers pass only validated ASCII.
     HeaderValue::from_maybe_shared(Bytes::from(text)).unwrap_or(HeaderValue::from_static(""))
@@ -202,66 +173,6 @@ pub fn new_request_id() -> HeaderValue {
     let random: u128 = rand::random();
     let digits: [u8; 32] = std::array::from_fn(|at| b"0123456789abcdef"[(random >> (4 * at)) as usize % 16]);
     HeaderValue::from_bytes(&digits).unwrap_or(HeaderValue::from_static(""))
-}
-
-/// The runtime form of [`config::HeaderChanges`].
-#[derive(Clone, Debug, Default)]
-pub struct Changes {
-    remove: Box<[HeaderName]>,
-    set: Box<[(HeaderName, HeaderValue)]>,
-    add: Box<[(HeaderName, HeaderValue)]>,
-}
-
-impl Changes {
-    /// Parses the header names and values.
-    ///
-    /// # Errors
-    /// Fails if one is invalid.
-    pub fn compile(changes: &config::HeaderChanges) -> Result<Changes, String> {
-        let name = |text: &String| {
-            HeaderName::from_bytes(text.as_bytes()).map_err(|_| format!("{text:?} is not a valid header name"))
-        };
-        let pair = |(n, v): &(String, String)| {
-            let value = HeaderValue::from_str(v).map_err(|_| format!("header {n:?} has an invalid value"))?;
-            Ok::<_, String>((name(n)?, value))
-        };
-        Ok(Changes {
-            remove: changes.remove.iter().map(name).collect::<Result<_, _>>()?,
-            set: changes.set.iter().map(pair).collect::<Result<_, _>>()?,
-            add: changes.add.iter().map(pair).collect::<Result<_, _>>()?,
-        })
-    }
-
-    /// Returns the changes as a sequence of arguments for [`edit`].
-    pub fn edits(&self) -> impl Iterator<Item = (HeaderName, Option<HeaderValue>)> {
-        let removed = self.remove.iter().chain(self.set.iter().map(|(name, _)| name)).map(|name| (name.clone(), None));
-        removed.chain(self.set.iter().chain(&self.add).map(|(name, value)| (name.clone(), Some(value.clone()))))
-    }
-
-    /// Applies the changes in the order remove, set, add.
-    pub fn apply(&self, headers: &mut HeaderMap) {
-        for name in &self.remove {
-            headers.remove(name);
-        }
-        for (name, value) in &self.set {
-            headers.insert(name.clone(), value.clone());
-        }
-        for (name, value) in &self.add {
-            headers.append(name.clone(), value.clone());
-            if name == COOKIE {
-                join_cookies(headers);
-            }
-        }
-    }
-}
-
-/// Appends a value to a header, or removes the header if the value is `None`. Its CGI aliases are always removed.
-pub fn edit(headers: &mut HeaderMap, name: &HeaderName, value: Option<&HeaderValue>) {
-    remove_where(headers, |other| same_cgi_name(other, name) && (value.is_none() || name != other));
-    headers.extend(value.map(|value| (name.clone(), value.clone())));
-    if name == COOKIE {
-        join_cookies(headers);
-    }
 }
 
 /// Validates client-influenced text as `host[:port]`.
@@ -391,26 +302,5 @@ mod tests {
         for made in [&[][..], &[("x-request-id", "")], &[("x-request-id", "a b")]] {
             assert_eq!(prepared(made).get(X_REQUEST_ID).unwrap().len(), 32);
         }
-    }
-
-    #[test]
-    fn changes_remove_then_set_then_add() {
-        let pair = |n: &str, v: &str| (n.to_owned(), v.to_owned());
-        let changes = config::HeaderChanges {
-            remove: vec!["a".to_owned(), "b".to_owned()],
-            set: vec![pair("b", "1"), pair("c", "2")],
-            add: vec![pair("c", "3")],
-        };
-        let mut headers = map(&[("a", "x"), ("b", "x"), ("c", "x"), ("c", "y")]);
-        Changes::compile(&changes).unwrap().apply(&mut headers);
-        let mut all: Vec<_> = headers.iter().map(|(n, v)| (n.as_str(), v.to_str().unwrap())).collect();
-        // Only the order of values within one name matters.
-        all.sort_by_key(|(name, _)| *name);
-        assert_eq!(all, [("b", "1"), ("c", "2"), ("c", "3")]);
-        assert!(
-            Changes::compile(&config::HeaderChanges { remove: vec!["a b".to_owned()], ..Default::default() }).is_err()
-        );
-        let evil = config::HeaderChanges { set: vec![pair("a", "x\r\ny: z")], ..Default::default() };
-        assert!(Changes::compile(&evil).is_err());
     }
 }

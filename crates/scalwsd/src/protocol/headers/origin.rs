@@ -9,7 +9,7 @@ use router::{Captures, Hop, MatchBudget, RequestInfo, TrustedProxies};
 
 use super::subrequest::{self, Subrequest};
 use super::{
-    Changes, X_FORWARDED_FOR, X_FORWARDED_HOST, X_FORWARDED_PORT, X_FORWARDED_PROTO, X_FORWARDED_SCHEME, X_REAL_IP,
+    HeaderEdits, X_FORWARDED_FOR, X_FORWARDED_HOST, X_FORWARDED_PORT, X_FORWARDED_PROTO, X_FORWARDED_SCHEME, X_REAL_IP,
     X_SCHEME, text,
 };
 use crate::protocol::validate::Authority;
@@ -33,7 +33,7 @@ pub struct ForwardingOptions {
     /// Whether headers with `_` in their names are forwarded.
     pub underscores: bool,
     /// Changes to every request that is forwarded.
-    pub request_headers: Changes,
+    pub request_headers: HeaderEdits,
 }
 
 /// The origin of a request, based on the connection and on trusted proxies.

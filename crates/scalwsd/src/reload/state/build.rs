@@ -92,10 +92,7 @@ impl Builder {
             }
             (TypedName::Host(name), body) => {
                 let built = match body {
-                    Some(Body::Host(body)) if body.gateway_listener => {
-                        self.host(&body, state).map(|handshake| Host::GatewayListener(handshake.map(Box::new)))
-                    }
-                    Some(Body::Host(body)) => self.host(&body, state).map(Host::Live),
+                    Some(Body::Host(body)) => self.host(&body, state).map(|tls| Host::Live(tls, body.options)),
                     _ => Ok(Host::NotLive),
                 };
                 let host = built.as_ref().map_or(Host::NotLive, Host::clone);
@@ -142,9 +139,7 @@ impl Builder {
             Some(HostTls::Terminate { certificates: names, fallback, client_auth }) => {
                 let client_auth = client_auth.as_ref().map(|auth| self.client_auth(auth)).transpose()?;
                 // With client authentication, the default certificate never replaces a configured one.
-                let falls_back = *fallback == UnknownName::Default
-                    && !body.gateway_listener
-                    && (client_auth.is_none() || names.is_empty());
+                let falls_back = *fallback == UnknownName::Default && (client_auth.is_none() || names.is_empty());
                 match candidates(names, state) {
                     None if *fallback == UnknownName::Close => Handshake::Close,
                     None if !falls_back => Handshake::Refuse,
@@ -156,7 +151,9 @@ impl Builder {
                 certificates => Handshake::Stream { terminate: certificates.flatten() },
             },
             Some(HostTls::Passthrough { pool, policies }) => {
-                if !state.pools.contains_key(&pool.to_name()) || state.policies.all(policies).is_none() {
+                if !state.pools.contains_key(&pool.to_name())
+                    || policies.iter().any(|name| state.policies.get(name).is_none())
+                {
                     return Ok(Some(Handshake::Refuse));
                 }
                 let action = Action::Stream(vec![Share::Pool { name: pool.clone(), weight: 1 }]);

@@ -38,6 +38,47 @@ async fn request_headers_replace_the_clients_and_the_outer_policy_wins() {
 }
 
 #[tokio::test]
+async fn no_spelling_of_a_clients_header_survives_any_source_of_changes() {
+    let set = json!({"set": [["x-user", "ali"]]});
+    let template = json!([["x-user", [{"text": "ali"}]]]);
+    let auth = |ext_authz, copied| {
+        let target = json!([{"text": "/check"}]);
+        json!({"external": {"pool": pool_name("auth"), "target": target, "extAuthz": ext_authz, "responseHeaders": copied}})
+    };
+    let mut guarded = Guarded::new().await;
+    let file = guarded.fixture.write_key(&template.to_string());
+    // Each source is a part of the listener's options, of the forward action or of the policy.
+    let sources = [
+        ("listener", json!({"requestHeaders": set}), "ali"),
+        ("forward", json!({"requestHeaders": set}), "ali"),
+        ("forward", json!({"requestHeaders": {"remove": ["x-user"]}}), ""),
+        ("forward", json!({"options": {"shareChanges": [{"requestHeaders": set}]}}), "ali"),
+        ("forward", json!({"options": {"computedHeaders": template}}), "ali"),
+        ("policy", json!({"requestHeaders": file}), "ali"),
+        ("policy", auth(json!(null), json!(["x-user"])), "ali"),
+        ("policy", auth(json!({}), json!(["x-user"])), "ali"),
+        ("policy", auth(json!({"requestHeaders": set}), json!(["x-other"])), "ali"),
+    ];
+    for (place, source, wanted) in sources {
+        let part = |name: &str| if name == place { source.clone() } else { json!({}) };
+        let mut options = part("listener");
+        options["underscoresInHeaders"] = json!(true);
+        guarded.listen(options).await;
+        guarded.set_policy(part("policy")).await;
+        let mut forward = part("forward");
+        forward["shares"] = json!(forward_to("app").shares);
+        forward["options"]["streamRequest"] = json!(true);
+        let action = Action::Forward(serde_json::from_value(forward).unwrap());
+        guarded.routes(vec![("/", RouteAction { action, ..guarded_route() })]).await;
+        let headers = ["X_User: forged", "X-User: forged", "X_Own: 1", "Transfer-Encoding: chunked", "Trailer: x-user"];
+        let chunked = request("POST /", &headers) + "1\r\na\r\n0\r\nX-User: forged\r\n\r\n";
+        let reply = send(&mut guarded.connect(1).await, &chunked).await;
+        assert_eq!(["x-user", "x_own"].map(|name| reply.upstream_header(name).concat()), [wanted, "1"], "{source}");
+        assert!(!reply.body.contains("forged"), "{source}: {reply:?}");
+    }
+}
+
+#[tokio::test]
 async fn the_error_backend_gets_neither_the_clients_nor_the_policys_value() {
     let mut guarded = Guarded::new().await;
     let file = guarded.fixture.write_key(r#"[["x-key", [{"text": "secret"}]]]"#);

@@ -99,7 +99,7 @@ impl Proxy {
         let claimed = self.hostnames.iter().filter(|(on, name, _)| *on == listener && name.covers(request.host));
         let claimed = claimed.max_by_key(|(_, name, _)| (!name.is_wildcard(), name.as_str().len()));
         let owner = if is_named { Some(host.owner.clone()) } else { claimed.map(|(.., namespace)| namespace.clone()) };
-        let is_delegated = is_named && host.gateway_listener;
+        let is_delegated = is_named && host.options == translate::GATEWAY_LISTENER;
         let has_certificate = match &host.tls {
             Some(HostTls::Passthrough { pool, policies }) => {
                 let outcome = self.deny(table, policies).unwrap_or_else(|| Outcome::Forwarded(pool.namespace.clone()));
@@ -155,7 +155,7 @@ impl Proxy {
     /// Returns the host that serves `name`, unless the name was free for the intruder to claim or is delegated.
     fn claimed_host(&self, name: &str) -> Option<MatchedHost<'_, Routes, HostBody>> {
         let table = self.router.find_host(ListenerName::tcp(80), name)?;
-        let host = table.host().filter(|host| !host.gateway_listener)?;
+        let host = table.host().filter(|host| host.options != translate::GATEWAY_LISTENER)?;
         (!table.name().domain.is_any() && host.owner != INTRUDER).then_some(table)
     }
 

@@ -16,9 +16,9 @@ use crate::ingress::fixture::client::{Reply, Request};
 
 /// The default number of seeds.
 const SEEDS: u64 = 100;
-const REQUESTS: usize = 25;
+const REQUESTS: usize = 35;
 /// The outcomes that the random requests must cover.
-const KINDS: [&str; 27] = [
+const KINDS: [&str; 29] = [
     "204",
     "301",
     "302",
@@ -27,7 +27,9 @@ const KINDS: [&str; 27] = [
     "401",
     "403",
     "404",
+    "410",
     "413",
+    "413 before authorization",
     "503",
     "closed",
     "passed through",
@@ -186,6 +188,9 @@ fn is(fixture: &IngressFixture, outcome: &Outcome, reply: Option<&Reply>) -> boo
 
 fn kinds(outcome: &Outcome, request: &Request, explanation: &Explanation) -> Vec<String> {
     match outcome {
+        Outcome::Response { status: 413, why } if why.contains("authorization") => {
+            vec!["413 before authorization".to_owned()]
+        }
         Outcome::Response { status, .. } | Outcome::Redirect { status, .. } => vec![status.to_string()],
         Outcome::Closed { .. } => vec!["closed".to_owned()],
         Outcome::Stream { .. } => vec!["passed through".to_owned()],

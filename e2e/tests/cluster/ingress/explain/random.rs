@@ -16,7 +16,12 @@ pub(super) const CREDENTIALS: &str = "Basic YW5uOnBhc3N3b3Jk";
 const USERS: &str = "ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
 
 const HOSTS: [&str; 7] = ["a.test", "a.test", "a.test", "b.test", "*.w.test", "x.w.test", ""];
-const NAMES: [&str; 12] = [
+const NAMES: [&str; 17] = [
+    "g.test",
+    "g.test",
+    "g.test",
+    "g.test",
+    "g.test",
     "a.test",
     "a.test",
     "a.test",
@@ -119,7 +124,7 @@ const HEADERS: [(&str, &str); 10] = [
 
 /// Returns the Services, Secrets and ConfigMaps that all seeds share.
 pub(super) fn base_objects(fixture: &IngressFixture) -> Result<Vec<Value>> {
-    let mut objects = Vec::new();
+    let mut objects = Vec::from(service(&fixture.pods, "shop/auth", &["auth"]));
     for namespace in ["shop", "blog", "scalws"] {
         let named = |name: &str| format!("{namespace}/{name}");
         for (name, pods) in [("web", 2), ("api", 1), ("next", 1), ("errors", 1), ("empty", 0)] {
@@ -144,7 +149,7 @@ pub(super) fn base_objects(fixture: &IngressFixture) -> Result<Vec<Value>> {
     Ok(objects)
 }
 
-/// The fleet and some Ingresses.
+/// Returns the fleet, some Ingresses and a Gateway.
 pub(super) fn objects(fixture: &IngressFixture, rng: &mut Rng) -> Vec<Value> {
     let settings = [
         ("forwarded", json!({"trustedProxies": ["192.0.2.99/32"]})),
@@ -161,6 +166,56 @@ pub(super) fn objects(fixture: &IngressFixture, rng: &mut Rng) -> Vec<Value> {
     for number in 0..4 + rng.index(9) {
         objects.extend(ingresses(fixture, rng, number));
     }
+    objects.extend(gateway_api(rng));
+    objects
+}
+
+/// Returns a Gateway for `g.test`, its HTTPRoute and their RoutePolicies.
+fn gateway_api(rng: &mut Rng) -> Vec<Value> {
+    let of_api = |kind, name, spec| object("gateway.networking.k8s.io/v1", kind, name, json!({"spec": spec}));
+    let tls = json!({"certificateRefs": [{"name": "tls"}]});
+    let listeners = json!([
+        {"name": "http", "port": 80, "protocol": "HTTP", "hostname": "g.test"},
+        {"name": "https", "port": 443, "protocol": "HTTPS", "hostname": "g.test", "tls": tls},
+    ]);
+    let mut objects = vec![of_api("Gateway", "shop/g", json!({"gatewayClassName": "scalws", "listeners": listeners}))];
+    let cors = json!({"allowOrigins": ["https://other.test"], "allowMethods": ["PUT"]});
+    let policies = [
+        json!({"allowSourceRanges": ["192.0.2.1"]}),
+        json!({"denySourceRanges": ["192.0.2.2"], "limits": {"rates": [{"requests": 1000, "burst": 1000}]}}),
+        json!({"allowSourceRanges": ["192.0.2.1"], "satisfy": "Any", "basicAuth": {"secretName": "users"}}),
+        json!({"rules": [{"when": [{"path": {"prefix": ["/a/b"]}}], "respond": {"status": 410}}]}),
+        json!({"rules": [{"when": [{"methods": ["POST"]}], "redirect": {"url": "https://moved.test$request_uri"}}]}),
+        json!({"maxBodyBytes": 8, "cors": cors}),
+    ];
+    for name in ["shop/outer", "shop/inner"] {
+        let mut spec = rng.pick(&policies).clone();
+        if name == "shop/outer" && rng.one_in(2) {
+            spec["targetRefs"] = json!([{"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "g"}]);
+        }
+        objects.push(object("scalws.io/v1alpha1", "RoutePolicy", name, json!({"spec": spec})));
+    }
+    let auth = |max_size: u32| {
+        let http = json!({"allowedHeaders": ["tell-auth"], "allowedResponseHeaders": ["x-user"]});
+        let service = json!({"name": "auth", "port": 80});
+        let auth =
+            json!({"protocol": "HTTP", "backendRef": service, "http": http, "forwardBody": {"maxSize": max_size}});
+        json!({"type": "ExternalAuth", "externalAuth": auth})
+    };
+    let filters = [
+        json!({"type": "ExtensionRef", "extensionRef": {"group": "scalws.io", "kind": "RoutePolicy", "name": "inner"}}),
+        json!({"type": "CORS", "cors": cors}),
+        json!({"type": "URLRewrite", "urlRewrite": {"hostname": "inner.test"}}),
+        json!({"type": "RequestRedirect", "requestRedirect": {"hostname": "moved.test"}}),
+        auth(0),
+        auth(8),
+    ];
+    let rules = ["/", "/a"].map(|path| {
+        let filters: Vec<_> = (0..rng.index(3)).map(|_| rng.pick(&filters).clone()).collect();
+        let backend = json!({"name": rng.pick(&["web", "api", "empty"]), "port": 80});
+        json!({"matches": [{"path": {"value": path}}], "filters": filters, "backendRefs": [backend]})
+    });
+    objects.push(of_api("HTTPRoute", "shop/r", json!({"parentRefs": [{"name": "g"}], "rules": rules})));
     objects
 }
 

@@ -1,0 +1,243 @@
+//! Runs the checks of a route and its policies, in order.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use config::{Action, PolicyName, RouteAction, ToHttps};
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderValue};
+
+use super::{Policy, Verdict};
+use crate::subrequest::{self, Subrequest};
+use crate::{Access, RequestInfo, cors, redirect};
+
+/// One check of a route. A number is an index into [`RouteChecks::policies`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Check {
+    /// Detects a loop of subrequests, redirects to HTTPS, and requires TLS and live policies.
+    Route,
+    /// The deny list of a policy.
+    DenyList(usize),
+    /// The rate and concurrency limits of a policy.
+    Limits(usize),
+    /// Responds to a CORS preflight.
+    Preflight,
+    /// The rules of a policy.
+    Rules(usize),
+    /// The allow list and the authentication of a policy.
+    Access(usize),
+}
+
+/// What the caller must evaluate before it runs the next check. The number is the index of the policy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pending {
+    /// The client must be within the limits.
+    Limits(usize),
+    /// Basic authentication, the token and the external service must pass, in this order. One of them is enough if the
+    /// policy [has alternatives](Policy::has_alternatives).
+    Credentials(usize),
+}
+
+/// A routed request.
+#[derive(Clone, Copy, Debug)]
+pub struct CheckedRequest<'a> {
+    /// The request, with the trusted client address and scheme.
+    pub info: &'a RequestInfo<'a>,
+    /// Whether this connection has TLS, whatever the forwarded headers say.
+    pub tls: bool,
+    /// The subrequests that led to this request.
+    pub subrequests: &'a [Subrequest],
+    /// The length of the body in bytes, if it is declared.
+    pub body_length: Option<u64>,
+}
+
+impl CheckedRequest<'_> {
+    /// Returns the client, and the clients of the subrequests. Each must pass the address checks.
+    pub fn clients(&self) -> impl Iterator<Item = IpAddr> {
+        std::iter::once(self.info.client).chain(self.subrequests.iter().map(|subrequest| subrequest.client))
+    }
+}
+
+/// What a route requires of a request before its action runs.
+#[derive(Debug)]
+pub struct RouteChecks<P> {
+    to_https: Option<ToHttps>,
+    tls_only: bool,
+    /// Whether the action forwards or redirects HTTP requests.
+    serves_requests: bool,
+    /// `None` if one of them is not live.
+    policies: Option<Box<[Arc<Policy<P>>]>>,
+}
+
+impl<P> RouteChecks<P> {
+    /// Builds the checks. `live` returns a policy if it is live; otherwise the route fails closed.
+    pub fn new(route: &RouteAction, live: impl FnMut(&PolicyName) -> Option<Arc<Policy<P>>>) -> RouteChecks<P> {
+        RouteChecks {
+            to_https: route.to_https.clone(),
+            tls_only: route.tls_only,
+            serves_requests: !matches!(route.action, Action::Respond(_) | Action::Stream(_)),
+            policies: route.policies.iter().map(live).collect(),
+        }
+    }
+
+    /// Returns whether all policies are live.
+    pub fn is_live(&self) -> bool {
+        self.policies.is_some()
+    }
+
+    /// Returns the policies, outermost first, or none if one of them is not live.
+    pub fn policies(&self) -> &[Arc<Policy<P>>] {
+        self.policies.as_deref().unwrap_or_default()
+    }
+
+    /// Returns the checks in the order in which they must be [run](RouteChecks::run).
+    ///
+    /// All deny lists come before any limit, so that a blocked client uses up no limit. A preflight carries no
+    /// credentials, so it comes before authentication.
+    pub fn order(&self) -> impl Iterator<Item = Check> + use<P> {
+        let policies = 0..self.policies().len();
+        std::iter::once(Check::Route)
+            .chain(policies.clone().map(Check::DenyList))
+            .chain(policies.clone().map(Check::Limits))
+            .chain([Check::Preflight])
+            .chain(policies.flat_map(|at| [Check::Rules(at), Check::Access(at)]))
+    }
+
+    /// Runs one check from [`RouteChecks::order`], and returns what is left to the caller.
+    ///
+    /// # Errors
+    /// The error is the response.
+    pub fn run(&self, check: Check, request: &CheckedRequest<'_>) -> Result<Option<Pending>, Verdict> {
+        let policies = self.policies();
+        match check {
+            Check::Route => self.check_route(request)?,
+            Check::DenyList(at) => {
+                if request.clients().any(|client| policies[at].denies(client)) {
+                    return Err(Verdict::OnDenyList);
+                }
+            }
+            Check::Limits(at) => return Ok(policies[at].has_limits().then_some(Pending::Limits(at))),
+            Check::Preflight => self.check_preflight(request)?,
+            Check::Rules(at) => self.check_rules(at, request)?,
+            Check::Access(at) => return self.check_access(at, request),
+        }
+        Ok(None)
+    }
+
+    fn check_route(&self, request: &CheckedRequest<'_>) -> Result<(), Verdict> {
+        if request.subrequests.len() > subrequest::DEPTH_MAX {
+            return Err(Verdict::Loop);
+        }
+        // Redirect before authenticating, so that passwords are never requested in plain text.
+        if let Some(to) = &self.to_https
+            && !request.info.https
+        {
+            let location = redirect::to_https(request.info, to.port, to.trim_slash);
+            return Err(Verdict::ToHttps { status: to.status, location });
+        }
+        // Forwarded headers do not count: client certificates are verified on this connection.
+        if self.tls_only && !request.tls {
+            return Err(Verdict::TlsOnly);
+        }
+        if !self.is_live() {
+            return Err(Verdict::PolicyNotLive);
+        }
+        Ok(())
+    }
+
+    /// Returns the index of the policy whose CORS settings apply, which is the first that has any.
+    pub fn cors_policy(&self) -> Option<usize> {
+        self.policies().iter().position(|policy| policy.cors().is_some())
+    }
+
+    fn check_preflight(&self, request: &CheckedRequest<'_>) -> Result<(), Verdict> {
+        let Some(at) = self.cors_policy() else { return Ok(()) };
+        let Some(cors) = self.policies()[at].cors() else { return Ok(()) };
+        if !cors::is_preflight(cors, request.info.method, request.info.headers) {
+            return Ok(());
+        }
+        let excludes =
+            |policy: &Arc<Policy<P>>| !policy.has_alternatives() && policy.allows(request.clients()) == Some(false);
+        if cors.gateway_api && self.policies()[..at].iter().any(excludes) {
+            return Err(Verdict::NotOnAllowList);
+        }
+        Err(Verdict::Preflight)
+    }
+
+    fn check_rules(&self, at: usize, request: &CheckedRequest<'_>) -> Result<(), Verdict> {
+        let policy = &self.policies()[at];
+        if !policy.has_rules() {
+            return Ok(());
+        }
+        let hidden = self.headers_for_policy(at, request.info.headers);
+        let headers = hidden.as_ref().unwrap_or(request.info.headers);
+        request.clients().try_for_each(|client| policy.check_rules(&RequestInfo { client, headers, ..*request.info }))
+    }
+
+    fn check_access(&self, at: usize, request: &CheckedRequest<'_>) -> Result<Option<Pending>, Verdict> {
+        let policy = &self.policies()[at];
+        match policy.allows(request.clients()) {
+            Some(true) if policy.has_alternatives() => return Ok(None),
+            Some(false) if !policy.has_alternatives() => return Err(Verdict::NotOnAllowList),
+            _ => {}
+        }
+        if !policy.has_authentication() {
+            return Ok(None);
+        }
+        policy.check_authorizable(request.info.path, request.body_length)?;
+        Ok(Some(Pending::Credentials(at)))
+    }
+
+    /// Returns the headers that the rules and the authentication service of a policy may see, or `None` for all.
+    pub fn headers_for_policy(&self, at: usize, headers: &HeaderMap) -> Option<HeaderMap> {
+        let reader = &self.policies()[at].name().namespace;
+        let mut earlier = self.policies()[..at].iter();
+        if earlier.any(|owner| owner.hides_password() && owner.name().namespace != *reader) {
+            return without_password(headers);
+        }
+        None
+    }
+
+    /// Returns the headers that the templates of response headers may see, or `None` for all.
+    pub fn headers_for_response(&self, headers: &HeaderMap) -> Option<HeaderMap> {
+        if self.policies().iter().any(|owner| owner.hides_password()) {
+            return without_password(headers);
+        }
+        None
+    }
+
+    /// Returns whether a TCP stream or UDP flow is admitted. A policy with authentication or rules admits none.
+    pub fn admits_stream(&self, client: IpAddr) -> bool {
+        let admits = |policy: &Arc<Policy<P>>| !policy.has_rules() && policy.admits_without_credentials(client);
+        self.is_live() && self.policies().iter().all(admits)
+    }
+
+    /// Returns whether an authentication subrequest may use the route.
+    pub fn admits_subrequest(&self, info: &RequestInfo<'_>) -> bool {
+        let admits = |policy: &Arc<Policy<P>>| {
+            policy.admits_without_credentials(info.client) && policy.check_rules(info).is_ok()
+        };
+        self.is_live() && self.policies().iter().all(admits)
+    }
+
+    /// Returns the checks in a form that can be compared with those of another route, or `None` if the route serves no
+    /// request.
+    pub fn access(&self) -> Option<Access> {
+        if !self.serves_requests || !self.is_live() {
+            return None;
+        }
+        let rules = self.policies().iter().filter_map(|policy| policy.access_rules().cloned()).collect();
+        Some(Access { to_https: self.to_https.is_some(), tls_only: self.tls_only, rules })
+    }
+}
+
+/// Returns the headers without `Authorization`, or `None` if they have no Basic credentials.
+fn without_password(headers: &HeaderMap) -> Option<HeaderMap> {
+    let is_basic = |value: &HeaderValue| value.as_bytes().get(..5).is_some_and(|it| it.eq_ignore_ascii_case(b"basic"));
+    if !headers.get_all(AUTHORIZATION).iter().any(is_basic) {
+        return None;
+    }
+    let mut headers = headers.clone();
+    headers.remove(AUTHORIZATION);
+    Some(headers)
+}

@@ -1,0 +1,132 @@
+//! Compiles the checks of a policy that need no state.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use config::{Cors, PolicyBody, PolicyName, Satisfy};
+
+use super::{RuleResponse, Verdict};
+use crate::{AccessRules, MatchError, Networks, RequestInfo, Rules, paths_to_authorize};
+
+/// A live policy. `P` holds what the caller needs to evaluate its limits and credentials.
+#[derive(Debug)]
+pub struct Policy<P> {
+    name: PolicyName,
+    deny: Networks,
+    allow: Option<Networks>,
+    cors: Option<Box<Cors>>,
+    rules: Option<Rules>,
+    /// `None` if the policy admits every request.
+    access_rules: Option<Arc<AccessRules>>,
+    /// The caller's part.
+    pub payload: P,
+}
+
+impl<P> Policy<P> {
+    /// Compiles a policy.
+    ///
+    /// # Errors
+    /// Fails if a rule is invalid.
+    pub fn new(name: &PolicyName, body: &PolicyBody, payload: P) -> Result<Policy<P>, String> {
+        let rules = if body.rules.is_empty() { None } else { Some(Rules::new(&body.rules)?) };
+        Ok(Policy {
+            name: name.clone(),
+            deny: Networks::new(&body.deny),
+            allow: body.allow.as_deref().map(Networks::new),
+            cors: body.cors.clone().map(Box::new),
+            rules,
+            access_rules: AccessRules::of(name, body),
+            payload,
+        })
+    }
+
+    /// Returns the name.
+    pub fn name(&self) -> &PolicyName {
+        &self.name
+    }
+
+    /// Returns the CORS settings.
+    pub fn cors(&self) -> Option<&Cors> {
+        self.cors.as_deref()
+    }
+
+    pub(super) fn access_rules(&self) -> Option<&Arc<AccessRules>> {
+        self.access_rules.as_ref()
+    }
+
+    fn body(&self) -> Option<&PolicyBody> {
+        self.access_rules.as_deref().map(AccessRules::body)
+    }
+
+    pub(super) fn has_limits(&self) -> bool {
+        self.body().is_some_and(|body| body.limits.is_some())
+    }
+
+    pub(super) fn has_rules(&self) -> bool {
+        self.rules.is_some()
+    }
+
+    pub(super) fn has_authentication(&self) -> bool {
+        self.body().is_some_and(PolicyBody::has_authentication)
+    }
+
+    /// Returns whether an address on the allow list and credentials can replace each other.
+    pub fn has_alternatives(&self) -> bool {
+        self.body().is_some_and(|body| body.satisfy == Satisfy::Any && body.has_authentication())
+    }
+
+    pub(super) fn denies(&self, client: IpAddr) -> bool {
+        self.deny.contains(client)
+    }
+
+    /// Returns whether the allow list has all of `clients`, or `None` if there is no allow list.
+    pub(super) fn allows(&self, mut clients: impl Iterator<Item = IpAddr>) -> Option<bool> {
+        let allow = self.allow.as_ref()?;
+        Some(clients.all(|client| allow.contains(client)))
+    }
+
+    pub(super) fn admits_without_credentials(&self, client: IpAddr) -> bool {
+        !self.has_authentication() && !self.denies(client) && self.allows(std::iter::once(client)) != Some(false)
+    }
+
+    /// Returns whether Basic credentials are hidden from later policies of other namespaces. Those of annotations are not,
+    /// because ingress-nginx sends them to the global authentication service.
+    pub(super) fn hides_password(&self) -> bool {
+        let Some(suffix) = self.name.variant.strip_prefix(PolicyName::ROUTE_POLICY) else { return false };
+        // The variant for `noAuthPaths` has a suffix and no `basic`, but browsers send the password there too.
+        !suffix.is_empty() || self.body().is_some_and(|body| body.basic.is_some())
+    }
+
+    /// Returns the response of the first rule that matches as an error.
+    pub(super) fn check_rules(&self, info: &RequestInfo<'_>) -> Result<(), Verdict> {
+        let (Some(rules), Some(body)) = (&self.rules, self.body()) else { return Ok(()) };
+        let index = match rules.find(info) {
+            Ok(Some(index)) => index,
+            Ok(None) => return Ok(()),
+            Err(MatchError::Ambiguous) => return Err(Verdict::AmbiguousRule),
+            Err(MatchError::OverBudget(error)) => return Err(error.into()),
+        };
+        let rule = &body.rules[index];
+        let location = rule.location.as_ref().map(|url| info.url(url));
+        info.budget.check()?;
+        // A 205 must have no content (RFC 9110 section 15.3.6).
+        let body = rule.body.clone().or_else(|| (rule.status == 205).then(String::new));
+        let content_type = rule.content_type.clone().unwrap_or_else(|| "text/plain".to_owned());
+        let policy = self.name.to_string();
+        Err(Verdict::Rule(Box::new(RuleResponse { policy, index, status: rule.status, location, body, content_type })))
+    }
+
+    /// Checks that the request can be sent to the service of an `ExternalAuth` filter.
+    pub(super) fn check_authorizable(&self, path: &str, body_length: Option<u64>) -> Result<(), Verdict> {
+        let Some(settings) = self.body().and_then(|body| body.external.as_ref()?.ext_authz.as_ref()) else {
+            return Ok(());
+        };
+        if paths_to_authorize(path).is_none() {
+            return Err(Verdict::TooManyInterpretations);
+        }
+        if settings.body_bytes > 0 && body_length > Some(settings.body_bytes.into()) {
+            return Err(Verdict::TooLargeToAuthorize(settings.body_bytes));
+        }
+        Ok(())
+    }
+}

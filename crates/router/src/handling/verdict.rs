@@ -1,0 +1,104 @@
+//! Lists the responses that follow from the configuration and the request alone.
+
+use config::{OverBudget, PathError};
+use http::StatusCode;
+
+use crate::MatchError;
+
+/// Why the proxy responds without running the action of a route. The message is the reason in the access log.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
+pub enum Verdict {
+    #[error("the proxy responds to health checks on unclaimed hosts")]
+    HealthCheck,
+    #[error("the SNI selects another Gateway listener")]
+    OtherListener,
+    #[error(transparent)]
+    InvalidPath(#[from] PathError),
+    #[error("no such host")]
+    NoHost,
+    #[error("the host does not serve HTTPS")]
+    NoHttps,
+    #[error("the host is not live")]
+    HostNotLive,
+    #[error("{}", MatchError::Ambiguous)]
+    AmbiguousRoute,
+    #[error(transparent)]
+    OverBudget(#[from] OverBudget),
+    #[error("no such route")]
+    NoRoute,
+    #[error("the route is not live")]
+    RouteNotLive,
+    #[error("a loop of subrequests; check the authentication and mirror URLs")]
+    Loop,
+    #[error("the route redirects to HTTPS")]
+    ToHttps { status: u16, location: String },
+    #[error("the route requires TLS")]
+    TlsOnly,
+    #[error("a policy of the route is not live")]
+    PolicyNotLive,
+    #[error("the address is on the deny list")]
+    OnDenyList,
+    #[error("the address is not on the allow list")]
+    NotOnAllowList,
+    #[error("a CORS preflight, which needs no credentials")]
+    Preflight,
+    #[error("rules[{}] of the policy {} matched", .0.index, .0.policy)]
+    Rule(Box<RuleResponse>),
+    #[error("the path or method is ambiguous and could bypass a rule")]
+    AmbiguousRule,
+    #[error("the path has too many interpretations to authorize")]
+    TooManyInterpretations,
+    #[error("the body exceeds the {0} bytes that the authorization service accepts")]
+    TooLargeToAuthorize(u32),
+}
+
+/// The response of a [`config::Rule`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RuleResponse {
+    /// The name of the policy.
+    pub policy: String,
+    /// The index of the rule in its policy.
+    pub index: usize,
+    /// The status.
+    pub status: u16,
+    /// The expanded `Location` of a redirect.
+    pub location: Option<String>,
+    /// The body, unless it is the reason phrase.
+    pub body: Option<String>,
+    /// The `Content-Type` of `body`.
+    pub content_type: String,
+}
+
+impl Verdict {
+    /// Returns the status of the response.
+    pub fn status(&self) -> StatusCode {
+        let configured = |status| StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        match self {
+            Verdict::HealthCheck => StatusCode::OK,
+            Verdict::Preflight => StatusCode::NO_CONTENT,
+            Verdict::ToHttps { status, .. } => configured(*status),
+            Verdict::Rule(response) => configured(response.status),
+            Verdict::InvalidPath(_)
+            | Verdict::AmbiguousRoute
+            | Verdict::AmbiguousRule
+            | Verdict::TooManyInterpretations
+            | Verdict::OverBudget(_) => StatusCode::BAD_REQUEST,
+            Verdict::TlsOnly | Verdict::OnDenyList | Verdict::NotOnAllowList => StatusCode::FORBIDDEN,
+            Verdict::NoHost | Verdict::NoRoute => StatusCode::NOT_FOUND,
+            Verdict::TooLargeToAuthorize(_) => StatusCode::PAYLOAD_TOO_LARGE,
+            Verdict::OtherListener | Verdict::NoHttps => StatusCode::MISDIRECTED_REQUEST,
+            Verdict::HostNotLive | Verdict::RouteNotLive | Verdict::PolicyNotLive => StatusCode::SERVICE_UNAVAILABLE,
+            Verdict::Loop => StatusCode::LOOP_DETECTED,
+        }
+    }
+
+    /// Returns the `Location` of a redirect.
+    pub fn location(&self) -> Option<&str> {
+        match self {
+            Verdict::ToHttps { location, .. } => Some(location),
+            Verdict::Rule(response) => response.location.as_deref(),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Runs the action of a route for a request that it has admitted.
+
+use http::request::Parts;
+use http::{Response, StatusCode};
+use router::{Verdict, redirect};
+
+use super::routing::Routed;
+use crate::budget::Charge;
+use crate::forward::{ForwardContext, denied};
+use crate::policy::{Admission, Denial};
+use crate::protocol::body::{ResponseBody, UnreadBody};
+use crate::protocol::headers::Origin;
+use crate::snapshot::route::Action;
+use crate::telemetry::RequestRecord;
+
+/// The parts of a request. The head is borrowed to keep nested futures small.
+pub(super) struct Exchange<'a> {
+    pub(super) record: Box<RequestRecord>,
+    pub(super) head: &'a mut Parts,
+    pub(super) body: UnreadBody,
+    pub(super) charge: &'a Charge,
+}
+
+pub(super) async fn run(
+    routed: &Routed<'_>,
+    origin: &Origin<'_>,
+    admission: &Admission<'_>,
+    exchange: Exchange<'_>,
+) -> Response<ResponseBody> {
+    let Exchange { record, head, body, charge } = exchange;
+    admission.redact(&mut head.headers);
+    let Routed { route, found, path, budget, .. } = routed;
+    let captures = found.captures.as_ref();
+    let info = origin.request_info(head, path, captures, budget);
+    let own = match &route.action {
+        Action::Forward(forward) => {
+            let series = &found.fragment.payload().series;
+            let covered = found.covered;
+            let context = ForwardContext { forward, path, covered, captures, budget, admission, series, charge };
+            return context.run(record, head, body, origin).await;
+        }
+        Action::Redirect { redirect: change, status } => {
+            Denial::redirect(*status, &redirect::location(change, &info, found.covered, origin.port))
+        }
+        Action::RedirectTo(status, url) => {
+            let location = info.url(url);
+            match budget.check() {
+                Ok(()) => Denial::redirect(*status, &location),
+                Err(error) => error.into(),
+            }
+        }
+        Action::Respond(status) if status.is_server_error() => {
+            Denial::uncounted(*status, "the rule is invalid or has no usable backend; see the status of its object")
+        }
+        Action::Respond(status) => Denial::uncounted(*status, ""),
+        Action::Unavailable => Verdict::PolicyNotLive.into(),
+        Action::Stream(_) => Denial::uncounted(StatusCode::MISDIRECTED_REQUEST, "the route does not serve HTTP"),
+    };
+    denied(record, own)
+}

@@ -1,0 +1,207 @@
+//! Handles a request: validates it, finds its route, checks the policies and runs the action.
+
+mod action;
+mod routing;
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use config::HostOptions;
+use http::request::Parts;
+use http::{Response, StatusCode};
+use router::{Hop, MatchBudget};
+use tokio::sync::watch;
+
+use self::action::Exchange;
+use self::routing::{Routed, Target};
+use crate::budget::{Budget, Charge, EVICTED};
+use crate::forward::{denied, grpc};
+use crate::peer::{OpenConnections, Peer};
+use crate::policy::{Admission, AdmissionRequest, Denial};
+use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
+use crate::protocol::compression;
+use crate::protocol::headers::subrequest::Subrequest;
+use crate::protocol::headers::{Origin, request_memory};
+use crate::protocol::validate::{self, Rejection};
+use crate::snapshot::route::Action;
+use crate::snapshot::{Listener, ListenerOptions, MatchedHost, Snapshot};
+use crate::telemetry::{Metrics, RequestRecord, Telemetry};
+
+/// The state that all connections share.
+#[derive(Debug)]
+pub struct Proxy {
+    /// The active configuration.
+    pub snapshot: ArcSwap<Snapshot>,
+    /// Notified after each change of `snapshot`.
+    pub reloads: watch::Sender<()>,
+    /// How long a stream stays open after its route is gone.
+    pub drain_timeout: Duration,
+    /// The metrics and the access log.
+    pub telemetry: Arc<Telemetry>,
+    /// The open client connections.
+    pub connections: Arc<OpenConnections>,
+    /// The memory and file descriptors that traffic may use.
+    pub budget: Arc<Budget>,
+}
+
+impl Proxy {
+    /// Creates a proxy with an empty configuration.
+    pub fn new(telemetry: Telemetry, budget: Arc<Budget>, drain_timeout: Duration) -> Arc<Proxy> {
+        let connections = OpenConnections::new(telemetry.metrics.connections_active.clone());
+        let (snapshot, reloads) = (ArcSwap::default(), watch::Sender::new(()));
+        Arc::new(Proxy { snapshot, reloads, drain_timeout, telemetry: Arc::new(telemetry), connections, budget })
+    }
+
+    /// Returns the metrics.
+    pub fn metrics(&self) -> &Metrics {
+        &self.telemetry.metrics
+    }
+}
+
+/// Handles the requests of one connection.
+pub(crate) struct Handler {
+    pub(crate) proxy: Arc<Proxy>,
+    /// Supplies the options if the connection outlives its listener.
+    pub(crate) accepted_by: Arc<Listener>,
+    /// Changes once, to `true`, when the listener starts to drain.
+    pub(crate) draining: watch::Receiver<bool>,
+}
+
+impl Handler {
+    /// Returns whether the listener has started to drain. This takes no lock.
+    pub(crate) fn is_draining(&self) -> bool {
+        !matches!(self.draining.has_changed(), Ok(false))
+    }
+
+    /// Returns the response to a request. `rejection` is set if its HTTP/1 framing is ambiguous.
+    pub(crate) async fn handle(
+        &self,
+        peer: &Arc<Peer>,
+        charge: &Charge,
+        head: &mut Parts,
+        body: ReceivedBody,
+        rejection: Option<Rejection>,
+    ) -> Response<ResponseBody> {
+        // The request keeps this snapshot even if a reload happens.
+        let snapshot = self.proxy.snapshot.load_full();
+        let listener = &**snapshot.listeners.get(&peer.listener).unwrap_or(&self.accepted_by);
+        let options = &listener.options;
+        let client = peer.first_hop(&options.forwarding, &head.headers);
+        let mut record = self.begin(peer, client, head, &body, charge, options);
+
+        let sni_host = routing::sni_host(&snapshot, peer);
+        let authority = match rejection.map_or_else(|| validate::check(head, peer.tls), Err) {
+            Ok(authority) => authority,
+            Err(rejection) => {
+                let host_options = sni_host.as_ref().map(MatchedHost::options).unwrap_or_default();
+                let response = routing::malformed(record, &rejection, head.version);
+                return options.decorate(response, client.https && !host_options.omit_hsts);
+            }
+        };
+        record.set_authority(&authority);
+        let mut body = UnreadBody::new(body, head, options.clients.body_timeout());
+
+        let budget = MatchBudget::default();
+        let host = snapshot.router.find_host(peer.listener, &authority.host);
+        let target = Target { name: &authority.host, host: host.as_ref(), sni_host: sni_host.as_ref() };
+        let decoration = Decoration::new(options, target.options(), client, head);
+        let routed = match routing::route(&snapshot, listener, peer, target, head, &budget, &mut record) {
+            Ok(routed) => routed,
+            Err(unrouted) => return decoration.apply(unrouted.respond(record, head.version, self.is_draining())),
+        };
+        if let Some(recording) = &routed.route.recording {
+            record.configure(recording, routed.found.fragment.name(), &mut head.headers);
+        }
+
+        let subrequests = Subrequest::chain(&head.headers);
+        let certificate = routed.client_auth.as_ref().map(|result| &result.headers);
+        let mut origin = peer.origin(client, &authority, &options.forwarding, head.version, certificate);
+        origin.subrequests = &subrequests;
+        let encoding = options.compression.as_ref().and_then(|settings| compression::negotiate(settings, head));
+        let mut admission = Admission::new(&routed.route.checks, &head.headers);
+        let response = match admit(&routed, &origin, head, &mut body, &mut admission, &mut record, charge).await {
+            Ok(()) => action::run(&routed, &origin, &admission, Exchange { record, head, body, charge }).await,
+            Err(denial) => denied(record, denial),
+        };
+
+        // This applies to every response of a route, including local ones and 101.
+        let mut response = decoration.apply(response);
+        routed.route.response_headers.apply(response.headers_mut());
+        admission.decorate(&mut response);
+        match &options.compression {
+            Some(settings) => compression::apply(settings, encoding, charge, response),
+            None => response,
+        }
+    }
+
+    /// Starts to account for a request, and returns its record for metrics and the access log.
+    fn begin(
+        &self,
+        peer: &Arc<Peer>,
+        client: Hop,
+        head: &Parts,
+        body: &ReceivedBody,
+        charge: &Charge,
+        options: &ListenerOptions,
+    ) -> Box<RequestRecord> {
+        charge.begin_request(client.address);
+        body.charge_to(charge);
+        let telemetry = Arc::clone(&self.proxy.telemetry);
+        let mut record = RequestRecord::new(telemetry, Arc::clone(peer), head, client.address, options.access_log);
+        record.head_memory = charge.reserve_head(request_memory(&head.uri, &head.headers));
+        record
+    }
+}
+
+/// The changes that the listener and the host make to a response.
+struct Decoration<'a> {
+    options: &'a ListenerOptions,
+    with_hsts: bool,
+    grpc_errors: bool,
+}
+
+impl<'a> Decoration<'a> {
+    fn new(options: &'a ListenerOptions, host: HostOptions, client: Hop, head: &Parts) -> Decoration<'a> {
+        let with_hsts = client.https && !host.omit_hsts;
+        Decoration { options, with_hsts, grpc_errors: host.grpc_errors && grpc::is_request(head) }
+    }
+
+    fn apply(&self, response: Response<ResponseBody>) -> Response<ResponseBody> {
+        let response = if self.grpc_errors { grpc::convert_errors(response) } else { response };
+        self.options.decorate(response, self.with_hsts)
+    }
+}
+
+/// Runs the checks of the route. The error is the response.
+async fn admit(
+    routed: &Routed<'_>,
+    origin: &Origin<'_>,
+    head: &Parts,
+    body: &mut UnreadBody,
+    admission: &mut Admission<'_>,
+    record: &mut RequestRecord,
+    charge: &Charge,
+) -> Result<(), Denial> {
+    let Routed { route, found, path, .. } = routed;
+    let info = origin.request_info(head, path, found.captures.as_ref(), routed.budget);
+    admission.expand_response_headers(&info);
+    let rewrites_path = matches!(&route.action, Action::Forward(forward) if forward.rewrites_path());
+    let request = AdmissionRequest { info, origin, host: routed.host, rewrites_path };
+    let decided = if route.checks.policies().is_empty() {
+        // Nothing waits, so the request needs no further accounting.
+        Some(admission.decide(&request, body, &mut record.slots).await)
+    } else {
+        // A request that waits for authentication counts for the route's backend.
+        if let Some(pool) = route.pools().next() {
+            charge.set_backend(pool.id);
+        }
+        let _headers = charge.reserve_head(admission.memory());
+        charge.unless_evicted(pin!(admission.decide(&request, body, &mut record.slots))).await
+    };
+    record.id = admission.request_id();
+    // No result is reliable once the budget is spent.
+    routed.budget.check()?;
+    decided.unwrap_or_else(|| Err(Denial::uncounted(StatusCode::SERVICE_UNAVAILABLE, EVICTED)))
+}

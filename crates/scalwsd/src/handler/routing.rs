@@ -1,0 +1,215 @@
+//! Supplies [`router::find_route`] with the state of the proxy, and responds to the requests that get no route.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use config::HostOptions;
+use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue};
+use http::request::Parts;
+use http::{Method, Response, StatusCode, Version};
+use router::{Access, Found, Fragment, IncomingRequest, MatchBudget, MatchedRoute, Verdict};
+
+use crate::forward::{denied, fixed_response, local_response};
+use crate::peer::Peer;
+use crate::protocol::body::ResponseBody;
+use crate::protocol::validate::Rejection;
+use crate::snapshot::route::{self, Route, Routes};
+use crate::snapshot::{Handshake, Host, Listener, MatchedHost, Protocol, Snapshot, is_unrouted_stream};
+use crate::telemetry::RequestRecord;
+use crate::tls::client_auth::{self, ClientAuth, ClientAuthResult};
+
+/// The hosts that a request names.
+#[derive(Clone, Copy)]
+pub(super) struct Target<'a> {
+    /// The host name of the request.
+    pub(super) name: &'a str,
+    pub(super) host: Option<&'a MatchedHost<'a>>,
+    pub(super) sni_host: Option<&'a MatchedHost<'a>>,
+}
+
+impl Target<'_> {
+    /// Returns the options for the response: those of the host, or else those of the server name.
+    pub(super) fn options(&self) -> HostOptions {
+        self.host.or(self.sni_host).map(MatchedHost::options).unwrap_or_default()
+    }
+}
+
+/// The result of routing.
+pub(super) struct Routed<'a> {
+    pub(super) host: &'a MatchedHost<'a>,
+    pub(super) route: &'a Route,
+    pub(super) found: Found<'a, Routes>,
+    /// The normalized path.
+    pub(super) path: String,
+    pub(super) client_auth: Option<Arc<ClientAuthResult>>,
+    pub(super) budget: &'a MatchBudget,
+}
+
+/// Why a request gets no route.
+pub(super) enum Unrouted {
+    Verdict(Verdict),
+    /// The key authorization of an ACME challenge.
+    Challenge(Bytes),
+    /// The connection may not use the host.
+    Connection(Rejection),
+}
+
+impl From<Verdict> for Unrouted {
+    fn from(verdict: Verdict) -> Unrouted {
+        Unrouted::Verdict(verdict)
+    }
+}
+
+/// Returns the host of a connection's server name. It is looked up for each request, because its owner may change.
+pub(super) fn sni_host<'t>(snapshot: &'t Snapshot, peer: &Peer) -> Option<MatchedHost<'t>> {
+    if !peer.tls {
+        return None;
+    }
+    snapshot.router.find_host(peer.listener, &peer.server_name).filter(|host| !is_unrouted_stream(host))
+}
+
+/// Returns the live route of a request, and notes its fragment in `record`.
+pub(super) fn route<'a>(
+    snapshot: &Snapshot,
+    listener: &Listener,
+    peer: &Peer,
+    target: Target<'a>,
+    head: &Parts,
+    budget: &'a MatchBudget,
+    record: &mut RequestRecord,
+) -> Result<Routed<'a>, Unrouted> {
+    if !matches!((&listener.protocol, peer.tls), (Protocol::Http, false) | (Protocol::Tls(..), true)) {
+        let why = "the protocol of the port has changed";
+        return Err(Unrouted::Connection(Rejection { status: StatusCode::MISDIRECTED_REQUEST, why }));
+    }
+    let request = IncomingRequest {
+        method: head.method.as_str(),
+        name: target.name,
+        path: head.uri.path(),
+        query: head.uri.query(),
+        headers: &head.headers,
+        tls: peer.tls,
+        has_sni: !peer.server_name.is_empty(),
+        host: target.host,
+        sni_host: target.sni_host,
+        budget,
+    };
+    let mut state = ProxyState { snapshot, peer, target, head, client_auth: None };
+    let MatchedRoute { host, found, path } = router::find_route(&request, &mut state)?;
+    if record.telemetry().access_log.is_on() {
+        record.fragment = Some(found.fragment.name().clone());
+    }
+    record.series = Some(Arc::clone(found.fragment.payload().series.local()));
+    let route = route::of(&found).ok_or(Verdict::RouteNotLive)?;
+    Ok(Routed { host, route, found, path, client_auth: state.client_auth, budget })
+}
+
+struct ProxyState<'a> {
+    snapshot: &'a Snapshot,
+    peer: &'a Peer,
+    target: Target<'a>,
+    head: &'a Parts,
+    client_auth: Option<Arc<ClientAuthResult>>,
+}
+
+impl router::Environment<Routes, Host> for ProxyState<'_> {
+    type Response = Unrouted;
+
+    fn acme_challenge(&mut self) -> Result<(), Unrouted> {
+        if matches!(self.head.method, Method::GET | Method::HEAD)
+            && let Some(body) = self.snapshot.challenges.find(self.target.name, self.head.uri.path())
+        {
+            return Err(Unrouted::Challenge(body));
+        }
+        Ok(())
+    }
+
+    fn client_certificate(&mut self, host: &MatchedHost<'_>) -> Result<(), Unrouted> {
+        let required = client_auth_of(host);
+        // A client without SNI has not chosen the catch-all, whose settings must not affect other hosts.
+        let ignores_catch_all = self.peer.server_name.is_empty() && required.is_none();
+        let of_sni = if ignores_catch_all { None } else { self.target.sni_host.and_then(client_auth_of) };
+        let presented = self.peer.client_auth.as_deref();
+        self.client_auth = client_auth::admit(required, of_sni, presented).map_err(Unrouted::Connection)?;
+        Ok(())
+    }
+
+    fn access(&self, fragment: &Fragment<Routes>, claim: usize) -> Option<Access> {
+        route::access(fragment, claim)
+    }
+}
+
+fn client_auth_of<'t>(host: &MatchedHost<'t>) -> Option<&'t ClientAuth> {
+    match host.host()?.handshake()? {
+        Handshake::Terminate { client_auth, .. } => client_auth.as_deref(),
+        _ => None,
+    }
+}
+
+impl Unrouted {
+    pub(super) fn respond(
+        self,
+        mut record: Box<RequestRecord>,
+        version: Version,
+        is_draining: bool,
+    ) -> Response<ResponseBody> {
+        match self {
+            Unrouted::Challenge(body) => {
+                record.set_reason("an ACME challenge");
+                let mut response = fixed_response(record, StatusCode::OK, body);
+                response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+                response
+            }
+            Unrouted::Verdict(Verdict::HealthCheck) => {
+                record.skip_access_log();
+                local_response(record, if is_draining { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK })
+            }
+            // No GOAWAY: the connection still serves its own SNI, and some clients discard a response that follows one.
+            Unrouted::Verdict(verdict @ Verdict::OtherListener) => {
+                with_connection_close(denied(record, verdict.into()), version)
+            }
+            Unrouted::Verdict(verdict @ Verdict::NoHttps) => {
+                record.set_reason(verdict.to_string());
+                misdirected(record, version)
+            }
+            Unrouted::Verdict(verdict) => {
+                if matches!(verdict, Verdict::InvalidPath(_) | Verdict::AmbiguousRoute) {
+                    record.telemetry().metrics.rejected.inc();
+                }
+                denied(record, verdict.into())
+            }
+            Unrouted::Connection(Rejection { status, why }) => {
+                record.set_reason(why);
+                if status == StatusCode::MISDIRECTED_REQUEST {
+                    return misdirected(record, version);
+                }
+                local_response(record, status)
+            }
+        }
+    }
+}
+
+/// Returns the response to a request whose head is malformed or ambiguous.
+pub(super) fn malformed(
+    mut record: Box<RequestRecord>,
+    rejection: &Rejection,
+    version: Version,
+) -> Response<ResponseBody> {
+    record.telemetry().metrics.rejected.inc();
+    record.set_reason(rejection.why);
+    with_connection_close(local_response(record, rejection.status), version)
+}
+
+/// Returns 421 and ends the connection. The client needs a new handshake, and many do not reconnect while one is open.
+fn misdirected(record: Box<RequestRecord>, version: Version) -> Response<ResponseBody> {
+    record.peer.request_shutdown();
+    with_connection_close(local_response(record, StatusCode::MISDIRECTED_REQUEST), version)
+}
+
+/// Adds `Connection: close`, except on HTTP/2, which forbids it.
+fn with_connection_close(mut response: Response<ResponseBody>, version: Version) -> Response<ResponseBody> {
+    if version != Version::HTTP_2 {
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
+}
