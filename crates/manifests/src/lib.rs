@@ -2,7 +2,7 @@
 //!
 //! - `watch`: [`Directory`] turns `inotify` events into object changes.
 //! - `scan`: walks the directory and reads files, subject to `rules`. [`read`] does so once.
-//! - `documents`, `yaml`, `simple_yaml`: parse the bytes of one file into objects.
+//! - `documents`, `yaml`: parse the bytes of one file into objects.
 //! - `index`: tracks which file owns each object, and keeps the last valid version.
 //!
 //! The behavior is specified in `docs/reference/manifest-folder.md`.
@@ -13,7 +13,6 @@ mod inotify;
 mod path;
 mod rules;
 mod scan;
-mod simple_yaml;
 mod watch;
 mod yaml;
 

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use serde_saphyr::budget::BudgetBreach::{Nodes, RecordedAnchorEvents, ScalarBytes};
 
-use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError, simple_yaml};
+use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError};
 
 /// The number of nodes to which aliases may expand a file. Its scalars may expand to [`MAX_FILE_BYTES`].
 const MAX_EXPANDED_NODES: usize = 500_000;
@@ -19,8 +19,7 @@ const MIN_PER_BYTE: usize = 4;
 /// Fails on invalid YAML, a duplicate key, more than [`MAX_FILE_OBJECTS`] objects, or if aliases expand `text` beyond its
 /// share of the file's limits. Shares are proportional to length, so an alias bomb cannot spend that of another document.
 pub(crate) fn values(text: &str, file_len: usize) -> Result<Vec<Value>, ManifestError> {
-    let documents =
-        simple_yaml::parse(text).map_or_else(|| parse_fully(text, file_len), |document| Ok(vec![document]))?;
+    let documents = parse(text, file_len)?;
     let mut out = Vec::with_capacity(documents.len());
     for document in documents {
         push_flat(document, &mut out);
@@ -31,7 +30,7 @@ pub(crate) fn values(text: &str, file_len: usize) -> Result<Vec<Value>, Manifest
     Ok(out)
 }
 
-pub(crate) fn parse_fully(text: &str, file_len: usize) -> Result<Vec<Value>, ManifestError> {
+fn parse(text: &str, file_len: usize) -> Result<Vec<Value>, ManifestError> {
     let per_byte = |limit: usize| (limit / file_len.max(1)).max(MIN_PER_BYTE);
     let nodes = text.len().saturating_mul(per_byte(MAX_EXPANDED_NODES).min(MAX_NODES_PER_BYTE)).min(2_000_000);
     let options = serde_saphyr::options! {

@@ -225,9 +225,6 @@ pub(crate) trait Decode: Watched + Send + Sync + 'static {
 
 impl Decode for Object {
     fn decode(kind: &str, api_version: &str, json: &str) -> Result<Result<Arc<Object>, String>, Failure> {
-        if let Ok(Some(object)) = catch_unwind(|| Object::from_json(kind, json)) {
-            return Ok(Ok(Arc::new(object)));
-        }
         let mut json = serde_json::Deserializer::from_str(json);
         let Value::Object(mut fields) =
             Trimmed::Object.deserialize(&mut json).map_err(|error| broken("an object", &error))?

@@ -1,89 +1,48 @@
 //! This hash table can be iterated only in key order, so no result depends on its layout (ADR 0024).
 
 use std::fmt;
-use std::hash::{BuildHasher, Hash};
+use std::hash::Hash;
 
 use foldhash::quality::FixedState;
-use hashbrown::HashTable;
+use indexmap::IndexMap;
 
 use super::SmallMap;
 
 /// A map for long string keys, which a B-tree of 50,000 entries would compare about thirty times per lookup.
 ///
-/// The entries are stored without gaps, and only their positions are hashed, so an empty bucket costs five bytes. The
-/// seed is fixed. A tenant who crafts colliding names slows down lookups of those names only.
+/// The seed is fixed. A tenant who crafts colliding names slows down lookups of those names only.
 #[derive(Clone)]
-pub struct Table<K, V> {
-    entries: Vec<(K, V)>,
-    positions: HashTable<u32>,
-}
-
-fn hash(key: &impl Hash) -> u64 {
-    FixedState::default().hash_one(key)
-}
+pub struct Table<K, V>(IndexMap<K, V, FixedState>);
 
 impl<K: Ord + Hash, V> Table<K, V> {
-    fn position(&self, hash: u64, key: &K) -> Option<usize> {
-        self.positions.find(hash, |at| self.entries[*at as usize].0 == *key).map(|at| *at as usize)
-    }
-
-    /// Adds an entry whose key is absent, and returns its position.
-    fn push(&mut self, key_hash: u64, key: K, value: V) -> usize {
-        let at = self.entries.len();
-        if at == self.entries.capacity() {
-            self.entries.reserve_exact(at / 4 + 1);
-        }
-        self.entries.push((key, value));
-        let position = u32::try_from(at).expect("2^32 entries do not fit into memory");
-        self.positions.insert_unique(key_hash, position, |at| hash(&self.entries[*at as usize].0));
-        at
-    }
-
     /// Returns the value of `key`.
     pub fn get(&self, key: &K) -> Option<&V> {
-        self.position(hash(key), key).map(|at| &self.entries[at].1)
+        self.0.get(key)
     }
 
     /// Returns the stored key that equals `key`.
     pub fn key(&self, key: &K) -> Option<&K> {
-        self.position(hash(key), key).map(|at| &self.entries[at].0)
+        self.0.get_key_value(key).map(|(key, _)| key)
     }
 
     /// Returns the value of `key` mutably.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        self.position(hash(key), key).map(|at| &mut self.entries[at].1)
+        self.0.get_mut(key)
     }
 
     /// Returns whether `key` is present.
     pub fn contains_key(&self, key: &K) -> bool {
-        self.get(key).is_some()
+        self.0.contains_key(key)
     }
 
     /// Inserts a value and returns the previous one.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        let hash = hash(&key);
-        if let Some(at) = self.position(hash, &key) {
-            return Some(std::mem::replace(&mut self.entries[at].1, value));
-        }
-        self.push(hash, key, value);
-        None
+        self.0.insert(key, value)
     }
 
     /// Removes `key` and returns its value.
     pub fn remove(&mut self, key: &K) -> Option<V> {
-        let found = self.positions.find_entry(hash(key), |at| self.entries[*at as usize].0 == *key);
-        let (at, _) = found.ok()?.remove();
-        let (_, value) = self.entries.swap_remove(at as usize);
-        let last = self.entries.len();
-        if let Some((moved, _)) = self.entries.get(at as usize)
-            && let Some(position) = self.positions.find_mut(hash(moved), |position| *position as usize == last)
-        {
-            *position = at;
-        }
-        if last + 16 < self.entries.capacity() / 2 {
-            self.entries.shrink_to(last + last / 4);
-        }
-        Some(value)
+        self.0.swap_remove(key)
     }
 
     /// Inserts or removes a value, and returns the previous one.
@@ -103,24 +62,22 @@ impl<K: Ord + Hash, V> Table<K, V> {
         K: Clone,
         V: Default,
     {
-        let hash = hash(key);
-        let at = self.position(hash, key).unwrap_or_else(|| self.push(hash, key.clone(), V::default()));
-        &mut self.entries[at].1
+        self.0.entry(key.clone()).or_default()
     }
 
     /// Returns the number of entries.
     pub fn len(&self) -> usize {
-        self.entries.len()
+        self.0.len()
     }
 
     /// Returns whether there are no entries.
     pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.0.is_empty()
     }
 
     /// Returns all entries in key order. Sorts on every call.
     pub fn sorted(&self) -> Vec<(&K, &V)> {
-        let mut all: Vec<_> = self.entries.iter().map(|(key, value)| (key, value)).collect();
+        let mut all: Vec<_> = self.0.iter().collect();
         // Entries are mostly inserted in sorted runs, which the stable sort merges.
         all.sort_by_key(|(key, _)| *key);
         all
@@ -151,7 +108,7 @@ impl<K: Ord + Hash + Clone, I: Ord + Clone> Table<K, SmallMap<I, u32>> {
 
 impl<K, V> Default for Table<K, V> {
     fn default() -> Table<K, V> {
-        Table { entries: Vec::new(), positions: HashTable::new() }
+        Table(IndexMap::default())
     }
 }
 
@@ -164,6 +121,7 @@ impl<K: Ord + Hash + fmt::Debug, V: fmt::Debug> fmt::Debug for Table<K, V> {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
+    use std::hash::BuildHasher;
 
     use proptest::prelude::*;
 

@@ -11,8 +11,8 @@ use super::gateway::RawObject;
 use super::kind::KINDS;
 use super::validate::{self, Fault};
 use super::{
-    BadSetting, DecodedRoutePolicy, EndpointSlice, FleetTemplate, GatewayObject, GatewayObjectSpec, Ingress,
-    NamespacedName, Object, ObjectMeta, PolicyTarget, ProxyFleet, RoutePolicySpec, Secret, SecretBytes, Service,
+    BadSetting, DecodedRoutePolicy, FleetTemplate, GatewayObject, GatewayObjectSpec,
+    NamespacedName, Object, ObjectMeta, PolicyTarget, ProxyFleet, RoutePolicySpec, Secret, SecretBytes,
 };
 
 /// An error from [`Object::from_value`].
@@ -114,29 +114,6 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
     decoded.and_then(finish).map_err(fail)
 }
 
-pub(super) fn from_json(kind: &str, json: &str) -> Option<Object> {
-    let mut object = match kind {
-        "Ingress" => Object::Ingress(serde_json::from_str(json).ok()?),
-        "Service" => Object::Service(serde_json::from_str(json).ok()?),
-        "EndpointSlice" => Object::EndpointSlice(serde_json::from_str(json).ok()?),
-        "HTTPRoute" => {
-            let route = serde_json::from_str::<RawObject<_>>(json).ok()?.object(GatewayObjectSpec::HttpRoute);
-            // The order of unknown fields would depend on the text.
-            route.unknown.is_empty().then_some(Object::Gateway(route))?
-        }
-        _ => return None,
-    };
-    let metadata = match &mut object {
-        Object::Ingress(Ingress { metadata, .. })
-        | Object::Service(Service { metadata, .. })
-        | Object::EndpointSlice(EndpointSlice { metadata, .. })
-        | Object::Gateway(GatewayObject { metadata, .. }) => metadata,
-        _ => return None,
-    };
-    metadata.annotations.remove(LAST_APPLIED);
-    validate::metadata(kind, true, &metadata.key).and_then(|()| finish(object)).ok()
-}
-
 /// Validates an object and drops what translation does not read.
 fn finish(mut object: Object) -> Result<Object, Fault> {
     if let Object::EndpointSlice(slice) = &mut object {
@@ -171,8 +148,7 @@ fn prepare_metadata(value: &mut Value, namespaced: bool) -> NamespacedName {
 }
 
 fn typed<T: DeserializeOwned>(value: Value) -> Result<T, Fault> {
-    // Tracking the path copies every key, so it is done only to explain an error.
-    T::deserialize(&value).or_else(|_| serde_path_to_error::deserialize(&value)).map_err(|error| {
+    serde_path_to_error::deserialize(&value).map_err(|error| {
         let path = error.path().to_string();
         let at = path.replace('[', ".").replace(']', "");
         let seen = at.split('.').filter(|p| !p.is_empty()).try_fold(&value, |v, key| match v {

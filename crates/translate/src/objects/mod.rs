@@ -111,14 +111,6 @@ impl Object {
         decode::decode(value)
     }
 
-    /// Decodes the JSON that an API server sent for an object of `kind`, without its [`LAST_APPLIED`] annotation.
-    ///
-    /// This is several times faster than [`Object::from_value`], but handles only valid objects of the kinds that a cluster
-    /// has many of. Use that function if this one returns `None`.
-    pub fn from_json(kind: &str, json: &str) -> Option<Object> {
-        decode::from_json(kind, json)
-    }
-
     /// Returns the `kind`.
     pub fn kind(&self) -> &'static str {
         match self {
