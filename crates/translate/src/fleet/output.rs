@@ -9,7 +9,6 @@ use super::listeners::{listeners, unknown_name};
 use super::{Unmatched, draft};
 use crate::cluster::FleetName;
 use crate::gateway::fleet::{FleetPorts, Port};
-use crate::ingress::policies;
 use crate::ingress::rules::{FleetView, Rules};
 use crate::model::{BackendRef, Draft, Finding, HostPorts, SharedResources, reasons};
 use crate::objects::{FleetProtocol, NamespacedName, ProxyFleet};
@@ -131,10 +130,7 @@ impl Builder<'_> {
         let name = pool::of_service(&mut self.shared, service, info, port, &pool::PoolOptions::default());
         self.backend = Some(BackendRef::from(&name));
         let mut route = RouteAction::of(Action::Forward(ForwardAction::to(vec![Share::Pool { name, weight: 1 }])));
-        for policy in policies::of_route(&self.rules.policies, &self.rules.plain.access, &[], None, false) {
-            self.shared.extend(&policy.shared);
-            route.policies.push(policy.name.clone());
-        }
+        route.policies = self.rules.plain.access.fleet_chain(&self.rules.policies).finish(&mut self.shared);
         Some(route)
     }
 }

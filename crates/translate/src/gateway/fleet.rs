@@ -5,7 +5,7 @@ use config::{ListenerName, Recording, Transport};
 use crate::cluster::FleetSettings;
 use crate::model::{Finding, reasons};
 use crate::objects::{ExtraPort, FleetProtocol, Tenancy};
-use crate::references::policy::Policy;
+use crate::references::policy_chain::FleetPolicies;
 
 /// The TCP ports that a proxy pod uses for the agent's metrics and the probes of `scalwsd`.
 const POD_PORTS: [u16; 2] = [9446, 9447];
@@ -19,12 +19,8 @@ pub(crate) struct GatewayFleet {
     /// Whether listeners may order ACME certificates.
     pub(crate) acme: bool,
     pub(crate) tenancy: Tenancy,
-    /// The fleet's allow and deny lists.
-    pub(crate) address_policies: Vec<Policy>,
-    /// The policy of `blockedUserAgents`, for HTTP routes only.
-    pub(crate) blocked_agents: Option<Policy>,
-    pub(crate) global_auth: Option<Policy>,
-    /// The paths that are exempt from `global_auth`.
+    pub(crate) policies: FleetPolicies,
+    /// The paths that are exempt from `globalAuth`.
     pub(crate) no_auth_paths: Vec<String>,
     /// Whether and how requests are traced.
     pub(crate) recording: Recording,

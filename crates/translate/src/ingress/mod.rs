@@ -1,6 +1,6 @@
 //! Ingresses are translated in these steps:
 //!
-//! 1. [`class`] finds the fleet, whose [`rules`] and [`policies`] supply the defaults.
+//! 1. [`class`] finds the fleet, whose [`rules`] supply the defaults.
 //! 2. [`parse`] reads the spec, with [`annotations`] and [`regex`] paths.
 //! 3. [`admission`] applies the budgets.
 //! 4. [`tls`] chooses certificates; [`resolve`] reads the Secrets and ConfigMaps that annotations refer to.
@@ -16,7 +16,6 @@ pub(crate) mod hosts;
 pub(crate) mod output;
 pub(crate) mod parse;
 pub(crate) mod path_claims;
-pub(crate) mod policies;
 pub(crate) mod regex;
 pub(crate) mod resolve;
 pub(crate) mod rules;

@@ -9,7 +9,7 @@ use config::{BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, Leaf,
 use super::annotations::{Annotations, Basic, ClientCertificates, External, POLICY, Rejection, header_template};
 use super::parse::Parsed;
 use super::rules::FleetView;
-use super::{canary, object_ref, policies};
+use super::{canary, object_ref};
 use crate::model::{Finding, SecretFile, SharedResources, reasons};
 use crate::objects::{IngressSettings, NamespacedName, StringMap};
 use crate::references::address;
@@ -17,6 +17,7 @@ use crate::references::certificate::CertificateState;
 use crate::references::files::{self, Files};
 use crate::references::grant::Referrer;
 use crate::references::policy::Policy;
+use crate::references::policy_chain::PolicyChain;
 use crate::references::pool::Server;
 use crate::references::route_policy::Compiled;
 use crate::references::subrequest::SubrequestTarget;
@@ -48,6 +49,18 @@ pub(crate) struct ResolvedAnnotations {
     pub(crate) policy_without_auth: Option<Policy>,
     /// The RoutePolicies, in order.
     pub(crate) route_policies: Vec<Arc<Compiled>>,
+}
+
+impl ResolvedAnnotations {
+    /// Adds the policies of the Ingress to those of its fleet, for a route that may be `exempt` from authentication.
+    pub(crate) fn chain<'a>(&'a self, mut chain: PolicyChain<'a>, exempt: bool) -> PolicyChain<'a> {
+        chain.skips_global_auth |= exempt;
+        for policy in &self.route_policies {
+            chain.push_outer(policy, exempt);
+        }
+        chain.outer.extend(if exempt { &self.policy_without_auth } else { &self.policy });
+        chain
+    }
 }
 
 /// The result for an Ingress without annotations.
@@ -210,7 +223,7 @@ impl<'a> Resolver<'a> {
     fn policies(&mut self) {
         let access = &self.parsed.annotations.access;
         let usual = &self.settings.defaults.allowlist_source_range;
-        let copied = || (policies::address_suffices(access) && !usual.is_empty()).then(|| usual.clone());
+        let copied = || (access.address_suffices() && !usual.is_empty()).then(|| usual.clone());
         let without_auth = PolicyBody {
             deny: access.deny.clone().unwrap_or_default(),
             allow: access.allow.clone().or_else(copied),

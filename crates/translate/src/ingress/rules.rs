@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::annotations::{self, Annotations, AuthService, External, Rejection};
-use super::policies::FleetPolicies;
 use crate::cluster::{FleetName, FleetSettings};
 use crate::objects::{BadSetting, IngressSettings, NamespacedName, ObjectId, StringMap};
 use crate::references::grant::GrantView;
+use crate::references::policy_chain::FleetPolicies;
 use crate::tenancy::domains::Domains;
 
 /// Read access to fleets.
@@ -65,11 +65,12 @@ impl Rules {
         let default_backend =
             backend.map(|backend| (NamespacedName::new(&name.namespace, &backend.service), backend.port));
         plain.upstream.fall_back_on(default_backend.as_ref());
+        let auth = global_auth.as_ref().map(|external| (external.server.as_ref(), &external.auth));
         Rules {
             http_port: settings.public_ports.http.unwrap_or(public.http_port),
             https_port: settings.public_ports.https.unwrap_or(public.https_port),
             default_backend,
-            policies: FleetPolicies::new(&origin.reference(), &settings, global_auth.as_ref()),
+            policies: FleetPolicies::new(&origin.reference(), &settings, auth),
             domains: Domains::new(&settings.tenancy),
             global_auth: global_auth.as_ref().and_then(External::service),
             bad,

@@ -11,8 +11,8 @@ use super::gateway::RawObject;
 use super::kind::KINDS;
 use super::validate::{self, Fault};
 use super::{
-    BadSetting, DecodedRoutePolicy, FleetTemplate, GatewayObject, GatewayObjectSpec,
-    NamespacedName, Object, ObjectMeta, PolicyTarget, ProxyFleet, RoutePolicySpec, Secret, SecretBytes,
+    BadSetting, DecodedRoutePolicy, FleetTemplate, GatewayObject, GatewayObjectSpec, NamespacedName, Object,
+    ObjectMeta, PolicyTarget, ProxyFleet, RoutePolicySpec, Secret, SecretBytes,
 };
 
 /// An error from [`Object::from_value`].

@@ -174,13 +174,6 @@ impl StringMap {
         Some(&self.0[at].1)
     }
 
-    /// Removes `name`.
-    pub(super) fn remove(&mut self, name: &str) {
-        if self.get(name).is_some() {
-            self.0 = std::mem::take(&mut self.0).into_iter().filter(|(known, _)| **known != *name).collect();
-        }
-    }
-
     /// Iterates over the entries, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, text)| (&**name, &**text))

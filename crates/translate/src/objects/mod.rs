@@ -67,6 +67,7 @@ pub use service::{
     AddressType, Endpoint, EndpointConditions, EndpointHints, EndpointPort, EndpointSlice, Hint, IntOrString,
     LoadBalancerIngress, LoadBalancerStatus, Service, ServicePort, ServiceSpec, ServiceStatus, TargetRef,
 };
+pub(crate) use settings_check::deny_user_agents;
 pub use settings_check::remove_bad_settings;
 pub use settings_reference::settings_markdown;
 pub(crate) use size::json_len;

@@ -135,13 +135,23 @@ fn check_item(value: &Value, schema: &Value) -> Result<(), String> {
     check(value, schema)
 }
 
+/// Returns the rule that `blockedUserAgents` becomes, unless the list is empty.
+pub(crate) fn deny_user_agents(regexes: &[String]) -> Option<Rule> {
+    if regexes.is_empty() {
+        return None;
+    }
+    let test = RuleTest::Header("user-agent".to_owned(), regexes.iter().cloned().map(TextMatch::Regex).collect());
+    let when = vec![RuleCondition { test, not: false }];
+    Some(Rule { when, status: 403, location: None, body: None, content_type: None })
+}
+
 /// Checks `blockedUserAgents` as the rule that it becomes. Other fields pass.
 fn check_user_agents(field: &str, value: &Value) -> Result<(), String> {
-    let regexes = value.as_array().filter(|items| field == "spec.ingress.blockedUserAgents" && !items.is_empty());
-    let Some(regexes) = regexes else { return Ok(()) };
-    let regexes = regexes.iter().filter_map(Value::as_str).map(|regex| TextMatch::Regex(regex.to_owned()));
-    let when = vec![RuleCondition { test: RuleTest::Header("user-agent".to_owned(), regexes.collect()), not: false }];
-    let rule = Rule { when, status: 403, location: None, body: None, content_type: None };
+    if field != "spec.ingress.blockedUserAgents" {
+        return Ok(());
+    }
+    let regexes: Vec<String> = serde_json::from_value(value.clone()).unwrap_or_default();
+    let Some(rule) = deny_user_agents(&regexes) else { return Ok(()) };
     config::check_rules(&[rule]).map(drop).map_err(|why| sanitize(why.trim_start_matches("rules[0].when[0]: "), 256))
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use config::{Kind, PolicyName, ResourceId, Template};
 
+use super::forward_settings::ForwardSettings;
 use super::policy::Policy;
 use super::pool::Server;
 use super::subrequest::{SETTING, SubrequestTarget};
@@ -43,7 +44,7 @@ pub(crate) struct Compiled {
     pub(crate) whole: Option<Policy>,
     /// The variant for routes below `noAuthPaths`.
     pub(crate) without_auth: Option<Policy>,
-    pub(crate) body_bytes: Option<u64>,
+    pub(crate) forwarding: ForwardSettings,
     pub(crate) auth_request_headers: Vec<(String, Template)>,
     /// The names of the response headers that are changed, in lower case.
     pub(crate) response_header_names: Vec<String>,
@@ -51,7 +52,7 @@ pub(crate) struct Compiled {
     pub(crate) servers: Vec<(Server, Template)>,
     pub(crate) has_auth: bool,
     pub(crate) has_rules: bool,
-    /// Whether it has limits, CORS, header changes or a body size, which have no effect on a stream.
+    /// Whether it has limits, CORS, header changes or settings for forwarding, which have no effect on a stream.
     pub(crate) has_http_settings: bool,
     /// The memory of the compiled regexes.
     pub(crate) regex_bytes: usize,
@@ -103,9 +104,4 @@ impl Compiled {
     pub(crate) fn requires_http(&self) -> bool {
         self.has_auth || self.has_rules
     }
-}
-
-/// Returns the smallest of some body size limits, where 0 is unlimited.
-pub(crate) fn smallest_body_limit(limits: impl IntoIterator<Item = u64>) -> Option<u64> {
-    limits.into_iter().min_by_key(|bytes| (*bytes == 0, *bytes))
 }

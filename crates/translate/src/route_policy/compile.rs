@@ -14,6 +14,7 @@ use crate::objects::{
     ObjectId, PolicyCors, PolicyExternalAuth, PolicyJwks, PolicyJwt, PolicyLimits, PolicyRequestHeaders,
     PolicyResponseHeaders, PolicySatisfy, PolicyTarget, RoutePolicySpec,
 };
+use crate::references::forward_settings::ForwardSettings;
 use crate::references::policy::Policy;
 use crate::references::pool::Server;
 use crate::references::route_policy::{Compiled, VARIANTS};
@@ -61,8 +62,10 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
     };
     let mut headers = request_headers("spec.requestHeaders", &spec.request_headers, false)?;
     let auth_request_headers = request_headers("spec.authRequestHeaders", &spec.auth_request_headers, true)?;
-    let has_http_settings = !(headers.is_empty() && common.response_headers.is_empty())
-        || (common.limits.is_some() || common.cors.is_some() || spec.max_body_bytes.is_some());
+    let forwarding = ForwardSettings::of_policy(spec);
+    let without_lists = PolicyBody { deny: Vec::new(), allow: None, rules: Vec::new(), ..common.clone() };
+    let has_http_settings =
+        without_lists != PolicyBody::default() || !headers.is_empty() || forwarding != ForwardSettings::default();
 
     let namespace = &*id.key().namespace;
     let mut compiler = Compiler { namespace, files, shared: SharedResources::default(), servers: Vec::new() };
@@ -93,7 +96,7 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
     Ok(Compiled {
         whole,
         without_auth,
-        body_bytes: spec.max_body_bytes,
+        forwarding,
         auth_request_headers,
         response_header_names,
         servers: compiler.servers,

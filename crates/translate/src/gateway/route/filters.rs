@@ -20,8 +20,9 @@ pub(super) struct Filters {
     pub(super) changes: ShareChanges,
     pub(super) redirect: Option<Redirect>,
     pub(super) mirrors: Vec<Mirror>,
-    /// CORS comes first, because browsers send no credentials with a preflight.
-    pub(super) policies: Vec<Policy>,
+    pub(super) cors: Option<Policy>,
+    /// The policies of the ExternalAuth filters, in order.
+    pub(super) auth: Vec<Policy>,
     /// The RoutePolicies that ExtensionRef filters name, each with the field of its filter.
     pub(super) references: Vec<(String, NamespacedName)>,
     pub(super) has_auth: bool,
@@ -166,7 +167,7 @@ impl Filters {
         }
         if let Some(spec) = &spec.cors {
             let body = PolicyBody { cors: Some(cors(spec)), ..PolicyBody::default() };
-            self.policies.splice(..0, policy("", body, SharedResources::default())?);
+            self.cors = policy("", body, SharedResources::default())?;
         }
         if let Some(spec) = &spec.external_auth {
             // An earlier header modifier moves into the policy, so that the service authorizes its result.
@@ -185,7 +186,7 @@ impl Filters {
                 // The pool depends on the client certificate of the Gateway, and the route may have several.
                 Some(pool) => {
                     let body = PolicyBody { external: Some(auth), ..PolicyBody::default() };
-                    self.policies.extend(policy(&format!(":{}", pool.variant), body, own)?);
+                    self.auth.extend(policy(&format!(":{}", pool.variant), body, own)?);
                 }
                 None => self.is_closed = true,
             }

@@ -312,7 +312,7 @@ impl<'a> Builder<'a> {
         let fleet = self.view.gateway_fleet(attachment.fleet.as_ref()?)?;
         let invalid = fleet.closed.as_deref().map(|why| ("FleetInvalid", why));
         let is_exempt = || fleet.tenancy.global_auth_opt_out.contains(&self.route.id.key().namespace);
-        let unauthenticated = (self.spec.is_stream() && fleet.global_auth.is_some() && !is_exempt()).then_some((
+        let unauthenticated = (self.spec.is_stream() && fleet.policies.has_auth() && !is_exempt()).then_some((
             "AuthenticationRequired",
             "the fleet's globalAuth cannot be enforced without HTTP; ask the fleet owner to add the namespace to \
              spec.ingress.tenancy.globalAuthOptOut",

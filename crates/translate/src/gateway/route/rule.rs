@@ -10,14 +10,14 @@ use gateway_types::SessionPersistence;
 use super::backend::{Backends, Traffic};
 use super::filters::{self, Filters, Scope};
 use super::matches::RouteMatches;
-use super::policies::{BoundPolicy, PolicyContext};
+use super::policies::PolicyContext;
 use super::spec::{RouteSpec, RuleSpec};
 use crate::gateway::fleet::GatewayFleet;
 use crate::gateway::problem::Problem;
 use crate::model::{Finding, SharedResources, reasons, shorten};
-use crate::references::policy::Policy;
+use crate::references::forward_settings::ForwardSettings;
+use crate::references::policy_chain::PolicyChain;
 use crate::references::pool::usual_port;
-use crate::references::route_policy::smallest_body_limit;
 
 /// The largest request body that is kept for a retry.
 const REPLAY_BYTES: u32 = 64 << 10;
@@ -91,11 +91,10 @@ impl Builder<'_, '_> {
         let fleet = context.fleet;
         let filters = filters::read(self.backends, &mut self.shared, spec.filters, self.field, Scope::Rule(self.index));
         let forward = self.forward(spec);
-        let Filters { changes, redirect, mirrors, policies, references, has_auth, is_closed } = filters?;
+        let Filters { changes, redirect, mirrors, cors, auth, references, has_auth, is_closed } = filters?;
         let bound = context.bind(self.field, spec.name, &references);
         let (bound, mut forward) = (bound.map_err(|problem| self.backends.unresolvable(problem))?, forward?);
-        let body_limit = smallest_body_limit(bound.iter().filter_map(|policy| policy.compiled.body_bytes));
-        forward.options.body_bytes = body_limit.or(forward.options.body_bytes);
+        ForwardSettings::apply(&Vec::from_iter(bound.iter().map(|policy| &policy.compiled.forwarding)), &mut forward);
         let rewrites_path =
             changes.path.is_some() || forward.options.share_changes.iter().any(|one| one.path.is_some());
         (forward.path, forward.host, forward.request_headers) = (changes.path, changes.host, changes.request_headers);
@@ -124,30 +123,29 @@ impl Builder<'_, '_> {
         let recording = fleet.map(|fleet| fleet.recording.clone()).unwrap_or_default();
         let base = RouteAction { response_headers: changes.response_headers, recording, ..RouteAction::of(action) };
 
-        let (cors, auth) = policies.split_at(usize::from(spec.filters.iter().any(|filter| filter.cors.is_some())));
-        let lists = fleet.iter().flat_map(|fleet| fleet.address_policies.iter().chain(&fleet.blocked_agents));
-        let (inherited, own): (Vec<&BoundPolicy<'_>>, Vec<_>) = bound.iter().partition(|policy| policy.is_inherited);
-        // No tenant's rule may respond before the fleet has authenticated the request.
-        let is_global_first = inherited.iter().any(|policy| policy.compiled.has_rules);
-        let replaced = |fleet: &GatewayFleet| {
-            has_auth && fleet.tenancy.global_auth_opt_out.contains(self.route.0.metadata.namespace())
-        };
+        let namespace = self.route.0.metadata.namespace();
+        let replaces_auth =
+            has_auth && fleet.is_some_and(|fleet| fleet.tenancy.global_auth_opt_out.contains(namespace));
         let mut actions = Vec::new();
         for one in matches {
             let is_exempt = !rewrites_path && fleet.is_some_and(|fleet| lies_below(&one.path, &fleet.no_auth_paths));
-            let global =
-                fleet.filter(|fleet| !replaced(fleet) && !is_exempt).and_then(|fleet| fleet.global_auth.as_ref());
-            let inherited = inherited.iter().filter_map(|policy| policy.compiled.resource(is_exempt && !policy.is_own));
-            let own = own.iter().filter_map(|policy| policy.compiled.resource(false));
-            let (first, later) = if is_global_first { (global, None) } else { (None, global) };
-            let mut action = base.clone();
-            // The rule's own authorization service may belong to the tenant and responds to the client, so it comes last.
-            for Policy { name, shared } in
-                lists.clone().chain(first).chain(inherited).chain(cors).chain(later).chain(own).chain(auth)
-            {
-                action.policies.push(name.clone());
-                self.shared.extend(shared);
+            let mut chain = PolicyChain {
+                fleet: fleet.map(|fleet| &fleet.policies),
+                skips_global_auth: replaces_auth || is_exempt,
+                ..PolicyChain::default()
+            };
+            for policy in &bound {
+                if policy.is_inherited {
+                    chain.push_outer(&policy.compiled, is_exempt && !policy.is_own);
+                } else {
+                    chain.inner.extend(policy.compiled.resource(false));
+                }
             }
+            // Browsers send no credentials with a preflight.
+            chain.outer.extend(&cors);
+            // The rule's own authorization service may belong to the tenant and responds to the client, so it comes last.
+            chain.inner.extend(&auth);
+            let action = RouteAction { policies: chain.finish(&mut self.shared), ..base.clone() };
             config::check_route(&one.path, &action).map_err(|why| Problem::unsupported(self.field, why))?;
             actions.push(action);
         }

@@ -10,6 +10,7 @@ use crate::gateway::problem::Problem;
 use crate::model::{Finding, SharedResources, reasons};
 use crate::objects::GatewayObject;
 use crate::references::policy::Policy;
+use crate::references::policy_chain::PolicyChain;
 
 /// Builds the first rule. If it is invalid, the route keeps its match and refuses all traffic.
 pub(super) fn build(
@@ -33,11 +34,15 @@ pub(super) fn build(
     });
     let mut action = RouteAction::of(Action::Stream(shares.collect()));
     let attached = route_policies(backends, context, field, specs.first().and_then(|rule| rule.name.as_deref()));
-    let of_fleet = context.fleet.iter().flat_map(|fleet| &fleet.address_policies);
-    for policy in of_fleet.chain(attached.iter().flatten()) {
-        action.policies.push(policy.name.clone());
-        shared.extend(&policy.shared);
-    }
+    // The route is rejected unless its namespace may opt out of `globalAuth`.
+    let chain = PolicyChain {
+        fleet: context.fleet.map(|fleet| &fleet.policies),
+        skips_global_auth: true,
+        is_stream: true,
+        outer: attached.iter().flatten().collect(),
+        ..PolicyChain::default()
+    };
+    action.policies = chain.finish(&mut shared);
     let mut dropped = Vec::new();
     let invalid = config::check_route(&only.path, &action).err().map(|why| Problem::unsupported(field, why));
     let invalid = attached.err().map(|problem| backends.unresolvable(problem)).or(invalid);

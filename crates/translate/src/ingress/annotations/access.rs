@@ -8,6 +8,7 @@ use super::grammar::Networks;
 use super::reader::Reader;
 use super::table::{self as a, Annotation};
 use crate::objects::{BadSetting, GlobalAuth, IngressSettings, NamespacedName, StringMap};
+use crate::references::policy_chain::{FleetPolicies, PolicyChain};
 use crate::references::pool::Server;
 
 /// The access control of one Ingress, without that of the fleet.
@@ -103,6 +104,23 @@ impl Access {
     /// Returns whether clients need credentials, which the proxy can check only if it terminates TLS.
     pub(crate) fn requires_credentials(&self) -> bool {
         self.basic.is_some() || self.external.is_some() || self.client_certificates.is_some()
+    }
+
+    /// Returns whether an allowed address replaces credentials. The fleet's allow list then moves into the Ingress's
+    /// policy.
+    pub(crate) fn address_suffices(&self) -> bool {
+        self.satisfy == Satisfy::Any && (self.basic.is_some() || self.external.is_some())
+    }
+
+    /// Returns the policies of the fleet that apply to the Ingress.
+    pub(crate) fn fleet_chain<'a>(&self, fleet: &'a FleetPolicies) -> PolicyChain<'a> {
+        PolicyChain {
+            fleet: Some(fleet),
+            replaces_deny_list: self.deny.is_some(),
+            replaces_allow_list: self.allow.is_some() || self.address_suffices(),
+            skips_global_auth: !self.global_auth,
+            ..PolicyChain::default()
+        }
     }
 
     /// Returns whether `self` enforces every control of `other` and adds no way to bypass them.

@@ -12,6 +12,7 @@ use super::reader::Reader;
 use super::table as a;
 use super::variables::HostTemplate;
 use crate::objects::NamespacedName;
+use crate::references::forward_settings::ForwardSettings;
 use crate::references::pool::Server;
 
 /// The size of the response head that every route accepts.
@@ -30,8 +31,8 @@ pub(crate) struct Upstream {
     pub(crate) retries: u8,
     /// Lacks what depends on a path or pool. An empty cookie path means the path of the route.
     pub(crate) options: ForwardOptions,
-    /// The value of `proxy-body-size`, without the fleet's default.
-    pub(crate) own_body_bytes: Option<u64>,
+    /// The annotations that a RoutePolicy can set too, without the fleet's defaults.
+    pub(crate) own_settings: ForwardSettings,
     pub(crate) mirror: Option<Mirror>,
     /// The Service for error pages, and for requests while the backend has no endpoint.
     pub(crate) default_backend: Option<NamespacedName>,
@@ -73,7 +74,7 @@ impl Upstream {
             has_tls || auth_server.chain(mirror.iter().map(|mirror| &mirror.server)).any(|server| server.https);
         // 0 selects the maximum.
         let tries = reader.take(&a::PROXY_NEXT_UPSTREAM_TRIES).unwrap_or(defaults.proxy_next_upstream_tries);
-        let own_body_bytes = reader.take(&a::PROXY_BODY_SIZE);
+        let own_settings = ForwardSettings { body_bytes: reader.take(&a::PROXY_BODY_SIZE) };
         Upstream {
             protocol,
             tls: has_tls.then(|| tls(reader)),
@@ -82,8 +83,8 @@ impl Upstream {
             host: reader.take(&a::UPSTREAM_VHOST),
             timeouts: timeouts(reader),
             retries: u8::try_from(tries.wrapping_sub(1)).unwrap_or(RETRIES_MAX).min(RETRIES_MAX),
-            options: options(reader, protocol, own_body_bytes.unwrap_or(defaults.proxy_body_size)),
-            own_body_bytes,
+            options: options(reader, protocol),
+            own_settings,
             mirror,
             default_backend: reader.take(&a::DEFAULT_BACKEND).map(|name| NamespacedName::new(reader.namespace, name)),
             fleet_backend: None,
@@ -142,12 +143,12 @@ fn milliseconds(seconds: u32) -> u64 {
     (u64::from(seconds) * 1000).min(config::limits::TIMEOUT_MS_MAX)
 }
 
-fn options(reader: &mut Reader<'_>, protocol: UpstreamProtocol, body_bytes: u64) -> ForwardOptions {
+fn options(reader: &mut Reader<'_>, protocol: UpstreamProtocol) -> ForwardOptions {
     let defaults = &reader.settings.defaults;
     let head_bytes = reader.take(&a::PROXY_BUFFER_SIZE).map(|bytes| u32::try_from(bytes).unwrap_or(u32::MAX));
     let buffers_request = reader.take(&a::PROXY_REQUEST_BUFFERING).unwrap_or(defaults.proxy_request_buffering);
     ForwardOptions {
-        body_bytes: (body_bytes != BODY_BYTES_DEFAULT).then_some(body_bytes),
+        body_bytes: (defaults.proxy_body_size != BODY_BYTES_DEFAULT).then_some(defaults.proxy_body_size),
         // A gRPC client may wait for a response before it finishes the request.
         stream_request: !buffers_request || protocol == UpstreamProtocol::H2,
         buffer_response: reader.take(&a::PROXY_BUFFERING).unwrap_or(defaults.proxy_buffering),

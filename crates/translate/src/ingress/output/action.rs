@@ -8,7 +8,6 @@ use crate::ingress::annotations::Rewrite;
 use crate::ingress::hosts::HostState;
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
-use crate::ingress::policies;
 use crate::model::{Finding, reasons};
 
 /// The size limit of all actions of an Ingress. Annotations are copied into every route, so a small object could
@@ -71,12 +70,8 @@ impl Builder<'_> {
             trim_slash: !routing.preserve_trailing_slash,
         });
         let exempt = below(&rules.settings.no_auth_paths);
-        let own = if exempt { &self.resolved.policy_without_auth } else { &self.resolved.policy };
-        let (access, attached) = (&self.parsed.annotations.access, &self.resolved.route_policies);
-        for policy in policies::of_route(&rules.policies, access, attached, own.as_ref(), exempt) {
-            self.shared.extend(&policy.shared);
-            base.policies.push(policy.name.clone());
-        }
+        let of_fleet = self.parsed.annotations.access.fleet_chain(&rules.policies);
+        base.policies = self.resolved.chain(of_fleet, exempt).finish(&mut self.shared);
         base.response_headers = changes(&self.resolved.response_headers);
         base.recording = routing.recording.clone();
         base

@@ -11,8 +11,8 @@ use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
 use crate::model::{Finding, reasons, shorten};
 use crate::references::backend::Target;
+use crate::references::forward_settings::ForwardSettings;
 use crate::references::pool::{self, PoolOptions};
-use crate::references::route_policy::smallest_body_limit;
 
 impl<'a> Builder<'a> {
     /// Returns `None` if there is nothing to forward to. `won` is set if the route wins its path.
@@ -36,10 +36,8 @@ impl<'a> Builder<'a> {
         let mut forward = ForwardAction::to(vec![share]);
         (forward.timeouts, forward.retries) = (upstream.timeouts.clone(), upstream.retries);
         *forward.options = upstream.options.clone();
-        let of_policies = self.resolved.route_policies.iter().filter_map(|policy| policy.body_bytes);
-        if let Some(bytes) = smallest_body_limit(of_policies.chain(upstream.own_body_bytes)) {
-            forward.options.body_bytes = (bytes != config::BODY_BYTES_DEFAULT).then_some(bytes);
-        }
+        let of_policies = self.resolved.route_policies.iter().map(|policy| &policy.forwarding);
+        ForwardSettings::apply(&Vec::from_iter(of_policies.chain([&upstream.own_settings])), &mut forward);
         forward.options.error_pages = error_pages;
         forward.options.canary = canary;
         forward.options.mirrors.extend(self.mirror(names));

@@ -7,7 +7,6 @@ use super::host::ServedHost;
 use crate::ingress::annotations::Rejection;
 use crate::ingress::hosts::Closure;
 use crate::ingress::path_claims::PathKind;
-use crate::ingress::policies;
 use crate::model::{Finding, reasons, shorten};
 use crate::objects::NamespacedName;
 use crate::references::pool;
@@ -132,15 +131,9 @@ impl Builder<'_> {
             ..pool::PoolOptions::default()
         };
         let pool = pool::of_service(&mut self.shared, &target.service, &target.info, target.port, &options);
-        let mut policies = Vec::new();
-        let (fleet, resolved) = (&self.rules?.policies, self.resolved);
-        let all =
-            policies::of_route(fleet, &annotations.access, &resolved.route_policies, resolved.policy.as_ref(), false);
-        // A connection has no User-Agent.
-        for policy in all.filter(|policy| fleet.agents().is_none_or(|agents| agents.name != policy.name)) {
-            self.shared.extend(&policy.shared);
-            policies.push(policy.name.clone());
-        }
+        let mut chain = self.resolved.chain(annotations.access.fleet_chain(&self.rules?.policies), false);
+        chain.is_stream = true;
+        let policies = chain.finish(&mut self.shared);
         Some(HostTls::Passthrough { pool, policies })
     }
 
