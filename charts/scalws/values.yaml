@@ -44,11 +44,11 @@ controller:
   # The two inputs. One that is switched off gets no watches, RBAC rules or class.
   ingress: true
   # The chart never installs the Gateway API CRDs. The controllers pick them up when they appear.
-  gatewayApi: true
+  gatewayAPI: true
   # Serve a read-only status page, reachable by forwarding port 9446 of a controller (docs/guides/monitoring.md).
   statusPage: false
   # Maximum status and Event writes per second. A new Ingress takes two writes; serving it waits for neither.
-  statusRate: 50
+  statusWritesPerSecond: 50
   # error, warn, info, debug or trace, or a filter such as `info,controller=debug`. Empty means info.
   logLevel: ""
   # Annotations of the Deployment.
@@ -119,9 +119,9 @@ fleet:
     name: ""
     # Make this the default IngressClass.
     default: false
-  # Settings for all Ingresses: spec.ingress of the ProxyFleet (docs/reference/proxy-fleet.md). `scalwsctl migrate --print-values` generates
+  # Settings for all Ingresses and routes: spec.settings of the ProxyFleet (docs/reference/proxy-fleet.md). `scalwsctl migrate --print-values` generates
   # them from the ingress-nginx ConfigMap. publicPorts defaults to the ports of the Service or, if that is a ClusterIP, to those on the node.
-  ingress: {}
+  settings: {}
   # The Service that exposes the proxies.
   service:
     type: LoadBalancer
@@ -273,11 +273,11 @@ gatewayFleets:
     # Keys for spec.infrastructure; a trailing * matches any suffix. They can select network policies and cloud identities.
     labels: []
     annotations: []
-  # Proxy settings in the format of fleet.ingress, which these proxies do not inherit.
-  ingress: {}
+  # Proxy settings in the format of fleet.settings, which these proxies do not inherit.
+  settings: {}
 
 # Automatic certificates for hosts without a usable Secret, in every fleet (docs/guides/certificates-acme.md). A fleet opts out with
-# fleet.ingress.tls.acme or gatewayFleets.ingress.tls.acme set to false.
+# fleet.settings.tls.acme or gatewayFleets.settings.tls.acme set to false.
 acme:
   # The directory URL of the CA, such as https://acme-v02.api.letsencrypt.org/directory. Empty disables ACME.
   directory: ""
@@ -312,7 +312,7 @@ webhook:
   from: []
 
 # OpenTelemetry tracing, as the OTEL_* variables of controllers and proxies (docs/guides/monitoring.md#tracing). Proxies trace the routes that
-# fleet.ingress.defaults.enableOpentelemetry or an annotation selects. With `headers` or `clientCertificate`, the proxies of Gateways get none of this.
+# fleet.settings.tracing.enabled or an annotation selects. With `headers` or `clientCertificate`, the proxies of Gateways get none of this.
 tracing:
   # The collector, such as https://otel-collector.monitoring:4318. Empty disables tracing.
   endpoint: ""
@@ -357,7 +357,7 @@ prometheusRule:
   enabled: false
   labels: {}
   # Names of alerts to omit.
-  without: []
+  excludedAlerts: []
 
 # The dashboards in monitoring/ as a ConfigMap for the Grafana sidecar.
 grafanaDashboard:

@@ -54,7 +54,7 @@ pub struct Args {
     /// Allow backend endpoints on loopback addresses.
     #[arg(long)]
     pub allow_loopback_endpoints: bool,
-    /// In the default fleet, let other namespaces add paths to a host. For a ProxyFleet, use spec.ingress.tenancy.
+    /// In the default fleet, let other namespaces add paths to a host. For a ProxyFleet, use spec.settings.tenancy.
     #[arg(long)]
     pub cross_namespace_paths: bool,
     /// Serve the IngressClasses with this spec.controller. Each installation in a cluster needs its own.

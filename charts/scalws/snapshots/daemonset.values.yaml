@@ -1,5 +1,5 @@
 # A proxy on every node, exposed through host and node ports, without NetworkPolicies or the Gateway API.
-controller: {gatewayApi: false}
+controller: {gatewayAPI: false}
 fleet:
   addresses: [192.0.2.1, edge.example.com]
   kind: DaemonSet

@@ -32,9 +32,9 @@ fleet:
   - {port: 53, protocol: TCP}
   - {port: 53, protocol: UDP}
   gatewayClass: {name: public, create: true}
-  ingress:
+  settings:
     publicPorts: {https: 30443}
-    defaults: {proxyBodySize: 67108864, sslRedirect: false}
+    ingress: {defaults: {proxyBodySizeBytes: 67108864, sslRedirect: false}}
     forwarded: {trustedProxies: [10.0.0.0/24]}
     tenancy: {crossNamespacePaths: true}
   autoscaling:
@@ -109,7 +109,7 @@ gatewayFleets:
       labels: {pool: private}
       loadBalancerSourceRanges: [10.1.0.0/16]
   limits: {gateways: 50, serviceTypes: [ClusterIP], addresses: [198.51.100.0/24], labels: [team, example.com/*], annotations: [note]}
-  ingress: {forwarded: {trustedProxies: [10.0.0.0/24]}}
+  settings: {forwarded: {trustedProxies: [10.0.0.0/24]}}
 acme:
   directory: https://ca.example.com/directory
   contact: admin@example.com
@@ -139,5 +139,5 @@ serviceMonitor:
   scrapeTimeout: 5s
   relabelings: [{action: replace, targetLabel: cluster, replacement: east}]
   metricRelabelings: [{action: drop, sourceLabels: [__name__], regex: process_.*}]
-prometheusRule: {enabled: true, labels: {release: prometheus}, without: [ScalwsProxyErrors]}
+prometheusRule: {enabled: true, labels: {release: prometheus}, excludedAlerts: [ScalwsProxyErrors]}
 grafanaDashboard: {enabled: true, namespace: monitoring}

@@ -30,7 +30,7 @@
 {{- define "scalws.gatewayClass" -}}
 {{- $create := toString .Values.fleet.gatewayClass.create -}}
 {{- $defined := .Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1/GatewayClass" -}}
-{{- if and .Values.controller.gatewayApi (or (eq $create "true") (and (eq $create "auto") $defined)) -}}
+{{- if and .Values.controller.gatewayAPI (or (eq $create "true") (and (eq $create "auto") $defined)) -}}
 {{- .Values.fleet.gatewayClass.name | default (include "scalws.instance" .) -}}
 {{- end -}}
 {{- end -}}

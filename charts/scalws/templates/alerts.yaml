@@ -1,7 +1,7 @@
 {{- if .Values.prometheusRule.enabled -}}
 {{- if not .Values.controller.enabled }}{{ fail "prometheusRule.enabled requires controller.enabled; the rules of that release cover every fleet" }}{{ end -}}
 {{- $group := first (.Files.Get "monitoring/alerts.yaml" | fromYaml).groups -}}
-{{- $unknown := .Values.prometheusRule.without -}}
+{{- $unknown := .Values.prometheusRule.excludedAlerts -}}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -14,8 +14,8 @@ spec:
   - name: {{ $group.name }}
     rules:
     {{- range $group.rules }}
-    {{- if not (has .alert $.Values.prometheusRule.without) }}{{ list . | toYaml | nindent 4 }}{{ end }}
+    {{- if not (has .alert $.Values.prometheusRule.excludedAlerts) }}{{ list . | toYaml | nindent 4 }}{{ end }}
     {{- $unknown = without $unknown .alert }}
     {{- end }}
-{{- with $unknown }}{{ fail (printf "prometheusRule.without: %v is not an alert in monitoring/alerts.yaml" .) }}{{ end }}
+{{- with $unknown }}{{ fail (printf "prometheusRule.excludedAlerts: %v is not an alert in monitoring/alerts.yaml" .) }}{{ end }}
 {{- end }}

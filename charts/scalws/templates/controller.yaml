@@ -47,7 +47,7 @@ spec:
         - --lease-duration={{ .Values.controller.lease.duration }}
         - --renew-deadline={{ .Values.controller.lease.renewDeadline }}
         - --retry-period={{ .Values.controller.lease.retryPeriod }}
-        - --status-rate={{ .Values.controller.statusRate }}
+        - --status-rate={{ .Values.controller.statusWritesPerSecond }}
         - "--listen=::"
         - --advertise=$(POD_IP)
         - --state=/var/lib/scalws
@@ -66,7 +66,7 @@ spec:
         {{- if not .Values.controller.ingress }}
         - --ingress=false
         {{- end }}
-        {{- if not .Values.controller.gatewayApi }}
+        {{- if not .Values.controller.gatewayAPI }}
         - --gateway-api=false
         {{- end }}
         {{- if .Values.gatewayFleets.enabled }}

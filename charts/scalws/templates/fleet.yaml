@@ -8,21 +8,21 @@
 {{- if and .Values.fleet.autoscaling.enabled (ne .Values.fleet.kind "Deployment") -}}
 {{- fail "fleet.autoscaling.enabled requires fleet.kind Deployment; a DaemonSet has one proxy on each node" -}}
 {{- end -}}
-{{- if not (or .Values.controller.ingress .Values.controller.gatewayApi) -}}
-{{- fail "controller.ingress and controller.gatewayApi are both false; enable at least one" -}}
+{{- if not (or .Values.controller.ingress .Values.controller.gatewayAPI) -}}
+{{- fail "controller.ingress and controller.gatewayAPI are both false; enable at least one" -}}
 {{- end -}}
 {{- /* Redirects must use the ports that clients connect to, not the container ports. */ -}}
 {{- $publicPorts := .Values.fleet.service.ports -}}
 {{- with and (eq .Values.fleet.service.type "ClusterIP") .Values.fleet -}}
 {{- if .hostNetwork }}{{ $publicPorts = .ports }}{{ else if .hostPort.enabled }}{{ $publicPorts = .hostPort.ports }}{{ end -}}
 {{- end -}}
-{{- $ingress := mergeOverwrite (dict "publicPorts" (deepCopy $publicPorts)) (.Values.fleet.ingress | default dict) -}}
+{{- $settings := mergeOverwrite (dict "publicPorts" (deepCopy $publicPorts)) (.Values.fleet.settings | default dict) -}}
 {{- /* Maps from each port in use to the value that uses it. */ -}}
 {{- $public := dict -}}
 {{- $container := dict "9446" "the agent's metrics port" "9447" "the probe port of scalwsd" -}}
 {{- range $scheme, $port := .Values.fleet.ports -}}
 {{- include "scalws.reservePort" (list $container (int $port) (print "fleet.ports." $scheme)) -}}
-{{- $_ := set $public (get $ingress.publicPorts $scheme | int | toString) (print "fleet.ingress.publicPorts." $scheme) -}}
+{{- $_ := set $public (get $settings.publicPorts $scheme | int | toString) (print "fleet.settings.publicPorts." $scheme) -}}
 {{- $_ := set $public (get $.Values.fleet.service.ports $scheme | int | toString) (print "fleet.service.ports." $scheme) -}}
 {{- end -}}
 {{- range $index, $extra := .Values.fleet.extraPorts -}}
@@ -52,7 +52,7 @@ spec:
   extraPorts:
   {{- range . }}{{ omit . "nodePort" | list | toYaml | nindent 2 }}{{ end }}
   {{- end }}
-  ingress: {{- toYaml $ingress | nindent 4 }}
+  settings: {{- toYaml $settings | nindent 4 }}
 {{- with include "scalws.gatewayClass" . }}
 ---
 apiVersion: gateway.networking.k8s.io/v1

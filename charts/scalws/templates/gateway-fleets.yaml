@@ -1,8 +1,8 @@
 {{- if .Values.gatewayFleets.enabled -}}
 {{- $values := .Values.gatewayFleets -}}
 {{- $name := include "scalws.perGateway" . -}}
-{{- if not (and .Values.controller.enabled .Values.controller.gatewayApi) -}}
-{{- fail "gatewayFleets.enabled requires controller.enabled and controller.gatewayApi" -}}
+{{- if not (and .Values.controller.enabled .Values.controller.gatewayAPI) -}}
+{{- fail "gatewayFleets.enabled requires controller.enabled and controller.gatewayAPI" -}}
 {{- end -}}
 {{- range $values.namespaces -}}
 {{- if and $.Values.controller.watchNamespaces (not (has . (append $.Values.controller.watchNamespaces $.Release.Namespace))) -}}
@@ -46,7 +46,7 @@ spec:
   {{- end }}
   limits: {{- merge (dict "namespaces" $values.namespaces) $values.limits | toYaml | nindent 4 }}
   {{- with $values.ingress }}
-  ingress: {{- toYaml . | nindent 4 }}
+  settings: {{- toYaml . | nindent 4 }}
   {{- end }}
   pod: {{- $pod | nindent 4 }}
 ---

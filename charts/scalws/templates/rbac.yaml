@@ -64,7 +64,7 @@ rules:
   resources: [ingresses/status]
   verbs: [patch]
 {{- end }}
-{{- if .Values.controller.gatewayApi }}
+{{- if .Values.controller.gatewayAPI }}
 # Gateway API configuration.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, backendtlspolicies]
@@ -120,7 +120,7 @@ rules:
 {{- if .Values.controller.ingress }}
 - {apiGroups: [networking.k8s.io], resources: [ingressclasses], verbs: [list, watch]}
 {{- end }}
-{{- if .Values.controller.gatewayApi }}
+{{- if .Values.controller.gatewayAPI }}
 - {apiGroups: [gateway.networking.k8s.io], resources: [gatewayclasses], verbs: [list, watch]}
 - {apiGroups: [gateway.networking.k8s.io], resources: [gatewayclasses/status], verbs: [patch]}
 {{- end }}

@@ -93,7 +93,7 @@ fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
         ("fleet.extraPorts[0].port=81", "protocol"),
         ("fleet.extraPorts[0].port=81,fleet.extraPorts[0].protocol=SCTP", "fleet.extraPorts.protocol"),
         ("gatewayFleets.enabled=true,controller.enabled=false", "gatewayFleets.enabled"),
-        ("gatewayFleets.enabled=true,controller.gatewayApi=false", "gatewayFleets.enabled"),
+        ("gatewayFleets.enabled=true,controller.gatewayAPI=false", "gatewayFleets.enabled"),
         (
             "gatewayFleets.enabled=true,gatewayFleets.namespaces={a},controller.watchNamespaces={b}",
             "gatewayFleets.namespaces",
@@ -101,11 +101,12 @@ fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
         ("gatewayFleets.limits.addresses={192.0.2.1}", "gatewayFleets.limits.addresses"),
         ("gatewayFleets.limits.labels={a*b}", "gatewayFleets.limits.labels"),
         ("fleet.gatewayClass.create=yes", "fleet.gatewayClass.create"),
-        ("controller.ingress=false,controller.gatewayApi=false", "controller.gatewayApi"),
-        ("fleet.ingress.blockedSource={10.0.0.0/8}", "fleet.ingress.blockedSource"),
-        ("fleet.ingress.redirectCode=200", "fleet.ingress.redirectCode"),
+        ("controller.ingress=false,controller.gatewayAPI=false", "controller.gatewayAPI"),
+        ("fleet.ingress.hsts.enabled=false", "ingress"),
+        ("fleet.settings.blockedSource={10.0.0.0/8}", "fleet.settings.blockedSource"),
+        ("fleet.settings.ingress.redirectStatusCode=200", "fleet.settings.ingress.redirectStatusCode"),
         ("controller.certificateLifetime=1day", "controller.certificateLifetime"),
-        ("prometheusRule.enabled=true,prometheusRule.without={Typo}", "prometheusRule.without"),
+        ("prometheusRule.enabled=true,prometheusRule.excludedAlerts={Typo}", "prometheusRule.excludedAlerts"),
         ("prometheusRule.enabled=true,controller.enabled=false", "prometheusRule.enabled"),
         ("grafanaDashboard.enabled=true,controller.enabled=false", "grafanaDashboard.enabled"),
         ("controller.image.tag=sha256:abc", "controller.image.tag"),
@@ -150,7 +151,7 @@ fn only_enabled_inputs_get_a_class_and_rbac_rules() -> Result<()> {
         (&[CRDS], &["GatewayClass", "IngressClass"]),
         (&["--set=fleet.gatewayClass.create=true"], &["GatewayClass", "IngressClass"]),
         (&[CRDS, "--set=fleet.gatewayClass.create=false"], &["IngressClass"]),
-        (&[CRDS, "--set=controller.gatewayApi=false,fleet.gatewayClass.create=true"], &["IngressClass"]),
+        (&[CRDS, "--set=controller.gatewayAPI=false,fleet.gatewayClass.create=true"], &["IngressClass"]),
         (&[CRDS, "--set=controller.ingress=false"], &["GatewayClass"]),
     ] {
         let Some(objects) = release(arguments).transpose()? else { return Ok(()) };
@@ -159,7 +160,7 @@ fn only_enabled_inputs_get_a_class_and_rbac_rules() -> Result<()> {
         ensure!(classes.iter().eq(expected), "{arguments:?}: {classes:?}");
         let (rules, text) = (rules(&objects, "ClusterRole")?, Value::from(objects).to_string());
         for (value, flag, resource) in
-            [("ingress=false", "--ingress=false", "ingresses"), ("gatewayApi=false", "--gateway-api=false", "gateways")]
+            [("ingress=false", "--ingress=false", "ingresses"), ("gatewayAPI=false", "--gateway-api=false", "gateways")]
         {
             let is_off = arguments.iter().any(|argument| argument.contains(value));
             ensure!(text.contains(flag) == is_off, "{arguments:?}: {flag}");
@@ -340,7 +341,7 @@ fn services_and_policies_follow_the_listeners_by_number_and_redirects_use_the_po
         let targets = [0, 1].map(|at| &spec("Service", "scalws-default")["ports"][at]["targetPort"]);
         let allowed = [0, 1].map(|at| &spec("NetworkPolicy", "scalws-default")["ingress"][0]["ports"][at]["port"]);
         ensure!(targets == [8080, 8443] && allowed == targets, "{values}: {targets:?} {allowed:?}");
-        let ports = &spec("ProxyFleet", "default")["ingress"]["publicPorts"];
+        let ports = &spec("ProxyFleet", "default")["settings"]["publicPorts"];
         ensure!(ports["https"] == public, "{values}: {ports}");
     }
     Ok(())
@@ -350,7 +351,7 @@ fn services_and_policies_follow_the_listeners_by_number_and_redirects_use_the_po
 fn extra_ports_restart_no_pod_and_must_not_collide() -> Result<()> {
     let with = |ports: &str| {
         let ports = ports.replace('}', r#","protocol":"HTTP"}"#);
-        let values = "--set=fleet.ports.http=8080,fleet.ingress.publicPorts.https=30443";
+        let values = "--set=fleet.ports.http=8080,fleet.settings.publicPorts.https=30443";
         release(&[values, &format!("--set-json=fleet.extraPorts=[{ports}]")])
     };
     let Some(before) = with("").transpose()? else { return Ok(()) };
@@ -361,7 +362,7 @@ fn extra_ports_restart_no_pod_and_must_not_collide() -> Result<()> {
 
     for (ports, other) in [
         (r#"{"port":80,"containerPort":81}"#, "fleet.service.ports.http"),
-        (r#"{"port":30443}"#, "fleet.ingress.publicPorts.https"),
+        (r#"{"port":30443}"#, "fleet.settings.publicPorts.https"),
         (r#"{"port":8080}"#, "fleet.ports.http"),
         (r#"{"port":81,"containerPort":443}"#, "fleet.ports.https"),
         (r#"{"port":9446}"#, "metrics port"),

@@ -84,7 +84,7 @@ fn fleet(name: &str, workload: Value, listeners: Option<Value>) -> Value {
 
 fn with_settings(name: &str, settings: Value) -> Value {
     let mut fleet = fleet(name, workload(), None);
-    fleet["spec"]["ingress"] = settings;
+    fleet["spec"]["settings"] = settings;
     fleet
 }
 
@@ -116,19 +116,25 @@ fn wrong() -> Vec<(Value, &'static str)> {
         (fleet("wrong", json!({ "kind": "DaemonSet", "name": long }), None), "must be a DNS label"),
         (fleet("wrong", json!({ "kind": "Pod", "name": "edge" }), None), "spec.workload.kind"),
         (fleet("wrong", json!({ "kind": "DaemonSet" }), None), "spec.workload.name"),
-        (with(json!({ "blockedSources": ["10.0.0.0/33"] })), "must be a CIDR"),
+        (with(json!({ "blockedSourceRanges": ["10.0.0.0/33"] })), "must be a CIDR"),
         (with(json!({ "blockedSource": ["10.0.0.0/8"] })), "unknown field"),
-        (with(json!({ "redirectCode": 200 })), "spec.ingress.redirectCode"),
-        (with(json!({ "publicPorts": { "https": 70_000 } })), "spec.ingress.publicPorts.https"),
-        (with(json!({ "defaults": { "proxyBodySize": "8m" } })), "spec.ingress.defaults.proxyBodySize"),
-        (with(json!({ "globalAuth": { "method": "GET" } })), "spec.ingress.globalAuth.url"),
-        (with(json!({ "tls": { "versions": ["TLSv1.1"] } })), "spec.ingress.tls.versions"),
+        (with(json!({ "ingress": {"redirectStatusCode": 200} })), "spec.settings.ingress.redirectStatusCode"),
+        (with(json!({ "blockedSources": ["10.0.0.0/8"] })), "was renamed to blockedSourceRanges"),
+        (with(json!({ "defaults": { "sslRedirect": false } })), "was renamed to spec.settings.ingress.defaults"),
+        (with(json!({ "ingress": { "defaults": { "customHttpErrors": [404] } } })), "was renamed to customHTTPErrors"),
+        (with(json!({ "publicPorts": { "https": 70_000 } })), "spec.settings.publicPorts.https"),
+        (
+            with(json!({ "ingress": {"defaults": {"proxyBodySizeBytes": "8m"}} })),
+            "spec.settings.ingress.defaults.proxyBodySizeBytes",
+        ),
+        (with(json!({ "globalAuth": { "method": "GET" } })), "spec.settings.globalAuth.url"),
+        (with(json!({ "tls": { "versions": ["TLSv1.1"] } })), "spec.settings.tls.versions"),
         (with(json!({ "headers": { "request": { "Host": "a" } } })), "excluding reserved headers"),
         (with(json!({ "headers": { "hide": ["Content-Length"] } })), "excluding reserved headers"),
-        (with(json!({ "headers": { "response": { "X-A": "a\nb" } } })), "spec.ingress.headers.response"),
+        (with(json!({ "headers": { "response": { "X-A": "a\nb" } } })), "spec.settings.headers.response"),
         (
             with(json!({ "tenancy": { "budget": { "namespaces": { "a": -1 } } } })),
-            "spec.ingress.tenancy.budget.namespaces",
+            "spec.settings.tenancy.budget.namespaces",
         ),
     ]
 }
@@ -150,7 +156,7 @@ fn words(line: Option<&str>) -> Vec<String> {
 /// Checks the CRD's validation messages and printer columns.
 fn the_definition_holds(plane: &ControlPlane) -> Result<()> {
     for (object, why) in wrong() {
-        if let Some(mut settings) = object["spec"].get("ingress").cloned() {
+        if let Some(mut settings) = object["spec"].get("settings").cloned() {
             ensure!(
                 !translate::objects::remove_bad_settings(&mut settings).is_empty(),
                 "{object} is accepted from a manifest directory"
@@ -222,7 +228,7 @@ fn a_migration_is_examined(plane: &ControlPlane) -> Result<()> {
         let ran = scalwsctl(["migrate", "--cluster", "--kubeconfig", &kubeconfig.display().to_string(), "-o", "json"])?;
         let report: Value = serde_json::from_slice(&ran.stdout).with_context(|| format!("{ran:?}"))?;
         let (objects, settings) =
-            (report["objects"].as_array().context("no objects")?, &report["values"]["fleet"]["ingress"]);
+            (report["objects"].as_array().context("no objects")?, &report["values"]["fleet"]["settings"]);
         ensure!(
             objects.len() == MANY && report["left_out"] == json!({ "edge": 1, "other": 1 }),
             "{} were read",

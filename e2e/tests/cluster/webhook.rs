@@ -73,9 +73,9 @@ fn only_added_faults_are_denied(plane: &ControlPlane) -> Result<()> {
     fails_with(kubectl(plane, "label ingress old a=b --warnings-as-errors"), &["labeled", "not a valid CIDR"])?;
     kubectl(plane, "delete ingress old")?;
 
-    let mut patch = json!({ "spec": { "ingress": { "globalAuth": { "url": "http://auth.test/$typo" } } } });
+    let mut patch = json!({ "spec": { "settings": { "globalAuth": { "url": "http://auth.test/$typo" } } } });
     let line = "patch proxyfleet default -n scalws-system --dry-run=server --type=merge -p";
-    fails_with(kubectl(plane, &format!("{line} {patch}")), &["denied the request", "spec.ingress.globalAuth.url:"])?;
+    fails_with(kubectl(plane, &format!("{line} {patch}")), &["denied the request", "spec.settings.globalAuth.url:"])?;
     patch["metadata"] = json!({ "labels": { "app.kubernetes.io/version": "99.0.0" } });
     kubectl(plane, &format!("{line} {patch}")).context("an upgrade is not checked by the old release").map(drop)
 }
@@ -162,7 +162,7 @@ fn only_the_api_server_is_told_what_is_missing(plane: &ControlPlane, pod: &Pod) 
 /// The Ingress `default/live` has the host until the fleet assigns it by a label.
 fn a_host_outside_the_domains_of_a_namespace_is_denied(plane: &ControlPlane, pod: &Pod) -> Result<()> {
     let assign = |domains: Value| {
-        let patch = json!({ "spec": { "ingress": { "tenancy": { "domains": domains } } } });
+        let patch = json!({ "spec": { "settings": { "tenancy": { "domains": domains } } } });
         kubectl(plane, &format!("patch proxyfleet default -n scalws-system --type=merge -p {patch}"))
     };
     fails_with(assign(json!([{ "domain": "shop.test" }])), &["must have either domain or host"])?;

@@ -134,7 +134,7 @@ async fn a_deleted_or_rejected_default_fleet_keeps_its_access_control_and_is_not
     let (shop, operator, up) = start()?;
     let status = async || anyhow::Ok(get(up.file().http, "first.example.com", "/").await?.status);
     let fails = |line, text| until(Duration::from_secs(30), text, || Ok(operator.run(line, 1, &[text]).is_ok()));
-    shop.write("fleet.yaml", &fleet("ingress: {defaults: {allowlistSourceRange: [10.0.0.0/8]}}"))?;
+    shop.write("fleet.yaml", &fleet("settings: {defaultAllowSourceRanges: [10.0.0.0/8]}"))?;
     shop.write("named.yaml", CLASS)?;
     up.wait()?;
     assert_eq!(status().await?, 403);

@@ -11,8 +11,8 @@ metadata: {name: paths, namespace: shop}
 spec:
   requestHeaders: {set: [{name: X-Key, value: hunter2}]}
   rules:
-  - {when: [{path: {prefix: [/a/private]}}], respond: {status: 404}}
-  - {when: [{path: {exact: [/old]}}], redirect: {status: 301, url: 'https://new.test$request_uri'}}
+  - {when: [{path: {prefix: [/a/private]}}], respond: {statusCode: 404}}
+  - {when: [{path: {exact: [/old]}}], redirect: {statusCode: 301, url: 'https://new.test$request_uri'}}
 ---
 apiVersion: scalws.io/v1alpha1
 kind: RoutePolicy

@@ -94,7 +94,7 @@ fn hosts_lists_the_owners_and_its_pinned_block_keeps_them_across_a_restart() -> 
     let pinned = String::from_utf8(scalwsctl(["hosts", "--pin", "--state", &state])?.stdout)?.replace('\n', "\n    ");
     up.stop()?;
     let fleet = "apiVersion: scalws.io/v1alpha1\nkind: ProxyFleet\nmetadata: {name: default, namespace: scalws}\n\
-        spec:\n  workload: {kind: Deployment, name: local}\n  ingress:\n    ";
+        spec:\n  workload: {kind: Deployment, name: local}\n  settings:\n    ";
     shop.write("fleet.yaml", &format!("{fleet}{pinned}  requireAssignment: true\n"))?;
     let up = shop.up(&Options::default())?;
     let (_, text) = run(&shop, "hosts")?;

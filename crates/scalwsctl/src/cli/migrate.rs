@@ -29,7 +29,7 @@ pub struct MigrateArguments {
     /// The ingress-nginx ConfigMap [default: discovered from its flags, name or labels].
     #[arg(long, value_name = "NS/NAME", value_parser = config_map)]
     pub configmap: Option<NamespacedName>,
-    /// Use fleet.ingress from this Helm values file instead of converting the ConfigMap. With acme.directory, also
+    /// Use fleet.settings from this Helm values file instead of converting the ConfigMap. With acme.directory, also
     /// report the hosts for which a certificate would be ordered.
     #[arg(long, value_name = "FILE")]
     pub values: Option<PathBuf>,

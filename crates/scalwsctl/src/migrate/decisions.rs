@@ -20,9 +20,9 @@ fn decision(about: &str, question: &str, affects: Vec<String>, options: &[(&str,
     Decision { about: about.to_owned(), question: question.to_owned(), affects, options: options.collect() }
 }
 
-/// Returns the YAML that sets `value` at a dotted path below `fleet.ingress`.
+/// Returns the YAML that sets `value` at a dotted path below `fleet.settings`.
 fn setting(path: &str, value: &str) -> String {
-    let keys = ["fleet", "ingress"].into_iter().chain(path.split('.')).enumerate();
+    let keys = ["fleet", "settings"].into_iter().chain(path.split('.')).enumerate();
     let lines = Vec::from_iter(keys.map(|(depth, key)| format!("{}{key}:", "  ".repeat(depth))));
     format!("{} {value}", lines.join("\n"))
 }
@@ -33,11 +33,11 @@ fn reference(ingress: &NamespacedName) -> String {
 
 /// Adds `names` to a list in `tenancy`, and returns those that it did not have.
 fn allow(plan: &mut Plan, field: &str, names: impl IntoIterator<Item = String>) -> Vec<String> {
-    let list = plan.values["fleet"]["ingress"]["tenancy"][field].as_array().cloned().unwrap_or_default();
+    let list = plan.values["fleet"]["settings"]["tenancy"][field].as_array().cloned().unwrap_or_default();
     let mut seen: BTreeSet<String> = list.iter().filter_map(Value::as_str).map(str::to_ascii_lowercase).collect();
     let added = Vec::from_iter(names.into_iter().filter(|name| seen.insert(name.to_ascii_lowercase())));
     if !added.is_empty() {
-        plan.values["fleet"]["ingress"]["tenancy"][field] =
+        plan.values["fleet"]["settings"]["tenancy"][field] =
             list.into_iter().chain(added.iter().map(|name| json!(name))).collect();
     }
     added
@@ -59,7 +59,7 @@ pub(super) fn allow_response_headers(plan: &mut Plan) {
     );
     let all = setting(
         "tenancy.allowedResponseHeaders",
-        &plan.values["fleet"]["ingress"]["tenancy"]["allowedResponseHeaders"].to_string(),
+        &plan.values["fleet"]["settings"]["tenancy"]["allowedResponseHeaders"].to_string(),
     );
     let options = [
         ("Yes: values.yaml already has this", all),
@@ -176,12 +176,15 @@ fn trusted_proxies(report: &Report) -> Option<Decision> {
 }
 
 fn proxy_protocol(report: &Report) -> Option<Decision> {
-    let peers = report.values["fleet"]["ingress"]["proxyProtocol"].as_array()?;
+    let peers = report.values["fleet"]["settings"]["proxyProtocolSourceRanges"].as_array()?;
     peers.iter().filter_map(Value::as_str).find(|peer| peer.ends_with("/0"))?;
     let question = "As in ingress-nginx, every peer may send a PROXY protocol header and so choose its address. Can \
                     anything but your load balancer reach the proxies?";
     let options = [
-        (&*format!("Yes: {IN_VALUES}, with the load balancer's CIDRs"), setting("proxyProtocol", "[CIDR, CIDR]")),
+        (
+            &*format!("Yes: {IN_VALUES}, with the load balancer's CIDRs"),
+            setting("proxyProtocolSourceRanges", "[CIDR, CIDR]"),
+        ),
         ("No: keep the values", String::new()),
     ];
     Some(decision("proxy-protocol", question, Vec::new(), &options))
@@ -194,7 +197,7 @@ fn backend_tls(report: &Report, prefix: &str) -> Option<Decision> {
     let affects = Vec::from_iter(objects.map(|object| object.reference.clone()));
     affects.first()?;
     let mut namespaces: BTreeSet<&str> = affects.iter().filter_map(|reference| reference.split('/').nth(1)).collect();
-    let allowed = report.values["fleet"]["ingress"]["tenancy"]["unverifiedBackends"].as_array();
+    let allowed = report.values["fleet"]["settings"]["tenancy"]["unverifiedBackends"].as_array();
     namespaces.extend(allowed.into_iter().flatten().filter_map(Value::as_str));
     let question = "ingress-nginx accepted any certificate from HTTPS backends. ScalWS verifies it, so requests fail \
                     until you choose one of these for each Ingress. Which CA signed the backend's certificate?";

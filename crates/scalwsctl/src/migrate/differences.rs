@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use translate::NamespacedName;
 use translate::annotations::{Entry, entry};
-use translate::objects::IngressSettings;
+use translate::objects::ProxySettings;
 
 use super::ingress::{Location, NginxIngress};
 use super::report::{Compatibility, Remark};
@@ -16,15 +16,15 @@ pub(super) struct Difference<Predicate> {
     applies: Predicate,
 }
 
-type Global = Difference<fn(&IngressSettings) -> bool>;
+type Global = Difference<fn(&ProxySettings) -> bool>;
 type PerIngress = Difference<fn(&NginxIngress, &IngressIndex<'_>) -> bool>;
 
 /// Differences that affect every Ingress.
 pub(super) const GLOBAL: [Global; 6] = [
     Global {
         name: "balancing",
-        text: "round robin skips an endpoint that is busier than others; set defaults.roundRobin for strict turns",
-        applies: |settings| !settings.defaults.round_robin,
+        text: "round robin skips an endpoint that is busier than others; set ingress.defaults.roundRobin for strict turns",
+        applies: |settings| !settings.ingress.defaults.round_robin,
     },
     Global {
         name: "forwarded-headers",
@@ -127,7 +127,7 @@ pub(super) const PER_INGRESS: [PerIngress; 9] = [
     },
     PerIngress {
         name: "exempt-paths",
-        text: "noAuthPaths and noRedirectPaths do not exempt a path that is rewritten, is a regular expression, or \
+        text: "noAuthPaths and ingress.noRedirectPaths do not exempt a path that is rewritten, is a regular expression, or \
          also matches non-exempt paths",
         applies: |ingress, all| {
             ingress.locations().any(|at| {
@@ -172,11 +172,11 @@ pub(super) struct IngressIndex<'a> {
 }
 
 impl<'a> IngressIndex<'a> {
-    pub(super) fn of(ingresses: &'a [NginxIngress], settings: &'a IngressSettings) -> IngressIndex<'a> {
+    pub(super) fn of(ingresses: &'a [NginxIngress], settings: &'a ProxySettings) -> IngressIndex<'a> {
         let (canaries, mains): (Vec<_>, Vec<_>) = ingresses.iter().partition(|ingress| ingress.uses("canary"));
         let shadowed: BTreeSet<_> =
             canaries.into_iter().flat_map(NginxIngress::locations).map(|at| (at.host, at.path)).collect();
-        let exempt = settings.no_auth_paths.iter().chain(&settings.no_redirect_paths).collect();
+        let exempt = settings.no_auth_paths.iter().chain(&settings.ingress.no_redirect_paths).collect();
         let mut all = IngressIndex { exempt, ..IngressIndex::default() };
         for ingress in mains {
             for host in ingress.hosts() {
@@ -231,11 +231,11 @@ impl<Predicate> Difference<Predicate> {
     }
 }
 
-pub(super) fn global(settings: &IngressSettings) -> Vec<Remark> {
+pub(super) fn global(settings: &ProxySettings) -> Vec<Remark> {
     GLOBAL.iter().filter(|difference| (difference.applies)(settings)).map(Difference::remark).collect()
 }
 
-pub(super) fn for_ingress(ingress: &NginxIngress, all: &IngressIndex<'_>, settings: &IngressSettings) -> Vec<Remark> {
+pub(super) fn for_ingress(ingress: &NginxIngress, all: &IngressIndex<'_>, settings: &ProxySettings) -> Vec<Remark> {
     let entries =
         ingress.annotations.keys().filter_map(|name| entry(name)).filter(|entry| !entry.difference.is_empty());
     let annotated = entries.filter_map(|entry| {
@@ -251,7 +251,7 @@ pub(super) fn for_ingress(ingress: &NginxIngress, all: &IngressIndex<'_>, settin
 
 /// Rates an annotation's documented difference for this Ingress. Returns `None` if it does not apply, and `Same` if it
 /// applies only in cases that another remark reports.
-fn rate_difference(entry: &Entry, ingress: &NginxIngress, settings: &IngressSettings) -> Option<Compatibility> {
+fn rate_difference(entry: &Entry, ingress: &NginxIngress, settings: &ProxySettings) -> Option<Compatibility> {
     let value = ingress.value(entry.name);
     let only_if = |applies: bool| applies.then_some(Compatibility::Differs);
     let same_unless = |differs: bool| only_if(differs).or(Some(Compatibility::Same));

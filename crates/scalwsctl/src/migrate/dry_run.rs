@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use translate::objects::{IngressSettings, PortRef, remove_bad_settings};
+use translate::objects::{PortRef, ProxySettings, remove_bad_settings};
 use translate::{
     BUILTIN_CLASS, Change, ClusterState, Finding, NamespacedName, Object, ObjectId, Settings, Severity, reasons,
     translate,
@@ -37,7 +37,7 @@ const BROKEN_BEFORE: &[&str] = &[reasons::SERVICE_NOT_FOUND, reasons::PORT_NOT_F
 /// Builds the report for the inventory with `plan` applied. `acme` switches ACME on.
 pub(super) fn run(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool) -> Result<Report> {
     let (values, mut setting_remarks) = (plan.values.clone(), plan.settings.clone());
-    let settings: IngressSettings = serde_json::from_value(values["fleet"]["ingress"].clone())?;
+    let settings: ProxySettings = serde_json::from_value(values["fleet"]["settings"].clone())?;
     let Ingresses { selected, invalid, mut left_out } = nginx.converted_ingresses(inventory, plan);
     let unrendered = nginx.unrendered(inventory, &mut left_out);
     let (cluster_state, assumed) = cluster_state(inventory, plan, &selected, &settings, acme)?;
@@ -67,7 +67,7 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool)
                     .iter()
                     // The remarks on backend TLS below say the same.
                     .filter(|finding| !backend_tls::REASONS.contains(&finding.reason))
-                    .map(|finding| remark(finding, index.shares_a_host(ingress), &settings.annotations_prefix))
+                    .map(|finding| remark(finding, index.shares_a_host(ingress), &settings.ingress.annotations_prefix))
                     .map(with_advice),
             );
             remarks.extend(backend_tls::remarks(ingress, index.inherits_tls(ingress), draft, &translation));
@@ -106,7 +106,7 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool)
     Ok(report)
 }
 
-/// Replaces the converted `fleet.ingress` with that of `--values`.
+/// Replaces the converted `fleet.settings` with that of `--values`.
 pub(super) fn override_settings(plan: &mut Plan, mut overrides: Value) {
     let Plan { values, settings: remarks, .. } = plan;
     // With explicit values, the user has already decided about unconvertible settings.
@@ -114,8 +114,8 @@ pub(super) fn override_settings(plan: &mut Plan, mut overrides: Value) {
     remarks.iter_mut().for_each(|remark| remark.result = remark.result.max(Compatibility::Differs));
     let bad = remove_bad_settings(&mut overrides);
     remarks.extend(bad.iter().map(|bad| Remark::new(Compatibility::Refused, &bad.field, &bad.why)));
-    diff_settings("fleet.ingress", &values["fleet"]["ingress"], &overrides, remarks);
-    values["fleet"]["ingress"] = overrides;
+    diff_settings("fleet.settings", &values["fleet"]["settings"], &overrides, remarks);
+    values["fleet"]["settings"] = overrides;
 }
 
 /// Adds a remark for each converted setting that differs in `overrides`.
@@ -138,7 +138,7 @@ pub(super) fn cluster_state(
     inventory: &Inventory,
     plan: &Plan,
     ingresses: &[NginxIngress],
-    settings: &IngressSettings,
+    settings: &ProxySettings,
     acme: bool,
 ) -> Result<(ClusterState, BTreeSet<ObjectId>)> {
     // Loopback endpoints occur only in directories for `up --echo`; an API server rejects them.
@@ -150,7 +150,7 @@ pub(super) fn cluster_state(
     let mut put = |object: Object| cluster_state.apply(&Change::Put(object.into()));
     put(Object::from_value(json!({
         "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": { "namespace": FLEET.0, "name": FLEET.1 },
-        "spec": { "workload": { "kind": "Deployment", "name": "proxies" }, "ingress": plan.values["fleet"]["ingress"] },
+        "spec": { "workload": { "kind": "Deployment", "name": "proxies" }, "settings": plan.values["fleet"]["settings"] },
     }))?);
     let mut needs: BTreeMap<ObjectId, BTreeSet<Need>> = BTreeMap::new();
     for ingress in ingresses {
@@ -167,7 +167,7 @@ pub(super) fn cluster_state(
         put(Object::from_value(object.clone())?);
     }
     if let Some(backend) = &settings.default_backend {
-        let id = ObjectId::new("Service", NamespacedName::new(FLEET.0, &backend.service));
+        let id = ObjectId::new("Service", NamespacedName::new(FLEET.0, &backend.service_name));
         needs
             .entry(id)
             .or_default()

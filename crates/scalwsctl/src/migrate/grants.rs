@@ -16,7 +16,7 @@ const NAME_MAX: usize = 253;
 
 /// Adds one grant for each pair of a referring namespace and a Secret.
 pub(super) fn add(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan) {
-    let default = plan.values["fleet"]["ingress"]["tls"]["defaultCertificate"].as_str();
+    let default = plan.values["fleet"]["settings"]["tls"]["defaultCertificate"].as_str();
     if let Some(secret) = default.and_then(|name| named(name, FLEET.0)).filter(|secret| &*secret.namespace != FLEET.0) {
         plan.objects.push(grant("scalws.io", "ProxyFleet", FLEET.0, &secret));
     }

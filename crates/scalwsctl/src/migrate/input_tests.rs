@@ -124,8 +124,8 @@ spec:
     let report = assess(release, None);
     assert_eq!(report.config_map.as_deref(), Some("net/edge-ingress-nginx-controller"));
     assert!(report.classes.contains("public") && report.unread.is_empty(), "{}", text(&report));
-    let settings = &report.values["fleet"]["ingress"];
-    assert_eq!(settings["defaults"]["proxyBodySize"], 2 << 20);
+    let settings = &report.values["fleet"]["settings"];
+    assert_eq!(settings["ingress"]["defaults"]["proxyBodySizeBytes"], 2 << 20);
     assert_eq!(settings["headers"]["response"]["X-Team"], "a");
     for flag in ["--tcp-services-configmap", "--default-ssl-certificate"] {
         assert!(report.settings.iter().any(|remark| remark.about == flag), "{flag}: {}", text(&report));
@@ -165,7 +165,7 @@ fn a_login_service_outside_the_namespace_is_allowed_in_the_values() {
     ] {
         let manifest = ingress(&format!("auth-url: 'http://{host}/auth'"), "");
         let report = assess(&manifest, None);
-        assert_eq!(report.values["fleet"]["ingress"]["tenancy"]["subrequestTargets"], entries, "{host}");
+        assert_eq!(report.values["fleet"]["settings"]["tenancy"]["subrequestTargets"], entries, "{host}");
         assert_eq!(report.exit_code(false), 0, "{host}");
     }
     let manifest = ingress("auth-url: 'http://login.sso.svc/'", "");

@@ -81,7 +81,7 @@ fn examine(arguments: &MigrateArguments) -> Result<u8> {
     Ok(report.exit_code(arguments.strict))
 }
 
-/// Converts the settings and, with `--write`, the objects. `overrides` replaces the converted `fleet.ingress`.
+/// Converts the settings and, with `--write`, the objects. `overrides` replaces the converted `fleet.settings`.
 fn convert(inventory: &Inventory, nginx: &Nginx, arguments: &MigrateArguments, overrides: Option<Value>) -> Plan {
     let (values, settings) = settings::convert(inventory, nginx);
     let mut plan = Plan { values, settings, ..Plan::default() };
@@ -112,12 +112,13 @@ fn assess(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool) -> Resu
     Ok(report)
 }
 
-/// Reads `fleet.ingress` from a Helm values file, and whether the file switches ACME on.
+/// Reads `fleet.settings` from a Helm values file, and whether the file switches ACME on.
 fn read_values_file(file: &Path) -> Result<(Value, bool)> {
     let read = || -> Result<(Value, bool)> {
         let values = manifests::values(&std::fs::read(file)?).into_iter().next().context("the file is empty")??;
-        let ingress =
-            values.pointer("/fleet/ingress").context("fleet.ingress is missing; see --print-values for the format")?;
+        let ingress = values
+            .pointer("/fleet/settings")
+            .context("fleet.settings is missing; see --print-values for the format")?;
         Ok((ingress.clone(), values["acme"]["directory"].as_str().is_some_and(|url| !url.is_empty())))
     };
     read().with_context(|| format!("failed to load --values {}", file.display()))

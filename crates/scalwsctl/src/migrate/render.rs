@@ -35,7 +35,7 @@ pub(super) fn text(report: &Report, values: &str, wide: bool, paint: Paint) -> S
         report.objects.iter().filter(|object| object.remarks.iter().any(|remark| remark.about == BACKEND_TLS));
     let sections = [
         (
-            "HELM VALUES (fleet.ingress becomes spec.ingress of the ProxyFleet)",
+            "HELM VALUES (fleet.settings becomes spec.settings of the ProxyFleet)",
             values.lines().map(|line| format!("  {line}\n")).collect(),
         ),
         (&format!("SETTINGS{source}"), remarks(&report.settings, "  ", paint)),

@@ -1,11 +1,11 @@
-//! Converts the ingress-nginx ConfigMap and flags to `fleet.ingress` and `tracing`, with a remark for every key.
+//! Converts the ingress-nginx ConfigMap and flags to `fleet.settings` and `tracing`, with a remark for every key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use config::limits::RESPONSE_HEAD_BYTES_MAX;
 use config::{ClientLimits, Network};
 use serde_json::{Value, json};
-use translate::objects::{CompressionSettings, IngressSettings, remove_bad_settings};
+use translate::objects::{CompressionSettings, ProxySettings, remove_bad_settings};
 use translate::{NamespacedName, annotations};
 
 use super::inventory::{Inventory, named};
@@ -45,7 +45,7 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remar
     // `gateway::streams` converts these.
     converter.input.retain(|key, _| !STREAMS.contains(&key.as_str()));
     let (settings, remarks) = converter.finish();
-    let mut values = json!({ "fleet": { "ingress": settings } });
+    let mut values = json!({ "fleet": { "settings": settings } });
     if let Some(tracing) = tracing {
         values["tracing"] = tracing;
     }
@@ -130,16 +130,16 @@ impl Converter {
         const TRUSTED: &str = "forwarded.trustedProxies";
         let all_headers = self.is_on("use-forwarded-headers", TRUSTED);
         let address = self.is_on("enable-real-ip", TRUSTED);
-        let proxy_protocol = self.is_on("use-proxy-protocol", "proxyProtocol");
-        let peers = self.take("proxy-real-ip-cidr", if proxy_protocol { "proxyProtocol" } else { TRUSTED });
+        let proxy_protocol = self.is_on("use-proxy-protocol", "proxyProtocolSourceRanges");
+        let peers = self.take("proxy-real-ip-cidr", if proxy_protocol { "proxyProtocolSourceRanges" } else { TRUSTED });
         let peers = peers.unwrap_or_else(|| "0.0.0.0/0,::/0".to_owned());
         let trusts_all = keys::entries(&peers).any(|peer| peer.parse().is_ok_and(|network: Network| network.is_all()));
         if proxy_protocol {
-            self.set("proxyProtocol", Syntax::Texts.read(&peers));
+            self.set("proxyProtocolSourceRanges", Syntax::Texts.read(&peers));
             let message = if trusts_all {
-                "any peer can spoof its address; restrict proxyProtocol to your load balancers"
+                "any peer can spoof its address; restrict proxyProtocolSourceRanges to your load balancers"
             } else {
-                "only peers listed in proxyProtocol send the PROXY header; all others must connect without it"
+                "only peers listed in proxyProtocolSourceRanges send the PROXY header; all others must connect without it"
             };
             self.remark(Differs, "use-proxy-protocol", message);
         }
@@ -179,14 +179,14 @@ impl Converter {
     }
 
     fn forwarding(&mut self) {
-        if let Some(name) = self.take("load-balance", "defaults.roundRobin") {
-            self.set("defaults.roundRobin", name != "ewma");
+        if let Some(name) = self.take("load-balance", "ingress.defaults.roundRobin") {
+            self.set("ingress.defaults.roundRobin", name != "ewma");
         }
-        if let Some(seconds) = self.take("proxy-connect-timeout", "defaults.proxyConnectTimeout") {
+        if let Some(seconds) = self.take("proxy-connect-timeout", "ingress.defaults.proxyConnectTimeoutSeconds") {
             // All three timeouts are often set to one large value; nginx also stops connecting after 75 s.
             let seconds = Syntax::Number.read(&seconds);
             self.set(
-                "defaults.proxyConnectTimeout",
+                "ingress.defaults.proxyConnectTimeoutSeconds",
                 seconds.as_u64().map_or(seconds, |seconds| seconds.min(75).into()),
             );
         }
@@ -198,7 +198,7 @@ impl Converter {
             ((1024_u32, ClientLimits::HEAD_BYTES_MAX), (64_u32 << 10, RESPONSE_HEAD_BYTES_MAX));
         for (key, path, syntax, (least, most)) in [
             ("large-client-header-buffers", "clients.maxHeaderBytes", Syntax::Buffers, of_request),
-            ("proxy-buffer-size", "defaults.proxyBufferSize", Syntax::Size, of_response),
+            ("proxy-buffer-size", "ingress.defaults.proxyBufferSizeBytes", Syntax::Size, of_response),
         ] {
             let Some(size) = self.take(key, path).map(|text| syntax.read(&text)) else { continue };
             if size.as_u64() > Some(most.into()) {
@@ -259,31 +259,36 @@ impl Converter {
 
     fn limits(&mut self) {
         let [rate, concurrent] =
-            ["limit-req-status-code", "limit-conn-status-code"].map(|key| self.take(key, "limitStatus"));
+            ["limit-req-status-code", "limit-conn-status-code"].map(|key| self.take(key, "ingress.limitStatusCode"));
         let Some(status) = rate.as_ref().or(concurrent.as_ref()) else { return };
-        self.set("limitStatus", Syntax::Number.read(status));
+        self.set("ingress.limitStatusCode", Syntax::Number.read(status));
         if rate.as_deref().unwrap_or("503") != concurrent.as_deref().unwrap_or("503") {
-            self.remark(Differs, "limit-conn-status-code", "limitStatus applies to both rate and connection limits");
+            self.remark(
+                Differs,
+                "limit-conn-status-code",
+                "ingress.limitStatusCode applies to both rate and connection limits",
+            );
         }
     }
 
     fn access_log(&mut self) {
-        let off =
-            ["disable-access-log", "disable-http-access-log"].map(|key| self.is_on(key, "accessLog")).contains(&true);
-        self.take("log-format-escape-json", "accessLog");
-        let own = self.take("log-format-upstream", "accessLog").filter(|_| !off);
+        let off = ["disable-access-log", "disable-http-access-log"]
+            .map(|key| self.is_on(key, "accessLogFormat"))
+            .contains(&true);
+        self.take("log-format-escape-json", "accessLogFormat");
+        let own = self.take("log-format-upstream", "accessLogFormat").filter(|_| !off);
         let (format, fields) = match &own {
-            Some(format) if format.trim_start_matches('\'').starts_with('{') => ("Json", "JSON with fixed field names"),
+            Some(format) if format.trim_start_matches('\'').starts_with('{') => ("JSON", "JSON with fixed field names"),
             _ => ("IngressNginx", "the default format of ingress-nginx"),
         };
         if own.is_some() {
             let message = format!(
-                "nginx log formats are not interpreted; accessLog: {format} applies instead, which is {fields} \
+                "nginx log formats are not interpreted; accessLogFormat: {format} applies instead, which is {fields} \
                  (docs/reference/clients.md); update your log parsers"
             );
             self.remark(Differs, "log-format-upstream", message);
         }
-        self.set("accessLog", if off { "None" } else { format });
+        self.set("accessLogFormat", if off { "None" } else { format });
     }
 
     /// Returns the chart's `tracing` values, if a collector is set.
@@ -335,7 +340,7 @@ impl Converter {
             }
             self.set(path, name);
         }
-        let (flag, path) = ("--default-backend-service", "defaultBackend.service");
+        let (flag, path) = ("--default-backend-service", "defaultBackend.serviceName");
         if let Some(name) = self.take(flag, path) {
             self.set(path, name.rsplit('/').next());
             let fix = "deploy it there, or create an ExternalName Service for";
@@ -374,9 +379,9 @@ impl Converter {
 
     fn finish(mut self) -> (Value, Vec<Remark>) {
         let converted = std::mem::take(&mut self.converted);
-        let defaults = json!(IngressSettings::default());
+        let defaults = json!(ProxySettings::default());
         for bad in remove_bad_settings(&mut self.settings) {
-            let field = bad.field.trim_start_matches("spec.ingress.");
+            let field = bad.field.trim_start_matches("spec.settings.");
             let is_in_it = |path: &str| path == field || path.starts_with(&format!("{field}."));
             let mut keys: Vec<&str> =
                 converted.iter().filter(|(_, path)| is_in_it(path)).map(|(key, _)| *key).collect();

@@ -247,16 +247,21 @@ fn every_documented_key_is_converted_to_its_setting() {
     let data = Value::from_iter(input.split(' ').map(|pair| pair.split_once('=').unwrap()));
     let report =
         report(&[workload("w", flags), config_map("own", data), config_map("more", json!({"X-A": "a"})), one(&[])]);
-    let settings = &report.values["fleet"]["ingress"];
+    let settings = &report.values["fleet"]["settings"];
     for row in translate::objects::settings_markdown().lines().skip(2) {
         let cells = Vec::from_iter(row.split('|').map(|cell| cell.trim().replace('`', "")));
         let value = settings.pointer(&format!("/{}", cells[1].replace('.', "/")));
         for name in cells[5].split_terminator(", ") {
             assert!(reported(&report, name).is_some(), "no remark for {name}");
-            assert!(value.is_some() || cells[1] == "proxyProtocol", "{name} does not lead to {}", cells[1]);
+            assert!(value.is_some() || cells[1] == "proxyProtocolSourceRanges", "{name} does not lead to {}", cells[1]);
         }
     }
-    let read = ["/defaults/proxyBodySize", "/defaults/proxyConnectTimeout", "/tls/versions", "/noAuthPaths"];
+    let read = [
+        "/ingress/defaults/proxyBodySizeBytes",
+        "/ingress/defaults/proxyConnectTimeoutSeconds",
+        "/tls/versions",
+        "/noAuthPaths",
+    ];
     assert_eq!(json!(read.map(|at| settings.pointer(at))), json!([2_097_152, 75, ["TLSv1.3"], []]));
     let tracing = json!({ "endpoint": "http://otel.test:4317", "protocol": "grpc", "serviceName": "edge",
         "sampler": "parentbased_traceidratio", "sampleRatio": 0.25 });
@@ -267,7 +272,7 @@ fn every_documented_key_is_converted_to_its_setting() {
     assert_eq!(of_keys(keys).values["tracing"], tracing);
     assert_eq!(report.exit_code(false), 0, "{}", text(&report, true));
     let proxied = of_keys(json!({"use-proxy-protocol": "true"})).values;
-    assert_eq!(proxied["fleet"]["ingress"]["proxyProtocol"], json!(["0.0.0.0/0", "::/0"]));
+    assert_eq!(proxied["fleet"]["settings"]["proxyProtocolSourceRanges"], json!(["0.0.0.0/0", "::/0"]));
 }
 
 #[test]
@@ -309,8 +314,8 @@ fn a_setting_that_is_not_converted_as_written_names_the_value_that_applies() {
         ("proxy-buffer-size", "2m", "1048576 bytes applies"),
         ("keep-alive-requests", "100", "no limit"),
         ("enable-ocsp", "true", "no OCSP response is stapled"),
-        ("log-format-upstream", "$status", "accessLog: IngressNginx applies"),
-        ("log-format-upstream", "{}", "accessLog: Json applies"),
+        ("log-format-upstream", "$status", "accessLogFormat: IngressNginx applies"),
+        ("log-format-upstream", "{}", "accessLogFormat: JSON applies"),
         ("enable-real-ip", "true", "the peer's address is the client address"),
     ] {
         let remarks = of_keys(json!({key: value})).settings;
@@ -329,7 +334,7 @@ fn compression_keys_become_one_setting() {
             json!({"encodings": ["br", "gzip"], "types": ["font/ttf", "text/css", "text/html"], "minBytes": 20}),
         ),
     ] {
-        assert_eq!(of_keys(keys).values["fleet"]["ingress"]["compression"], expected);
+        assert_eq!(of_keys(keys).values["fleet"]["settings"]["compression"], expected);
     }
 }
 

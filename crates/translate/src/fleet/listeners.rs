@@ -10,7 +10,7 @@ use config::{
 use crate::gateway::fleet::{FleetPorts, Port};
 use crate::ingress::rules::Rules;
 use crate::objects::{
-    AccessLog, ClientSettings, CompressionSettings, FleetProtocol, ForwardedSettings, Hsts, IngressSettings, TlsVersion,
+    AccessLog, ClientSettings, CompressionSettings, FleetProtocol, ForwardedSettings, Hsts, ProxySettings, TlsVersion,
 };
 
 /// Returns one listener per port, first the offered and then the `requested` ones.
@@ -28,10 +28,10 @@ pub(super) fn listeners(
         let options = ListenerOptions { proxy_protocol, access_log, stream_idle_ms, ..ListenerOptions::default() };
         ListenerBody { options, ..ListenerBody::of(ListenerProtocol::Raw) }
     };
-    let tcp = raw(options.proxy_protocol.clone(), clients.stream_idle_timeout);
-    let udp = raw(Default::default(), clients.udp_idle_timeout);
+    let tcp = raw(options.proxy_protocol.clone(), clients.stream_idle_timeout_seconds);
+    let udp = raw(Default::default(), clients.udp_idle_timeout_seconds);
     // An older proxy rejects a listener with this field, which would take HTTPS down during an upgrade.
-    let is_changed = clients.stream_idle_timeout != ClientSettings::default().stream_idle_timeout;
+    let is_changed = clients.stream_idle_timeout_seconds != ClientSettings::default().stream_idle_timeout_seconds;
     let (tls_versions, stream_idle_ms) = (versions(&tls.versions), tcp.options.stream_idle_ms.filter(|_| is_changed));
     let secure = ListenerBody {
         unknown_name: UnknownName::Refuse,
@@ -57,14 +57,14 @@ pub(super) fn listeners(
     ports.offered.iter().chain(requested).copied().map(listener).collect()
 }
 
-pub(super) fn unknown_name(settings: &IngressSettings) -> UnknownName {
+pub(super) fn unknown_name(settings: &ProxySettings) -> UnknownName {
     if settings.tls.reject_handshake { UnknownName::Refuse } else { UnknownName::Default }
 }
 
 /// Returns the options of all listeners. HSTS is among them because a trusted proxy may have terminated TLS.
-fn options(settings: &IngressSettings) -> ListenerOptions {
+fn options(settings: &ProxySettings) -> ListenerOptions {
     ListenerOptions {
-        proxy_protocol: settings.proxy_protocol.clone(),
+        proxy_protocol: settings.proxy_protocol_source_ranges.clone(),
         forwarded: forwarded(&settings.forwarded),
         clients: client_limits(settings.clients),
         underscores_in_headers: settings.headers.allow_underscores,
@@ -72,7 +72,7 @@ fn options(settings: &IngressSettings) -> ListenerOptions {
         response_headers: changes(&settings.headers.response, &settings.headers.hide),
         hsts: hsts(settings.hsts),
         compression: compression(&settings.compression),
-        access_log: match settings.access_log {
+        access_log: match settings.access_log_format {
             AccessLog::Json => AccessLogFormat::Json,
             AccessLog::IngressNginx => AccessLogFormat::IngressNginx,
             AccessLog::None => AccessLogFormat::Off,
@@ -84,10 +84,10 @@ fn options(settings: &IngressSettings) -> ListenerOptions {
 fn client_limits(settings: ClientSettings) -> ClientLimits {
     let ms = |seconds| u64::from(seconds) * 1000;
     ClientLimits {
-        keep_alive_ms: ms(settings.keep_alive_timeout),
-        header_ms: ms(settings.header_timeout),
-        body_ms: ms(settings.body_timeout),
-        send_ms: ms(settings.send_timeout),
+        keep_alive_ms: ms(settings.keep_alive_timeout_seconds),
+        header_ms: ms(settings.header_timeout_seconds),
+        body_ms: ms(settings.body_timeout_seconds),
+        send_ms: ms(settings.send_timeout_seconds),
         head_bytes: settings.max_header_bytes,
     }
 }
@@ -117,7 +117,7 @@ fn changes(set: &BTreeMap<String, String>, remove: &[String]) -> HeaderChanges {
 fn hsts(hsts: Hsts) -> Option<String> {
     let subdomains = if hsts.include_subdomains { "; includeSubDomains" } else { "" };
     let preload = if hsts.preload { "; preload" } else { "" };
-    hsts.enabled.then(|| format!("max-age={}{subdomains}{preload}", hsts.max_age))
+    hsts.enabled.then(|| format!("max-age={}{subdomains}{preload}", hsts.max_age_seconds))
 }
 
 fn versions(named: &[TlsVersion]) -> TlsVersions {

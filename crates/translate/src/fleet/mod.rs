@@ -113,7 +113,7 @@ pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetSta
     let (global, object) = (cluster.settings(), cluster.proxy_fleet(name));
     let flags = global.fleets.get(name).copied();
     let usable = |ports, public| {
-        let mut settings = object.map(|object| (*object.spec.ingress).clone()).unwrap_or_default();
+        let mut settings = object.map(|object| (*object.spec.settings).clone()).unwrap_or_default();
         settings.tenancy.cross_namespace_paths |= global.cross_namespace_paths && *name == global.default_fleet;
         settings.tenancy.tcp_ports = object.map(|object| object.spec.tcp_ports()).unwrap_or_default();
         if global.allow_external_names && object.is_none() {
@@ -138,7 +138,7 @@ pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetSta
 
 /// Returns the state of a Gateway's own fleet. It serves no Ingress, so it has no default backend or certificate.
 pub(crate) fn of_template(template: &FleetTemplate) -> FleetState {
-    let mut settings = template.spec.ingress.clone().unwrap_or_default();
+    let mut settings = template.spec.settings.clone().unwrap_or_default();
     (settings.default_backend, settings.tls.default_certificate) = (None, None);
     let origin = ObjectId::new("ProxyFleetTemplate", template.metadata.key.clone());
     let rules = Rules::new(&origin, settings, &template.bad_settings, DEFAULT);

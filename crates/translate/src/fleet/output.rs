@@ -115,7 +115,7 @@ impl Builder<'_> {
             }
         };
         let message = format!("{why}; proxies serve a self-signed certificate until this is fixed");
-        self.findings.push(Finding::warning(reason, "spec.ingress.tls.defaultCertificate", message));
+        self.findings.push(Finding::warning(reason, "spec.settings.tls.defaultCertificate", message));
         None
     }
 
@@ -124,7 +124,7 @@ impl Builder<'_> {
         let (service, number) = self.rules.default_backend.as_ref().filter(|_| self.rules.closed.is_none())?;
         let found = backend::default_port(self.view.backend(service), *number, false).map_err(|(reason, why)| {
             let message = format!("Service {service} {why}; unmatched requests get 404");
-            self.findings.push(Finding::warning(reason, "spec.ingress.defaultBackend", message));
+            self.findings.push(Finding::warning(reason, "spec.settings.defaultBackend", message));
         });
         let (info, port) = found.ok()?;
         let name = pool::of_service(&mut self.shared, service, info, port, &pool::PoolOptions::default());

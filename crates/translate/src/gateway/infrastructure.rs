@@ -132,7 +132,7 @@ fn parameters<'a>(
         service,
         internal_service,
         limits: own_limits,
-        ingress,
+        settings,
     } = &*object.spec;
     let forbidden = [
         ("pod", pod.is_some()),
@@ -141,7 +141,7 @@ fn parameters<'a>(
         ("autoscaling", autoscaling.is_some()),
         ("internalService", internal_service.is_some()),
         ("limits", own_limits.is_some()),
-        ("ingress", ingress.is_some() || !object.bad_settings.is_empty()),
+        ("settings", settings.is_some() || !object.bad_settings.is_empty()),
         ("service.loadBalancerClass", service.load_balancer_class.is_some()),
         ("service.loadBalancerSourceRanges", !service.load_balancer_source_ranges.is_empty()),
         ("service.ipFamilyPolicy", service.ip_family_policy.is_some()),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::annotations::{self, Annotations, Rejection};
 use super::parse::{Parsed, Route};
 use crate::model::{Finding, reasons};
-use crate::objects::{Ingress, IngressSettings, NamespacedName, ObjectId, StringMap};
+use crate::objects::{Ingress, NamespacedName, ObjectId, ProxySettings, StringMap};
 use crate::references::subrequest::ServiceHost;
 use crate::tenancy::admission::{Age, Refusal};
 use crate::tenancy::cost::{self, Usage};
@@ -28,7 +28,7 @@ pub(crate) fn refuse(requested: &Parsed, refusal: &Refusal) -> Parsed {
         parsed.canary_routes = Box::default();
         parsed.tls = Vec::new();
         parsed.acme = None;
-        let none = annotations::read(&StringMap::default(), &parsed.key.namespace, &IngressSettings::default());
+        let none = annotations::read(&StringMap::default(), &parsed.key.namespace, &ProxySettings::default());
         parsed.annotations = Arc::new(none);
     }
     let message = refusal.message(&age(requested).id);

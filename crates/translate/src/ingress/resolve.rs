@@ -11,7 +11,7 @@ use super::parse::Parsed;
 use super::rules::FleetView;
 use super::{canary, object_ref};
 use crate::model::{Finding, SecretFile, SharedResources, reasons};
-use crate::objects::{IngressSettings, NamespacedName, StringMap};
+use crate::objects::{NamespacedName, ProxySettings, StringMap};
 use crate::references::address;
 use crate::references::certificate::CertificateState;
 use crate::references::files::{self, Files};
@@ -93,7 +93,7 @@ pub(crate) fn resolve(view: &dyn FleetView, parsed: &Parsed) -> Option<Box<Resol
 struct Resolver<'a> {
     view: &'a dyn FleetView,
     parsed: &'a Parsed,
-    settings: &'a IngressSettings,
+    settings: &'a ProxySettings,
     found: ResolvedAnnotations,
 }
 
@@ -142,7 +142,7 @@ impl<'a> Resolver<'a> {
     fn refuse(&mut self, name: &str, why: String) {
         self.found
             .rejections
-            .push(Rejection { annotation: format!("{}/{name}", self.settings.annotations_prefix), why });
+            .push(Rejection { annotation: format!("{}/{name}", self.settings.ingress.annotations_prefix), why });
     }
 
     fn files(&self, secret: &NamespacedName) -> Result<&'a Files, String> {
@@ -179,7 +179,7 @@ impl<'a> Resolver<'a> {
         }
         Err(format!(
             "the header {name} of {kind} {object} is not allowed; the fleet owner must add it to \
-             spec.ingress.tenancy.allowedResponseHeaders"
+             spec.settings.tenancy.allowedResponseHeaders"
         ))
     }
 
@@ -222,7 +222,7 @@ impl<'a> Resolver<'a> {
 
     fn policies(&mut self) {
         let access = &self.parsed.annotations.access;
-        let usual = &self.settings.defaults.allowlist_source_range;
+        let usual = &self.settings.default_allow_source_ranges;
         let copied = || (access.address_suffices() && !usual.is_empty()).then(|| usual.clone());
         let without_auth = PolicyBody {
             deny: access.deny.clone().unwrap_or_default(),
@@ -270,7 +270,7 @@ impl<'a> Resolver<'a> {
         let users = if *is_map { &files.user_map } else { &files.htpasswd };
         let users = users.as_ref().map_err(|why| unusable(secret, why))?;
         if users.excluded > 0 {
-            let field = format!("metadata.annotations[{}/auth-secret]", self.settings.annotations_prefix);
+            let field = format!("metadata.annotations[{}/auth-secret]", self.settings.ingress.annotations_prefix);
             let message = format!(
                 "{} of the users in Secret {secret} cannot log in because each needs {}",
                 users.excluded,
@@ -294,7 +294,7 @@ impl<'a> Resolver<'a> {
         match self.subrequest_pool(server, &mut shared) {
             Ok(pool) => self.found.mirror = Some((pool, shared)),
             Err(why) => {
-                let field = format!("metadata.annotations[{}/mirror-target]", self.settings.annotations_prefix);
+                let field = format!("metadata.annotations[{}/mirror-target]", self.settings.ingress.annotations_prefix);
                 let message = format!("requests are not mirrored: {why}");
                 self.found.findings.push(Finding::warning(reasons::ANNOTATION_IGNORED, field, message));
             }

@@ -1,10 +1,10 @@
-//! `ProxyFleet.spec.ingress` is compiled once into the rules that apply to every Ingress of the fleet.
+//! `ProxyFleet.spec.settings` is compiled once into the rules that apply to every Ingress of the fleet.
 
 use std::sync::Arc;
 
 use super::annotations::{self, Annotations, AuthService, External, Rejection};
 use crate::cluster::{FleetName, FleetSettings};
-use crate::objects::{BadSetting, IngressSettings, NamespacedName, ObjectId, StringMap};
+use crate::objects::{BadSetting, NamespacedName, ObjectId, ProxySettings, StringMap};
 use crate::references::grant::GrantView;
 use crate::references::policy_chain::FleetPolicies;
 use crate::tenancy::domains::Domains;
@@ -20,7 +20,7 @@ pub(crate) trait FleetView: GrantView {
 /// The settings that apply to all Ingresses of a fleet.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Rules {
-    pub(crate) settings: IngressSettings,
+    pub(crate) settings: ProxySettings,
     /// The public HTTP port.
     pub(crate) http_port: u16,
     /// The public HTTPS port, used in redirects.
@@ -41,12 +41,7 @@ pub(crate) struct Rules {
 
 impl Rules {
     /// Compiles the settings of `origin`, a ProxyFleet or a template. `public` is the default for `publicPorts`.
-    pub(crate) fn new(
-        origin: &ObjectId,
-        settings: IngressSettings,
-        bad: &[BadSetting],
-        public: FleetSettings,
-    ) -> Rules {
+    pub(crate) fn new(origin: &ObjectId, settings: ProxySettings, bad: &[BadSetting], public: FleetSettings) -> Rules {
         let (kind, name, mut bad) = (origin.kind(), origin.key(), bad.to_vec());
         let global_auth = settings.global_auth.as_ref().map(External::global).transpose().unwrap_or_else(|faults| {
             bad.splice(0..0, faults);
@@ -63,7 +58,7 @@ impl Rules {
         plain.rejections.extend(closed.clone());
         let backend = settings.default_backend.as_ref();
         let default_backend =
-            backend.map(|backend| (NamespacedName::new(&name.namespace, &backend.service), backend.port));
+            backend.map(|backend| (NamespacedName::new(&name.namespace, &backend.service_name), backend.port));
         plain.upstream.fall_back_on(default_backend.as_ref());
         let auth = global_auth.as_ref().map(|external| (external.server.as_ref(), &external.auth));
         Rules {

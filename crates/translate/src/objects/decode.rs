@@ -162,7 +162,7 @@ fn typed<T: DeserializeOwned>(value: Value) -> Result<T, Fault> {
 
 /// Tolerates invalid settings, because failing would remove the fleet or keep an older, more permissive version.
 fn bad_settings(value: &mut Value) -> Box<[BadSetting]> {
-    let mut bad = value.pointer_mut("/spec/ingress").map(super::remove_bad_settings).unwrap_or_default();
+    let mut bad = value.pointer_mut("/spec/settings").map(super::remove_bad_settings).unwrap_or_default();
     bad.extend(super::settings_check::misplaced_settings(&value["spec"]));
     bad.into()
 }

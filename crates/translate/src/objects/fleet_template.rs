@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::meta::ObjectMeta;
-use super::{BadSetting, IngressSettings};
+use super::{BadSetting, ProxySettings};
 
 /// A ProxyFleetTemplate.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -18,7 +18,7 @@ pub struct FleetTemplate {
     /// The desired state.
     #[serde(default)]
     pub spec: Box<FleetTemplateSpec>,
-    /// The invalid settings that were removed from `spec.ingress`.
+    /// The invalid settings that were removed from `spec.settings`.
     #[serde(skip)]
     pub bad_settings: Box<[BadSetting]>,
 }
@@ -58,8 +58,8 @@ pub struct FleetTemplateSpec {
     #[schemars(with = "TemplateLimits")]
     pub limits: Option<TemplateLimits>,
     /// Settings of the proxies, as in a ProxyFleet. Those that concern only Ingresses have no effect.
-    #[schemars(with = "IngressSettings")]
-    pub ingress: Option<IngressSettings>,
+    #[schemars(with = "ProxySettings")]
+    pub settings: Option<ProxySettings>,
 }
 
 /// The compute resources of a container.

@@ -1,4 +1,4 @@
-//! Defines the parts of `ProxyFleet.spec.ingress` that apply to every connection.
+//! Defines the parts of `ProxyFleet.spec.settings` that apply to every connection.
 
 use std::collections::BTreeMap;
 
@@ -23,10 +23,11 @@ pub struct PublicPorts {
 
 /// A port of a Service in the namespace of the ProxyFleet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct DefaultBackend {
     /// The Service, in the namespace of the ProxyFleet (`--default-backend-service`).
     #[schemars(length(max = 63), regex(pattern = LABEL))]
-    pub service: String,
+    pub service_name: String,
     /// The Service port. Defaults to the first TCP port.
     #[serde(default)]
     #[schemars(with = "u16", range(min = 1))]
@@ -85,7 +86,7 @@ pub struct Hsts {
     /// Add Strict-Transport-Security to HTTPS responses (`hsts`).
     pub enabled: bool,
     /// The max-age directive, in seconds (`hsts-max-age`).
-    pub max_age: u32,
+    pub max_age_seconds: u32,
     /// Add the includeSubDomains directive (`hsts-include-subdomains`).
     pub include_subdomains: bool,
     /// Add the preload directive (`hsts-preload`).
@@ -94,7 +95,7 @@ pub struct Hsts {
 
 impl Default for Hsts {
     fn default() -> Hsts {
-        Hsts { enabled: true, max_age: 31_536_000, include_subdomains: true, preload: false }
+        Hsts { enabled: true, max_age_seconds: 31_536_000, include_subdomains: true, preload: false }
     }
 }
 
@@ -171,22 +172,22 @@ pub struct ClientSettings {
     /// How long a connection may wait for its next request, in seconds. Set it above the idle timeout of the load
     /// balancer (`keep-alive`).
     #[schemars(range(min = 1, max = 86_400))]
-    pub keep_alive_timeout: u32,
+    pub keep_alive_timeout_seconds: u32,
     /// The timeout for reading an HTTP/1 request head, in seconds (`client-header-timeout`).
     #[schemars(range(min = 1, max = 86_400))]
-    pub header_timeout: u32,
+    pub header_timeout_seconds: u32,
     /// The timeout between two reads of a request body that is being buffered, in seconds (`client-body-timeout`).
     #[schemars(range(min = 1, max = 86_400))]
-    pub body_timeout: u32,
+    pub body_timeout_seconds: u32,
     /// How long a client may accept nothing of a response, in seconds.
     #[schemars(range(min = 1, max = 86_400))]
-    pub send_timeout: u32,
+    pub send_timeout_seconds: u32,
     /// How long a TCP or TLS stream may carry no data, in seconds.
     #[schemars(range(min = 1, max = 86_400))]
-    pub stream_idle_timeout: u32,
+    pub stream_idle_timeout_seconds: u32,
     /// How long a UDP flow may carry no datagram, in seconds.
     #[schemars(range(min = 1, max = 86_400))]
-    pub udp_idle_timeout: u32,
+    pub udp_idle_timeout_seconds: u32,
     /// The maximum size of the request line and all headers, in bytes (`large-client-header-buffers`).
     #[schemars(range(min = 1024, max = 524_288))]
     pub max_header_bytes: u32,
@@ -195,12 +196,12 @@ pub struct ClientSettings {
 impl Default for ClientSettings {
     fn default() -> ClientSettings {
         ClientSettings {
-            keep_alive_timeout: 75,
-            header_timeout: 60,
-            body_timeout: 60,
-            send_timeout: 60,
-            stream_idle_timeout: 3_600,
-            udp_idle_timeout: 60,
+            keep_alive_timeout_seconds: 75,
+            header_timeout_seconds: 60,
+            body_timeout_seconds: 60,
+            send_timeout_seconds: 60,
+            stream_idle_timeout_seconds: 3_600,
+            udp_idle_timeout_seconds: 60,
             max_header_bytes: 64 << 10,
         }
     }
@@ -211,8 +212,25 @@ impl Default for ClientSettings {
 #[allow(missing_docs, reason = "comments on variants make a schema that no API server takes")]
 pub enum AccessLog {
     #[default]
+    #[serde(rename = "JSON")]
     Json,
     IngressNginx,
     // Not `Off`, which YAML 1.1 reads as false.
     None,
+}
+
+/// Which requests are traced. The annotations of an Ingress override these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct TracingSettings {
+    /// Record a span per request (`enable-opentelemetry`).
+    pub enabled: bool,
+    /// Continue the client's trace (`opentelemetry-trust-incoming-span`).
+    pub trust_incoming_span: bool,
+}
+
+impl Default for TracingSettings {
+    fn default() -> TracingSettings {
+        TracingSettings { enabled: false, trust_incoming_span: true }
+    }
 }

@@ -12,6 +12,8 @@ mod listener_settings;
 mod meta;
 mod policy_targets;
 mod proxy_fleet;
+mod proxy_settings;
+mod renamed_fields;
 mod route_policy;
 mod secret;
 mod service;
@@ -40,20 +42,20 @@ pub use ingress::{
     Backend, ClassParameters, HttpPath, HttpRule, Ingress, IngressClass, IngressClassSpec, IngressSpec, IngressTls,
     PortRef, ResourceBackend, Rule, ServiceBackend,
 };
-pub use ingress_settings::{
-    BadSetting, Budget, DomainAssignment, GlobalAuth, IngressSettings, Namespaces, RequiredPolicy, RouteDefaults,
-    Tenancy,
-};
+pub use ingress_settings::{IngressSettings, RouteDefaults};
 pub use kind::supported_kinds;
 pub(crate) use label_selector::selects;
 pub use listener_settings::{
     AccessLog, ClientSettings, CompressionSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts,
-    PublicPorts, TlsSettings, TlsVersion,
+    PublicPorts, TlsSettings, TlsVersion, TracingSettings,
 };
 pub use meta::{NO_TIME, NameParts, NamespacedName, ObjectMeta, StringMap};
 pub use proxy_fleet::{
     ExtraPort, FleetCondition, FleetListener, FleetProtocol, GROUP as FLEET_GROUP, ProxyFleet, ProxyFleetSpec,
     ProxyFleetStatus, StuckAgent, VERSION as FLEET_VERSION, Workload, WorkloadKind,
+};
+pub use proxy_settings::{
+    BadSetting, Budget, DomainAssignment, GlobalAuth, Namespaces, ProxySettings, RequiredPolicy, Tenancy,
 };
 pub use route_policy::{
     PolicyBasicAuth, PolicyClaimHeader, PolicyCondition, PolicyCors, PolicyExternalAuth, PolicyHeaderMatch, PolicyJwks,

@@ -19,7 +19,7 @@ pub struct ProxyFleet {
     pub metadata: ObjectMeta,
     /// The desired state.
     pub spec: ProxyFleetSpec,
-    /// The invalid settings that were removed from `spec.ingress`.
+    /// The invalid settings that were removed from `spec.settings`.
     #[serde(skip)]
     pub bad_settings: Box<[super::BadSetting]>,
 }
@@ -71,9 +71,9 @@ pub struct ProxyFleetSpec {
         }]),
     )]
     pub addresses: Vec<String>,
-    /// Settings for all Ingresses of the fleet.
+    /// Settings for all Ingresses and routes of the fleet.
     #[serde(default)]
-    pub ingress: Box<super::IngressSettings>,
+    pub settings: Box<super::ProxySettings>,
 }
 
 impl ProxyFleetSpec {

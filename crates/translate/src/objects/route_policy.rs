@@ -214,11 +214,12 @@ pub struct PolicyLimits {
     /// The status of a request above a limit. Defaults to 429.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u16", range(min = 400, max = 599))]
-    pub status: Option<u16>,
+    pub status_code: Option<u16>,
 }
 
 /// A rate of requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct PolicyRate {
     /// The number of requests per period.
     #[schemars(range(min = 1))]
@@ -226,7 +227,7 @@ pub struct PolicyRate {
     /// The period in seconds. Defaults to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u32", range(min = 1))]
-    pub seconds: Option<u32>,
+    pub period_seconds: Option<u32>,
     /// The number of additional requests that are allowed at once. Defaults to 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub burst: u32,
@@ -402,7 +403,7 @@ pub struct PolicyHeaderMatch {
 pub struct PolicyResponse {
     /// The status.
     #[schemars(range(min = 200, max = 599))]
-    pub status: u16,
+    pub status_code: u16,
     /// The Content-Type of the body. Defaults to text/plain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
@@ -415,11 +416,12 @@ pub struct PolicyResponse {
 
 /// A redirect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct PolicyRedirect {
     /// An HTTP or HTTPS URL, or a path, with variables such as $request_uri.
     pub url: String,
     /// The status. Defaults to 302.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u16", extend("enum" = [301, 302, 303, 307, 308]))]
-    pub status: Option<u16>,
+    pub status_code: Option<u16>,
 }

@@ -1,4 +1,4 @@
-//! `spec.ingress` is validated against its schema; invalid settings are removed instead of failing the fleet.
+//! `spec.settings` is validated against its schema; invalid settings are removed instead of failing the fleet.
 
 use std::sync::LazyLock;
 
@@ -8,19 +8,22 @@ use serde_json::{Map, Value};
 
 use super::crd::settings_schema;
 use super::settings_schema::RULES;
-use super::{BadSetting, FINDINGS_MAX};
+use super::{BadSetting, FINDINGS_MAX, renamed_fields};
 
-/// Settings that fail closed, including their ingress-nginx names. Without the last three, every client has the address
+/// Settings that fail closed, including their former names and those in ingress-nginx. Without the last four, every client has the address
 /// of the load balancer, which allow lists often contain.
-const GUARDS: [&str; 16] = [
+const GUARDS: [&str; 20] = [
     "domains",
     "requireAssignment",
     "requiredPolicies",
     "annotationsPrefix",
+    "blockedSourceRanges",
     "blockedSources",
     "blockCidrs",
     "blockedUserAgents",
     "blockUserAgents",
+    "defaultAllowSourceRanges",
+    "defaultDenySourceRanges",
     "allowlistSourceRange",
     "whitelistSourceRange",
     "denylistSourceRange",
@@ -28,15 +31,16 @@ const GUARDS: [&str; 16] = [
     "globalAuthUrl",
     "forwarded",
     "trustedProxies",
+    "proxyProtocolSourceRanges",
     "proxyProtocol",
 ];
 
 static SCHEMA: LazyLock<Value> = LazyLock::new(settings_schema);
 
-/// Removes invalid and unknown settings from `spec.ingress` and returns them, access control first.
+/// Removes invalid and unknown settings from `spec.settings` and returns them, access control first.
 pub fn remove_bad_settings(settings: &mut Value) -> Vec<BadSetting> {
     let mut bad = Vec::new();
-    if !keeps("spec.ingress", settings, &SCHEMA, &mut bad) {
+    if !keeps("spec.settings", settings, &SCHEMA, &mut bad) {
         *settings = Value::Object(Map::new());
     }
     bad.sort_by_key(|setting| !setting.guards);
@@ -44,18 +48,22 @@ pub fn remove_bad_settings(settings: &mut Value) -> Vec<BadSetting> {
     bad
 }
 
-/// Returns the settings that are directly in `spec` or below a misspelled `ingress`.
+/// Returns the settings that are directly in `spec` or below a misspelled `settings`.
 pub(super) fn misplaced_settings(spec: &Value) -> Vec<BadSetting> {
-    let others = spec.as_object().into_iter().flatten().filter(|(name, _)| *name != "ingress");
-    let misplaced = others.filter_map(|(name, value)| {
+    let mut misplaced = Vec::new();
+    for (name, value) in spec.as_object().into_iter().flatten().filter(|(name, _)| *name != "settings") {
+        let field = format!("spec.{}", sanitize(name, 64));
         let guards = looks_like_a_guard(name) || holds_a_guard(value);
-        (guards || is_like(name, "ingress") || SCHEMA["properties"].get(name).is_some()).then(|| BadSetting {
-            field: format!("spec.{}", sanitize(name, 64)),
-            why: "settings belong under spec.ingress".to_owned(),
-            guards,
-        })
-    });
-    misplaced.take(FINDINGS_MAX).collect()
+        if let Some(why) = renamed_fields::message(&field) {
+            // It may hold restrictions of any kind, such as budgets and TLS versions.
+            misplaced.push(BadSetting { field, why, guards: true });
+        } else if guards || is_like(name, "settings") || SCHEMA["properties"].get(name).is_some() {
+            misplaced.push(BadSetting { field, why: "settings belong under spec.settings".to_owned(), guards });
+        }
+    }
+    misplaced.sort_by_key(|setting| !setting.guards);
+    misplaced.truncate(FINDINGS_MAX);
+    misplaced
 }
 
 /// Returns whether to keep a field. A list is dropped as a whole, because a partial list has a different meaning.
@@ -69,7 +77,8 @@ fn keeps(field: &str, value: &mut Value, schema: &Value, bad: &mut Vec<BadSettin
                 return keeps(&field, value, schema, bad);
             }
             let guards = looks_like_a_guard(name) || holds_a_guard(value);
-            bad.push(BadSetting { field, why: unknown(name, schema), guards });
+            let why = renamed_fields::message(&field).unwrap_or_else(|| unknown(name, schema));
+            bad.push(BadSetting { field, why, guards });
             false
         });
     }
@@ -147,7 +156,7 @@ pub(crate) fn deny_user_agents(regexes: &[String]) -> Option<Rule> {
 
 /// Checks `blockedUserAgents` as the rule that it becomes. Other fields pass.
 fn check_user_agents(field: &str, value: &Value) -> Result<(), String> {
-    if field != "spec.ingress.blockedUserAgents" {
+    if field != "spec.settings.blockedUserAgents" {
         return Ok(());
     }
     let regexes: Vec<String> = serde_json::from_value(value.clone()).unwrap_or_default();

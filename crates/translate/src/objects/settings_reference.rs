@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::{IngressSettings, settings_schema};
+use super::{ProxySettings, settings_schema};
 
 /// Returns the settings table of `docs/reference/proxy-fleet.md`.
 pub fn settings_markdown() -> String {
     let head = "| setting | allowed | default | description | in ingress-nginx |\n|---|---|---|---|---|\n";
-    head.to_owned() + &rows("", &settings_schema(), &json!(IngressSettings::default()))
+    head.to_owned() + &rows("", &settings_schema(), &json!(ProxySettings::default()))
 }
 
 fn rows(path: &str, schema: &Value, default: &Value) -> String {

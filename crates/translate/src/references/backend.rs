@@ -63,7 +63,7 @@ impl ServiceInfo {
         let name = self.external.as_deref()?;
         let of_fleet =
             refuses_all.then_some(
-            "use a Service with endpoints, or ask the fleet owner to add this namespace to spec.ingress.tenancy.externalNames");
+            "use a Service with endpoints, or ask the fleet owner to add this namespace to spec.settings.tenancy.externalNames");
         Some((name, address::refused_name(name).or(of_fleet)?))
     }
 

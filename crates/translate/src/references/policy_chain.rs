@@ -6,7 +6,7 @@ use super::policy::Policy;
 use super::pool::{self, Server};
 use super::route_policy::Compiled;
 use crate::model::SharedResources;
-use crate::objects::{IngressSettings, deny_user_agents};
+use crate::objects::{ProxySettings, deny_user_agents};
 
 /// The policies of a fleet. They are separate resources, so `satisfy: any` on a route cannot bypass them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ impl FleetPolicies {
     /// `auth` is the parsed `globalAuth`, without its pool. It has no server if its URL uses `$host`.
     pub(crate) fn new(
         origin: &ObjectRef,
-        settings: &IngressSettings,
+        settings: &ProxySettings,
         auth: Option<(Option<&Server>, &ExternalAuth)>,
     ) -> FleetPolicies {
         let make = |variant, body, shared| {
@@ -42,9 +42,9 @@ impl FleetPolicies {
         let rules = Vec::from_iter(deny_user_agents(&settings.blocked_user_agents));
         let user_agents = PolicyBody { rules, ..PolicyBody::default() };
         FleetPolicies {
-            blocked: lists("fleet-blocked", &settings.blocked_sources, &[]),
-            deny: lists("fleet-deny", &settings.defaults.denylist_source_range, &[]),
-            allow: lists("fleet-allow", &[], &settings.defaults.allowlist_source_range),
+            blocked: lists("fleet-blocked", &settings.blocked_source_ranges, &[]),
+            deny: lists("fleet-deny", &settings.default_deny_source_ranges, &[]),
+            allow: lists("fleet-allow", &[], &settings.default_allow_source_ranges),
             user_agents: make("fleet-agents", user_agents, SharedResources::default()),
             auth: make("fleet-auth", PolicyBody { external, ..PolicyBody::default() }, shared),
         }

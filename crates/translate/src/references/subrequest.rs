@@ -15,7 +15,7 @@ use crate::model::{BackendRef, ServicePool, SharedResources};
 use crate::objects::{NamespacedName, PortRef, Tenancy};
 
 /// The fleet's allow list.
-pub(crate) const SETTING: &str = "spec.ingress.tenancy.subrequestTargets";
+pub(crate) const SETTING: &str = "spec.settings.tenancy.subrequestTargets";
 
 /// A host that has the form of a Service's DNS name.
 #[derive(Clone, Debug, PartialEq, Eq)]

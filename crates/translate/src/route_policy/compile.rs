@@ -228,16 +228,17 @@ impl Compiler<'_> {
 }
 
 fn limits(spec: &PolicyLimits) -> Parsed<Limits> {
-    let rates =
-        each("spec.limits.rates", &spec.rates, 4, |at, rate| match (rate.requests, rate.seconds.unwrap_or(1)) {
-            (0, _) | (_, 0) => invalid(at, "requests and seconds must be at least 1"),
+    let rates = each("spec.limits.rates", &spec.rates, 4, |at, rate| {
+        match (rate.requests, rate.period_seconds.unwrap_or(1)) {
+            (0, _) | (_, 0) => invalid(at, "requests and periodSeconds must be at least 1"),
             (requests, seconds) => Ok(Rate { requests, seconds, burst: rate.burst }),
-        })?;
-    let status = spec.status.unwrap_or(429);
+        }
+    })?;
+    let status = spec.status_code.unwrap_or(429);
     if spec.concurrent == Some(0) || (rates.is_empty() && spec.concurrent.is_none()) {
         return invalid("spec.limits", "set rates, or concurrent to at least 1");
     } else if !(400..=599).contains(&status) {
-        return invalid("spec.limits.status", format!("{status} is not a status from 400 to 599"));
+        return invalid("spec.limits.statusCode", format!("{status} is not a status from 400 to 599"));
     }
     let exempt = networks("spec.limits.exemptSourceRanges", &spec.exempt_source_ranges)?;
     Ok(Limits { rates, concurrent: spec.concurrent, exempt, status })

@@ -32,10 +32,10 @@ pub(super) fn has_regex(specs: &[PolicyRule]) -> bool {
 fn rule(at: &str, spec: &PolicyRule) -> Parsed<Rule> {
     let when = each(&format!("{at}.when"), &spec.when, RULE_CONDITIONS_MAX, condition)?;
     match (spec.respond.clone(), &spec.redirect) {
-        (Some(PolicyResponse { status, content_type, body }), None) => {
+        (Some(PolicyResponse { status_code: status, content_type, body }), None) => {
             Ok(Rule { when, status, location: None, body, content_type })
         }
-        (None, Some(PolicyRedirect { url, status })) => {
+        (None, Some(PolicyRedirect { url, status_code: status })) => {
             let location = Some(field(&format!("{at}.redirect.url"), policy_values::redirect_url(url))?);
             Ok(Rule { when, status: status.unwrap_or(302), location, body: None, content_type: None })
         }

@@ -73,7 +73,7 @@ impl Refusal {
             }
         };
         let claims = if self.keeps_claims { "" } else { "; so much is refused that it does not claim its hosts" };
-        format!("{cause} ask the fleet owner to raise spec.ingress.tenancy.budget{claims}")
+        format!("{cause} ask the fleet owner to raise spec.settings.tenancy.budget{claims}")
     }
 }
 

@@ -34,7 +34,7 @@ pub(crate) fn of_gateway(tenancy: &Tenancy, gateway: &NamespacedName) -> impl It
 pub(crate) fn references(tenancy: &Tenancy) -> Vec<(String, ObjectId)> {
     let mut all = Vec::new();
     for (at, entry) in tenancy.required_policies.iter().enumerate() {
-        let field = |name| format!("spec.ingress.tenancy.requiredPolicies[{at}].{name}");
+        let field = |name| format!("spec.settings.tenancy.requiredPolicies[{at}].{name}");
         all.push((field("policy"), ObjectId::new("RoutePolicy", name(&entry.policy))));
         all.extend(entry.gateway.iter().map(|gateway| (field("gateway"), ObjectId::new("Gateway", name(gateway)))));
     }

@@ -11,7 +11,7 @@ use crate::ingress::parse::{self, Parsed};
 use crate::ingress::resolve;
 use crate::ingress::rules::Rules;
 use crate::model::{Finding, Severity, reasons, shorten};
-use crate::objects::{DecodeError, FleetTemplate, Ingress, IngressSettings, Namespaces, Object, ObjectId};
+use crate::objects::{DecodeError, FleetTemplate, Ingress, Namespaces, Object, ObjectId, ProxySettings};
 use crate::{fleet, full};
 
 /// The reasons of the findings that make an object invalid in itself.
@@ -93,7 +93,8 @@ fn ingress(classes: &Classes, ingress: Ingress) -> Checked {
         let warning = Finding::warning(reasons::REJECTED, "spec.ingressClassName", message);
         return Checked { warnings: vec![warning], ..Checked::default() };
     };
-    let strict = IngressSettings { annotations_prefix: prefix.to_owned(), ..IngressSettings::default() };
+    let mut strict = ProxySettings::default();
+    strict.ingress.annotations_prefix = prefix.to_owned();
     let mut exempt = strict.clone();
     exempt.tenancy.ignore_snippets = Namespaces(vec!["*".to_owned()]);
     exempt.tenancy.unverified_backends = Namespaces(vec!["*".to_owned()]);

@@ -24,7 +24,7 @@ impl Classes {
         let prefix = |class| {
             let state = fleet::state(cluster, &class::fleet_of(settings, class).ok()?)?;
             let rules = state.rules().filter(|rules| rules.closed.is_none())?;
-            Some(rules.settings.annotations_prefix.clone())
+            Some(rules.settings.ingress.annotations_prefix.clone())
         };
         let prefixes = cluster.classes().filter_map(|object| match object {
             Object::IngressClass(class) if class.spec.controller == settings.ingress_controller => {

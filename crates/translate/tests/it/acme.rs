@@ -60,7 +60,7 @@ fn annotated(mut object: Value, annotations: &Value) -> Value {
 }
 
 fn fleet(settings: &Value) -> Value {
-    let spec = json!({"workload": {"kind": "Deployment", "name": "edge"}, "ingress": settings});
+    let spec = json!({"workload": {"kind": "Deployment", "name": "edge"}, "settings": settings});
     let mut fleet = manifest("ProxyFleet", "scalws", "default", 0, spec);
     fleet["apiVersion"] = json!("scalws.io/v1alpha1");
     fleet

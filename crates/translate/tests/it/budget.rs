@@ -154,7 +154,7 @@ fn gateways_listener_sets_and_policies_count() {
     assert_eq!(refused(&engine), ["a/large", "a/set"]);
     assert_eq!(get(&engine, "l9.a.io").1.as_deref(), Some("a"));
 
-    let rules = json!([{"when": [{"path": {"regex": ["/a{1,999}"]}}], "respond": {"status": 403}}]);
+    let rules = json!([{"when": [{"path": {"regex": ["/a{1,999}"]}}], "respond": {"statusCode": 403}}]);
     let mut named = ingress("a", "named", 4, 1);
     named["metadata"]["annotations"] = json!({"scalws.io/policy": "p"});
     engine.apply(vec![of("RoutePolicy", "p", 0, json!({"rules": rules})), put(named), put(ingress("a", "z", 5, 1))]);
@@ -209,7 +209,7 @@ fn the_data_behind_subrequests_and_policies_counts_when_it_grows() {
 #[test]
 fn the_regexes_of_invalid_policies_count_against_the_limit_of_their_namespace() {
     let policy = |number: usize, regexes: Value| {
-        let rules = json!([{"when": [{"path": {"regex": regexes}}], "respond": {"status": 403}}]);
+        let rules = json!([{"when": [{"path": {"regex": regexes}}], "respond": {"statusCode": 403}}]);
         put(gateway_api::manifest("RoutePolicy", "a", &format!("p{number}"), number, json!({"rules": rules})))
     };
     let is_served = |regexes: Value| {

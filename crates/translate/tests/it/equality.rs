@@ -157,9 +157,9 @@ fn closure(cluster: &ClusterState, whole: &Translation, fleet: &FleetName) -> Cl
     for object in cluster.iter() {
         if let Object::ProxyFleet(own) = object.as_ref()
             && ours(object)
-            && let Some(backend) = &own.spec.ingress.default_backend
+            && let Some(backend) = &own.spec.settings.default_backend
         {
-            named.insert(("Service", fleet.namespace.to_string(), backend.service.clone()));
+            named.insert(("Service", fleet.namespace.to_string(), backend.service_name.clone()));
         }
     }
     for object in cluster.iter() {
@@ -248,7 +248,7 @@ fn removing_and_restoring_an_object_reaches_its_indirect_readers() {
     let target = |group, kind, name| json!([{"group": group, "kind": kind, "name": name}]);
     let validation = json!({"hostname": "web.io", "wellKnownCACertificates": "System"});
     let access = json!({"targetRefs": target("gateway.networking.k8s.io", "Gateway", "edge"), "denySourceRanges": ["10.0.0.0/8"]});
-    let fleet = json!({"workload": {"kind": "Deployment", "name": "edge"}, "ingress": {"globalAuth": {"url": "http://auth.io/"}}});
+    let fleet = json!({"workload": {"kind": "Deployment", "name": "edge"}, "settings": {"globalAuth": {"url": "http://auth.io/"}}});
     let objects = [
         json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "a", "name": "web"}, "spec": {"ports": [{"port": 80}]}}),
         ingress("b", "wildcard", 0, "*.x.io", &["/"]),

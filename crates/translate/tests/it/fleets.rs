@@ -136,7 +136,7 @@ fn the_default_fleet_does_not_outlive_a_proxy_fleet_that_a_class_names() {
             let delta = apply(&mut engine, "first", vec![class("plain", None), ingress("web", "plain", "a.example")]);
             assert!(!delta.puts.is_empty(), "a class without parameters needs no ProxyFleet");
 
-            let protected = with_settings(443, json!({"defaults": {"allowlistSourceRange": ["10.0.0.0/8"]}}));
+            let protected = with_settings(443, json!({"defaultAllowSourceRanges": ["10.0.0.0/8"]}));
             apply(&mut engine, "first", vec![naming.clone(), protected.clone()]);
             for loss in [delete_fleet("first"), fleet("first", Some((80, 80)))] {
                 let delta = apply(&mut engine, "first", vec![loss]);
@@ -247,7 +247,7 @@ fn a_fleet_of_the_command_line_takes_the_ports_of_its_object_unless_they_are_fix
 fn with_settings(port: u16, settings: Value) -> Change {
     put(json!({
         "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"namespace": "proxies", "name": "first"},
-        "spec": {"workload": {"kind": "DaemonSet", "name": "first"}, "ingress": settings, "listeners": [
+        "spec": {"workload": {"kind": "DaemonSet", "name": "first"}, "settings": settings, "listeners": [
             {"name": "a", "port": 8080, "protocol": "HTTP"}, {"name": "b", "port": port, "protocol": "HTTPS"},
         ]},
     }))
@@ -258,7 +258,7 @@ fn a_redirect_never_names_the_port_of_the_pod() {
     let delta = apply(
         &mut two_fleets(1, 0),
         "first",
-        vec![with_settings(8443, json!({"defaults": {"forceSslRedirect": true}}))],
+        vec![with_settings(8443, json!({"ingress": {"defaults": {"forceSSLRedirect": true}}}))],
     );
     let fragment = delta.puts.iter().find(|resource| resource.id.kind == Kind::Fragment).unwrap();
     let text = String::from_utf8_lossy(&fragment.bytes);
@@ -274,7 +274,7 @@ fn changes_of_defaults() -> Vec<Change> {
         [Change::Delete(object.reference()), Change::Put(object)]
     };
     let secret = |(chain, key)| of("Secret", json!({"stringData": {"tls.crt": chain, "tls.key": key}}));
-    let all = json!({"defaultBackend": {"service": "own"}, "tls": {"defaultCertificate": "own"}});
+    let all = json!({"defaultBackend": {"serviceName": "own"}, "tls": {"defaultCertificate": "own"}});
     let backend = json!({"service": {"name": "own", "port": {"number": 80}}});
     [
         [with_settings(443, all.clone()), with_settings(8443, all)],
@@ -334,7 +334,7 @@ fn docs_and_chart_list_every_setting() {
     }
     let mut schema = translate::objects::settings_schema();
     strict(&mut schema);
-    let definitions = format!("{:#}", json!({"ingress": schema})).replace('\n', "\n  ");
+    let definitions = format!("{:#}", json!({"settings": schema})).replace('\n', "\n  ");
     ends_with("charts/scalws/values.schema.json", "\"definitions\": ", &format!("{definitions}\n}}\n"));
     ends_with("docs/reference/proxy-fleet.md", "`cargo xtask docs`.\n\n", &translate::objects::settings_markdown());
 }

@@ -220,7 +220,7 @@ fn the_template_limits_namespaces_and_numbers_and_a_served_gateway_keeps_its_pla
 
 #[test]
 fn the_gateways_of_a_namespace_share_one_budget() {
-    let budget = |bytes: u64| json!({"ingress": {"tenancy": {"budget": {"namespaceBytes": bytes}}}});
+    let budget = |bytes: u64| json!({"settings": {"tenancy": {"budget": {"namespaceBytes": bytes}}}});
     let mut fixture = Fixture::new(&budget(256 << 10));
     let mut pairs = Vec::new();
     for number in 10..40 {
@@ -291,7 +291,7 @@ fn parameters_set_only_replicas_resources_and_allowed_service_fields() {
     for (spec, field) in [
         (json!({"pod": {"spec": {"serviceAccountName": "admin"}}}), "spec.pod "),
         (json!({"limits": {"labels": ["*"]}}), "spec.limits "),
-        (json!({"ingress": {}}), "spec.ingress "),
+        (json!({"settings": {}}), "spec.settings "),
         (json!({"replicas": 6}), "spec.replicas "),
         (json!({"service": {"type": "NodePort"}}), "spec.service.type "),
         (json!({"service": {"loadBalancerClass": "public"}}), "spec.service.loadBalancerClass "),
@@ -390,12 +390,12 @@ fn a_static_address_must_be_one_ip_in_an_allowed_network() {
 
 #[test]
 fn the_access_control_of_the_template_applies_and_its_namespace_gives_no_secret_or_backend() {
-    let settings = json!({"blockedSources": ["10.0.0.0/8"], "defaultBackend": {"service": "s"}, "tls": {"defaultCertificate": "s"}});
-    let mut fixture = Fixture::new(&json!({"ingress": settings}));
+    let settings = json!({"blockedSourceRanges": ["10.0.0.0/8"], "defaultBackend": {"serviceName": "s"}, "tls": {"defaultCertificate": "s"}});
+    let mut fixture = Fixture::new(&json!({"settings": settings}));
     fixture.put([gateway("a/web", 0, &Value::Null), route("a", 1, "a/web", "a.example"), service("scalws", "s", 0)]);
     let resources = fixture.resources("a/web");
     assert!(resources.contains("fleet-blocked") && !resources.contains("pool"), "{resources}");
-    fixture.put([fleet_template(&json!({"ingress": {"blockedSources": ["invalid"]}}))]);
+    fixture.put([fleet_template(&json!({"settings": {"blockedSourceRanges": ["invalid"]}}))]);
     assert_eq!(fixture.draft("HTTPRoute", "a/route").served, Served::Refused);
 }
 

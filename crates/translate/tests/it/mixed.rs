@@ -117,7 +117,7 @@ impl Cluster {
             6 => {
                 let mut fleet = self.0.get("ProxyFleet/scalws/default")?.clone();
                 let bytes = json!(rng.index(60) << 10);
-                fleet["spec"]["ingress"]["tenancy"]["budget"]["namespaces"][*rng.pick(&NAMESPACES)] = bytes;
+                fleet["spec"]["settings"]["tenancy"]["budget"]["namespaces"][*rng.pick(&NAMESPACES)] = bytes;
                 self.put(fleet)
             }
             7 => {
@@ -260,12 +260,12 @@ fn fleet(rng: &mut Rng) -> Value {
         ),
         ("/spec", "serviceName", json!("edge")),
         ("/spec", "listeners", json!([listener(8080, "HTTP"), listener(*rng.pick(&[8443, 8443, 8080]), "HTTPS")])),
-        ("/spec/ingress", "defaultBackend", json!({"service": "edge"})),
-        ("/spec/ingress", "blockedSources", json!([rng.pick(&["10.0.0.0/8", "10.0.0.0/8", "invalid"])])),
-        ("/spec/ingress", "blockedUserAgents", json!([rng.pick(&["a", "b"])])),
-        ("/spec/ingress", "globalAuth", json!({"url": "http://h.x.io/p"})),
-        ("/spec/ingress/tenancy", "globalAuthOptOut", json!(["a"])),
-        ("/spec/ingress/tenancy", "budget", json!({"namespaceBytes": 40 << 10})),
+        ("/spec/settings", "defaultBackend", json!({"serviceName": "edge"})),
+        ("/spec/settings", "blockedSourceRanges", json!([rng.pick(&["10.0.0.0/8", "10.0.0.0/8", "invalid"])])),
+        ("/spec/settings", "blockedUserAgents", json!([rng.pick(&["a", "b"])])),
+        ("/spec/settings", "globalAuth", json!({"url": "http://h.x.io/p"})),
+        ("/spec/settings/tenancy", "globalAuthOptOut", json!(["a"])),
+        ("/spec/settings/tenancy", "budget", json!({"namespaceBytes": 40 << 10})),
     ];
     for (at, field, value) in options.into_iter().filter(|_| rng.one_in(3)) {
         fleet.pointer_mut(at).unwrap()[field] = value;
@@ -276,7 +276,7 @@ fn fleet(rng: &mut Rng) -> Value {
 fn template(rng: &mut Rng) -> Value {
     let limits =
         json!({"gateways": 1 + rng.index(4), "gatewaysPerNamespace": 1 + rng.index(3), "addresses": ["192.0.2.0/24"]});
-    gateway_api::fleet_template(&json!({"limits": limits, "ingress": fleet(rng)["spec"]["ingress"]}))
+    gateway_api::fleet_template(&json!({"limits": limits, "settings": fleet(rng)["spec"]["settings"]}))
 }
 
 /// Asserts that the fleet of a Gateway has fragments only of routes that name it or one of its ListenerSets. Returns
@@ -383,7 +383,7 @@ fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
         let mut rng = Rng::new(seed);
         let mut cluster = Cluster::random(&mut rng);
         let shares_hosts =
-            cluster.0["ProxyFleet/scalws/default"]["spec"]["ingress"]["tenancy"]["crossNamespacePaths"] == true;
+            cluster.0["ProxyFleet/scalws/default"]["spec"]["settings"]["tenancy"]["crossNamespacePaths"] == true;
         let mut engine = Engine::new(Settings::local(80, 443));
         engine.apply(cluster.changes());
         let proxy = Proxy::new(&engine.translation());
@@ -438,7 +438,7 @@ fn editing_old_objects_seen_or_unseen_never_admits_or_diverts_a_request() {
         let mut rng = Rng::new(seed);
         let mut cluster = Cluster::random(&mut rng);
         let shares_hosts =
-            cluster.0["ProxyFleet/scalws/default"]["spec"]["ingress"]["tenancy"]["crossNamespacePaths"] == true;
+            cluster.0["ProxyFleet/scalws/default"]["spec"]["settings"]["tenancy"]["crossNamespacePaths"] == true;
         // As in a cluster, the fleet fixes the protocol of each port.
         let ports = json!([{"port": 9000, "protocol": "TCP"}, {"port": 9000, "protocol": "UDP"}]);
         cluster.0.get_mut("ProxyFleet/scalws/default").unwrap()["spec"]["extraPorts"] = ports;

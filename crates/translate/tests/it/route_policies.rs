@@ -38,7 +38,7 @@ fn accepted(engine: &Engine, name: &str) -> &'static str {
 #[test]
 fn an_invalid_field_is_named_and_rejects_the_ingress() {
     let jwt = |jwks: Value| json!({"issuer": "i", "audiences": ["a"], "jwks": jwks});
-    let when = |condition: Value| json!({"rules": [{"when": [condition], "respond": {"status": 403}}]});
+    let when = |condition: Value| json!({"rules": [{"when": [condition], "respond": {"statusCode": 403}}]});
     let set = |name: &str, value: &str| json!({"requestHeaders": {"set": [{"name": name, "value": value}]}});
     for (spec, expected) in [
         (Value::Null, "spec: missing field"),
@@ -56,17 +56,17 @@ fn an_invalid_field_is_named_and_rejects_the_ingress() {
         (json!({"jwt": jwt(json!({"url": "https://a.io", "secretName": "s"}))}), "spec.jwt.jwks: set exactly one"),
         (json!({"jwt": {"issuer": "i", "audiences": [], "jwks": {"secretName": "s"}}}), "spec.jwt.audiences"),
         (json!({"jwt": jwt(json!({"secretName": "s"})), "basicAuth": {"secretName": "s"}}), "spec.satisfy"),
-        (json!({"limits": {"status": 429}}), "spec.limits: set rates"),
-        (json!({"limits": {"rates": [{"requests": 1, "seconds": 0}]}}), "spec.limits.rates[0]"),
+        (json!({"limits": {"statusCode": 429}}), "spec.limits: set rates"),
+        (json!({"limits": {"rates": [{"requests": 1, "periodSeconds": 0}]}}), "spec.limits.rates[0]"),
         (json!({"cors": {"allowOrigins": ["example.com"]}}), "spec.cors.allowOrigins"),
         (set("Host", "a"), "spec.requestHeaders.set[0].name"),
         (set("a", "hunter2\r\nb: c"), "spec.requestHeaders.set[0].value: the value is invalid"),
         (set("a", "$hunter2"), "spec.requestHeaders.set[0].value: the value has an unknown variable"),
         (json!({"requestHeaders": {"set": "hunter2"}}), "spec.requestHeaders.set: expected a sequence"),
         (json!({"rules": [{}]}), "spec.rules[0]: set exactly one of respond and redirect"),
-        (json!({"rules": [{"respond": {"status": 204, "body": "a"}}]}), "spec.rules[0]: body"),
+        (json!({"rules": [{"respond": {"statusCode": 204, "body": "a"}}]}), "spec.rules[0]: body"),
         (json!({"rules": [{"redirect": {"url": "https://$http_x/"}}]}), "spec.rules[0].redirect.url"),
-        (json!({"rules": [{"redirect": {"url": "/", "status": 200}}]}), "spec.rules[0]: status"),
+        (json!({"rules": [{"redirect": {"url": "/", "statusCode": 200}}]}), "spec.rules[0]: status"),
         (when(json!({})), "spec.rules[0].when[0]: set exactly one"),
         (when(json!({"path": {}})), "spec.rules[0].when[0]: at least one value"),
         (when(json!({"path": {"prefix": ["admin"]}})), "does not start with '/'"),
@@ -124,7 +124,7 @@ fn a_password_is_removed_on_paths_without_authentication() {
 
 #[test]
 fn the_newest_policies_above_a_size_limit_are_too_large_and_keep_their_targets() {
-    let sized = |kilobytes: usize| json!({"rules": vec![json!({"respond": {"status": 200, "body": "a".repeat(4_000)}}); kilobytes / 4]});
+    let sized = |kilobytes: usize| json!({"rules": vec![json!({"respond": {"statusCode": 200, "body": "a".repeat(4_000)}}); kilobytes / 4]});
     let mut oversized = sized(140);
     oversized["targetRefs"] = json!([{"group": gateway_types::GROUP, "kind": "HTTPRoute", "name": "r"}]);
     let listeners = json!([{"name": "http", "port": 80, "protocol": "HTTP"}]);

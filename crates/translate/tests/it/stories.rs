@@ -6,7 +6,7 @@
 //! - `certificates`: TLS Secrets, by the names that they cover.
 //! - `secrets`, `configMaps`: values; `CERTIFICATE` and `KEY` are replaced by a generated pair, and `CA` by a
 //!   certificate without names.
-//! - `fleet` (`spec.ingress`), `ingresses` (short form, annotations without prefix) and `objects` (manifests).
+//! - `fleet` (`spec.settings`), `ingresses` (short form, annotations without prefix) and `objects` (manifests).
 //! - `gatewayApi`: specs, also of RoutePolicies, by `Kind/namespace/name`, each optionally with the day on which it was `created`.
 //! - `inCluster`: there are no built-in classes, and ports are not opened on request.
 //!
@@ -94,7 +94,7 @@ fn referenced_objects(story: &Value) -> Vec<Value> {
 fn fleet(ingress: &Value) -> Value {
     json!({
         "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"namespace": "scalws", "name": "default"},
-        "spec": {"workload": {"kind": "Deployment", "name": "edge"}, "ingress": ingress},
+        "spec": {"workload": {"kind": "Deployment", "name": "edge"}, "settings": ingress},
     })
 }
 

@@ -2,7 +2,7 @@ story: Annotations determine the action of a route.
 services: {demo/web: [10.0.0.1], demo/pages: [10.0.0.2], scalws/pages: [10.0.0.3]}
 stories:
   the redirect to https leads to the public port:
-    fleet: {redirectCode: 301, publicPorts: {https: 30443}, defaults: {forceSslRedirect: true}}
+    fleet: {ingress: {redirectStatusCode: 301, defaults: {forceSSLRedirect: true}}, publicPorts: {https: 30443}}
     ingresses:
     - {name: demo/a, rules: [h.x.io /a Prefix web:80]}
     - {name: demo/b, annotations: {preserve-trailing-slash: true}, rules: [h.x.io /b Prefix web:80]}
@@ -74,7 +74,7 @@ stories:
           action: {forward: {options: {mirrors: [{pool: demo/copy.y.io/8443/dns-tls, host: [{text: "copy.y.io:8443"}], target: [target]}]}}}
       findings: [Ingress/demo/b Warning Rejected ... link-local]
   error pages come from the Ingress's own default backend, else from that of the fleet:
-    fleet: {defaultBackend: {service: pages}}
+    fleet: {defaultBackend: {serviceName: pages}}
     ingresses:
     - {name: demo/a, annotations: {default-backend: pages, custom-http-errors: 404}, rules: [h.x.io /a Prefix none:80]}
     - {name: demo/b, annotations: {custom-http-errors: 404, disable-proxy-intercept-errors: true}, rules: [h.x.io /b Prefix web:80]}

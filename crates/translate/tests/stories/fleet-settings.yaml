@@ -11,11 +11,11 @@ stories:
     fleet:
       publicPorts: {http: 30080, https: 30443}
       tls: {defaultCertificate: all, rejectHandshake: true, versions: [TLSv1.3], http2: false}
-      hsts: {maxAge: 60, includeSubdomains: false, preload: true}
+      hsts: {maxAgeSeconds: 60, includeSubdomains: false, preload: true}
       forwarded: {trustedProxies: [10.1.2.3/8], header: CF-Connecting-IP, addressOnly: true, append: true}
-      proxyProtocol: [192.0.2.1]
+      proxyProtocolSourceRanges: [192.0.2.1]
       headers: {allowUnderscores: true, request: {X-A: one, x-a: two}, response: {X-B: b}, hide: [Server]}
-      accessLog: IngressNginx
+      accessLogFormat: IngressNginx
       compression: {encodings: [br, gzip, br], types: [text/html]}
     expect:
       resources:
@@ -35,12 +35,12 @@ stories:
             accessLog: ingressNginx
             compression: {encodings: [br, gzip], types: [text/html], minBytes: 256}
   the limit for response headers has a default:
-    fleet: {defaults: {proxyBufferSize: 131072}}
+    fleet: {ingress: {defaults: {proxyBufferSizeBytes: 131072}}}
     expect:
       actions: {h.x.io prefix /a: {action: {forward: {options: {responseHeadBytes: 131072}}}}}
   missing referenced objects break no handshake or route:
     certificates: {demo/all: ["*.x.io"]}
-    fleet: {tls: {defaultCertificate: all}, defaultBackend: {service: web}}
+    fleet: {tls: {defaultCertificate: all}, defaultBackend: {serviceName: web}}
     expect:
       resources: {listener/tcp/443: {protocol: tls, defaultCertificate: null}}
       hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix /a -> demo/web:80]}}
@@ -48,23 +48,22 @@ stories:
       - ProxyFleet/scalws/default Warning SecretMissing ... scalws/all
       - ProxyFleet/scalws/default Warning ServiceNotFound ... scalws/web
   the default backend has unknown hosts and paths, under the lists of the fleet:
-    fleet: {defaultBackend: {service: pages}, blockedSources: [192.0.2.0/24]}
+    fleet: {defaultBackend: {serviceName: pages}, blockedSourceRanges: [192.0.2.0/24]}
     expect:
       hosts:
         "*": {owner: scalws, certificates: [], routes: [prefix / -> scalws/pages:80]}
         h.x.io: {owner: demo, certificates: [], routes: [prefix /a -> demo/web:80, prefix / -> scalws/pages:80]}
       actions: {"* prefix /": {policies: [scalws/default/fleet-blocked]}}
   a catch-all of an Ingress comes before it, and does not undo the refusal of handshakes:
-    fleet: {defaultBackend: {service: pages}, tls: {rejectHandshake: true}}
+    fleet: {defaultBackend: {serviceName: pages}, tls: {rejectHandshake: true}}
     ingresses: [{name: demo/a, default: "web:80"}]
     expect:
       hosts: {"*": {owner: demo, certificates: [], routes: [prefix / -> demo/web:80, prefix / -> scalws/pages:80]}}
       resources: {host/tcp/443/*: {tls: {terminate: {fallback: refuse}}}}
   an invalid setting is ignored and the others apply:
     fleet:
-      redirectCode: 200
-      defaults: {proxyBodySize: 8m, forceSslRedirect: true}
-      hsts: {maxage: 5, enabled: false}
+      ingress: {redirectStatusCode: 200, defaults: {proxyBodySizeBytes: 8m, forceSSLRedirect: true}}
+      hsts: {maxageseconds: 5, enabled: false}
       headers: {request: {Host: a}, response: {X-A: "a\nb", X-B: b}}
       tls: {versions: [TLSv1.1]}
       ofANewerVersion: 1
@@ -76,8 +75,8 @@ stories:
       - Ingress/demo/a Note RedirectedToHttps ... trustedProxies
       - ProxyFleet/scalws/default Warning SettingInvalid ... 200 must be one of [301,302,303,307,308]
       - ProxyFleet/scalws/default Warning SettingInvalid ... "8m" must be 0 to
-      - ProxyFleet/scalws/default Warning SettingInvalid ... did you mean maxAge?
+      - ProxyFleet/scalws/default Warning SettingInvalid ... did you mean maxAgeSeconds?
       - ProxyFleet/scalws/default Warning SettingInvalid ... reserved headers
-      - ProxyFleet/scalws/default Warning SettingInvalid ... spec.ingress.headers.response.X-A
+      - ProxyFleet/scalws/default Warning SettingInvalid ... spec.settings.headers.response.X-A
       - ProxyFleet/scalws/default Warning SettingInvalid ... "TLSv1.1" must be one of
-      - ProxyFleet/scalws/default Warning SettingInvalid ... spec.ingress.ofANewerVersion
+      - ProxyFleet/scalws/default Warning SettingInvalid ... spec.settings.ofANewerVersion

@@ -94,13 +94,13 @@ stories:
       findings: ["HTTPRoute/a/r Warning Rejected ... over its budget of 10 KiB"]
 
   the tracing defaults of the fleet apply to routes:
-    fleet: {defaults: {enableOpentelemetry: true, opentelemetryTrustIncomingSpan: false}}
+    fleet: {tracing: {enabled: true, trustIncomingSpan: false}}
     gatewayApi: {Gateway/infra/g: *open, HTTPRoute/a/r: *first}
     expect:
       actions: {"*:80 only h.x.io prefix /": {recording: {span: {ignoreIncoming: true}}}}
 
   the access control of the fleet applies to routes:
-    fleet: {blockedSources: [192.0.2.0/24], globalAuth: {url: "http://sso.x.io/auth"}}
+    fleet: {blockedSourceRanges: [192.0.2.0/24], globalAuth: {url: "http://sso.x.io/auth"}}
     gatewayApi:
       Gateway/infra/g: *open
       HTTPRoute/a/r:

@@ -40,7 +40,7 @@ stories:
         spec:
           workload: {kind: Deployment, name: edge}
           extraPorts: [{port: 53, containerPort: 1053, protocol: TCP}, {port: 53, containerPort: 1053, protocol: UDP}]
-          ingress: {proxyProtocol: [10.0.0.0/8], clients: {udpIdleTimeout: 5}}
+          settings: {proxyProtocolSourceRanges: [10.0.0.0/8], clients: {udpIdleTimeoutSeconds: 5}}
       - apiVersion: v1
         kind: Service
         metadata: {namespace: a, name: dns}
@@ -195,8 +195,8 @@ stories:
 
   the address lists and budget of the fleet apply, and globalAuth refuses streams unless the namespace may opt out:
     fleet:
-      blockedSources: [192.0.2.0/24]
-      defaults: {allowlistSourceRange: [10.0.0.0/8]}
+      blockedSourceRanges: [192.0.2.0/24]
+      defaultAllowSourceRanges: [10.0.0.0/8]
       globalAuth: {url: "http://auth.x.io/"}
       tenancy: {globalAuthOptOut: [a], budget: {namespaces: {a: 20480}}}
     gatewayApi:
@@ -216,7 +216,7 @@ stories:
         - "TLSRoute/z/r Warning Rejected ... globalAuthOptOut"
 
   the idle timeout of streams also applies on TLS ports:
-    fleet: {clients: {streamIdleTimeout: 9}}
+    fleet: {clients: {streamIdleTimeoutSeconds: 9}}
     expect:
       resources: {listener/tcp/443: {options: {streamIdleMs: 9000}}}
       findings: []

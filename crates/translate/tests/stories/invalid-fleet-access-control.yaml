@@ -11,18 +11,26 @@ expect:
   - Ingress/demo/b Warning Rejected ... of ProxyFleet scalws/default is invalid
   - ProxyFleet/scalws/default Warning SettingInvalid ... every Ingress and route of the fleet returns 503
 stories:
-  one bad entry of a list: {fleet: {blockedSources: [10.0.0.0/8, 10.0.0.0/33], defaultBackend: {service: pages}}}
-  a string instead of a list: {fleet: {defaults: {allowlistSourceRange: 10.0.0.0/8}}}
+  one bad entry of a list: {fleet: {blockedSourceRanges: [10.0.0.0/8, 10.0.0.0/33], defaultBackend: {serviceName: pages}}}
+  a string instead of a list: {fleet: {defaultAllowSourceRanges: 10.0.0.0/8}}
   a mistyped name: {fleet: {blockedSource: [10.0.0.0/8]}}
   the name that it had in ingress-nginx: {fleet: {block-cidrs: 10.0.0.0/8}}
   a list in the wrong place: {fleet: {default: {denylistSourceRange: [10.0.0.0/8]}}}
   authentication without a service: {fleet: {globalAuth: {method: GET}}}
   authentication with an unknown variable: {fleet: {globalAuth: {url: "http://auth.example.net/$nosuch"}}}
-  a prefix under which no annotation would be read: {fleet: {annotationsPrefix: example.com/}}
+  a prefix under which no annotation would be read: {fleet: {ingress: {annotationsPrefix: example.com/}}}
   a load balancer that would count as the client: {fleet: {forwarded: {trustedProxies: [lb]}}}
+  a former name: {fleet: {blockedSources: [10.0.0.0/8]}}
+  a former name at the new place of its parent: {fleet: {ingress: {defaults: {allowlistSourceRange: [10.0.0.0/8]}}}}
+  all settings under their former name:
+    objects:
+    - apiVersion: scalws.io/v1alpha1
+      kind: ProxyFleet
+      metadata: {namespace: scalws, name: default}
+      spec: {workload: {kind: Deployment, name: local}, ingress: {tls: {versions: [TLSv1.3]}}}
   all settings under a mistyped name:
     objects:
     - apiVersion: scalws.io/v1alpha1
       kind: ProxyFleet
       metadata: {namespace: scalws, name: default}
-      spec: {workload: {kind: Deployment, name: local}, ingres: {blockedSources: [10.0.0.0/8]}}
+      spec: {workload: {kind: Deployment, name: local}, setings: {blockedSourceRanges: [10.0.0.0/8]}}

@@ -18,7 +18,7 @@ stories:
       resources: {policy/demo/a/access: {deny: [10.0.0.0/8], limits: {rates: [{requests: 2}]}, cors: {origins: ["*"]}}}
       findings: [Ingress/demo/a Warning DefaultBackendNotServed]
   own lists replace the defaults of the fleet, but not what it blocks:
-    fleet: {blockedSources: [192.0.2.0/24], defaults: {allowlistSourceRange: [10.0.0.0/8], denylistSourceRange: [10.9.0.0/16]}}
+    fleet: {blockedSourceRanges: [192.0.2.0/24], defaultAllowSourceRanges: [10.0.0.0/8], defaultDenySourceRanges: [10.9.0.0/16]}
     ingresses:
     - {name: demo/a, rules: [h.x.io /a Prefix web:80]}
     - {name: demo/b, annotations: {allowlist-source-range: 192.0.0.0/8, denylist-source-range: 192.1.0.0/16}, rules: [h.x.io /b Prefix web:80]}
@@ -30,7 +30,7 @@ stories:
         policy/scalws/default/fleet-blocked: {deny: [192.0.2.0/24], allow: null}
         policy/scalws/default/fleet-allow: {allow: [10.0.0.0/8], deny: null}
   satisfy any takes in the allow list of the fleet, and never its authentication:
-    fleet: {globalAuth: {url: "https://sso.x.io/check"}, defaults: {allowlistSourceRange: [10.0.0.0/8]}}
+    fleet: {globalAuth: {url: "https://sso.x.io/check"}, defaultAllowSourceRanges: [10.0.0.0/8]}
     ingresses: [{name: demo/a, annotations: {satisfy: any, auth-url: "http://$host/yes"}, rules: [h.x.io /a Prefix web:80]}]
     expect:
       actions: {h.x.io prefix /a: {policies: [demo/a/access, scalws/default/fleet-auth]}}
@@ -49,7 +49,7 @@ stories:
       resources: {host/tcp/443/h.x.io: {tls: {passthrough: null}}}
       findings: ["Ingress/demo/a Warning Rejected ... enable-global-auth"]
   only what lies below an exempt path is exempt, and lists hold there too:
-    fleet: {globalAuth: {url: "http://sso.x.io/"}, noAuthPaths: [/open], noRedirectPaths: [/open/]}
+    fleet: {globalAuth: {url: "http://sso.x.io/"}, noAuthPaths: [/open], ingress: {noRedirectPaths: [/open/]}}
     ingresses:
     - name: demo/a
       annotations: {force-ssl-redirect: true, auth-url: "http://auth.x.io/", allowlist-source-range: 10.0.0.0/8}

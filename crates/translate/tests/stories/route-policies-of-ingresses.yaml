@@ -23,7 +23,7 @@ stories:
         responseHeaders: {remove: [X-A], add: [{name: X-B, value: b, onlyOnSuccess: true}]}
         rules:
         - {when: [{host: {exact: [Old.x.io]}}, {methods: [GET], not: true}], redirect: {url: "https://new.x.io$request_uri"}}
-        - {when: [{header: {name: User-Agent, regex: [bot]}}], respond: {status: 403}}
+        - {when: [{header: {name: User-Agent, regex: [bot]}}], respond: {statusCode: 403}}
       RoutePolicy/a/unused: {denySourceRanges: [10.0.0.0/8]}
     ingresses:
     - {name: a/i, annotations: {scalws.io/policy: p}, rules: [h.x.io / Prefix web:80, h.x.io /.well-known/acme-challenge Prefix web:80]}
@@ -49,10 +49,10 @@ stories:
           - {when: [{test: {header: [user-agent, [{regex: bot}]]}}], status: 403}
         "policy/a/p/RoutePolicy:no-auth": {allow: [10.0.0.0/8], satisfy: null, basic: null, jwt: null, external: null, rules: [{}, {}]}
   policies come after the lists of the fleet and before the annotations, and a rule never precedes global auth:
-    fleet: {blockedUserAgents: [bot], globalAuth: {url: "http://sso.x.io/"}, defaults: {allowlistSourceRange: [10.0.0.0/8]}}
+    fleet: {blockedUserAgents: [bot], globalAuth: {url: "http://sso.x.io/"}, defaultAllowSourceRanges: [10.0.0.0/8]}
     gatewayApi:
       RoutePolicy/a/list: {allowSourceRanges: [0.0.0.0/0], satisfy: Any, jwt: {issuer: i, audiences: [a], jwks: {configMapName: keys}}}
-      RoutePolicy/a/rule: {rules: [{respond: {status: 200}}]}
+      RoutePolicy/a/rule: {rules: [{respond: {statusCode: 200}}]}
     ingresses:
     - {name: a/i, annotations: {scalws.io/policy: list, limit-rps: 1}, rules: [h.x.io /i Prefix web:80]}
     - {name: a/j, annotations: {scalws.io/policy: "rule, list,rule"}, rules: [h.x.io /j Prefix web:80]}
@@ -127,7 +127,7 @@ stories:
     fleet: {blockedUserAgents: [bot]}
     gatewayApi:
       RoutePolicy/a/list: {allowSourceRanges: [10.0.0.0/8], maxBodyBytes: 1}
-      RoutePolicy/a/rule: {rules: [{respond: {status: 403}}]}
+      RoutePolicy/a/rule: {rules: [{respond: {statusCode: 403}}]}
     ingresses:
     - {name: a/i, annotations: {scalws.io/policy: list, ssl-passthrough: true}, rules: [h.x.io / Prefix web:80]}
     - {name: a/j, annotations: {scalws.io/policy: rule, ssl-passthrough: true}, rules: [j.x.io / Prefix web:80]}

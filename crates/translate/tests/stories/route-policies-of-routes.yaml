@@ -3,7 +3,7 @@ services: {a/web: [10.0.0.1], b/web: [10.0.1.1]}
 secrets: {a/users: {auth: "ann:{SHA}piGucRdTwGb7+i3S1svNik60+fw="}}
 stories:
   policies are ordered from the fleet to the filters, and oldest first within a level:
-    fleet: {blockedSources: [192.0.2.0/24], blockedUserAgents: [bot], globalAuth: {url: "http://sso.x.io/"}}
+    fleet: {blockedSourceRanges: [192.0.2.0/24], blockedUserAgents: [bot], globalAuth: {url: "http://sso.x.io/"}}
     gatewayApi:
       Gateway/a/g:
         gatewayClassName: scalws
@@ -26,7 +26,7 @@ stories:
       RoutePolicy/a/old: {created: 1, denySourceRanges: *some, maxBodyBytes: 20, targetRefs: [*g]}
       RoutePolicy/b/set: {denySourceRanges: *some, targetRefs: [{group: gateway.networking.k8s.io, kind: ListenerSet, name: s}]}
       RoutePolicy/b/two:
-        rules: [{respond: {status: 200}}]
+        rules: [{respond: {statusCode: 200}}]
         targetRefs: [{group: gateway.networking.k8s.io, kind: ListenerSet, name: s, sectionName: two}]
       RoutePolicy/b/route: {denySourceRanges: *some, maxBodyBytes: 0, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r}]}
       RoutePolicy/b/rule: {denySourceRanges: *some, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r, sectionName: admin}]}
@@ -127,7 +127,7 @@ stories:
       Gateway/b/g: {created: 2, gatewayClassName: scalws, listeners: *listeners}
       HTTPRoute/b/r: {parentRefs: [{name: g}, {namespace: a, name: open}, {namespace: a, name: g}], rules: [{backendRefs: *web}]}
       RoutePolicy/a/p: {basicAuth: {secretName: users}, targetRefs: [*g]}
-      RoutePolicy/b/p: {rules: [{respond: {status: 200}}], targetRefs: [*g]}
+      RoutePolicy/b/p: {rules: [{respond: {statusCode: 200}}], targetRefs: [*g]}
     expect:
       actions: {h.x.io:80 prefix /: {policies: [a/p/RoutePolicy]}}
       findings: [Gateway/a/g Note Merged, Gateway/a/open Note Merged, Gateway/b/g Warning, HTTPRoute/b/r Warning NotAttached]

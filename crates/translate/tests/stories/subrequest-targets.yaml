@@ -25,12 +25,12 @@ stories:
       actions:
         h.x.io prefix /d: {action: {forward: {options: null}}}
       findings:
-      - Ingress/a/a Warning Rejected ... add sso/login to spec.ingress.tenancy.subrequestTargets
-      - Ingress/a/b Warning Rejected ... add sso/login to spec.ingress.tenancy.subrequestTargets
-      - Ingress/a/c Warning Rejected ... add sso/missing to spec.ingress.tenancy.subrequestTargets
-      - Ingress/a/d Warning AnnotationIgnored ... add 10.0.0.3 to spec.ingress.tenancy.subrequestTargets
+      - Ingress/a/a Warning Rejected ... add sso/login to spec.settings.tenancy.subrequestTargets
+      - Ingress/a/b Warning Rejected ... add sso/login to spec.settings.tenancy.subrequestTargets
+      - Ingress/a/c Warning Rejected ... add sso/missing to spec.settings.tenancy.subrequestTargets
+      - Ingress/a/d Warning AnnotationIgnored ... add 10.0.0.3 to spec.settings.tenancy.subrequestTargets
       - Ingress/a/e Warning Rejected ... from kind RoutePolicy in namespace a, or ask the fleet owner to add sso/login
-      - Ingress/a/f Warning Rejected ... add 10.0.0.3 to spec.ingress.tenancy.subrequestTargets
+      - Ingress/a/f Warning Rejected ... add 10.0.0.3 to spec.settings.tenancy.subrequestTargets
   a ReferenceGrant opens one Service to one kind:
     gatewayApi:
       ReferenceGrant/sso/login:
@@ -103,4 +103,4 @@ stories:
       actions:
         h.x.io:80 prefix /a: {action: {respond: 500}}
       findings:
-      - HTTPRoute/a/r Warning ... add sso/admin to spec.ingress.tenancy.subrequestTargets
+      - HTTPRoute/a/r Warning ... add sso/admin to spec.settings.tenancy.subrequestTargets

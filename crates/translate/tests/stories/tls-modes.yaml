@@ -44,7 +44,7 @@ stories:
       actions: {"* prefix /": {tlsOnly: true}}
       findings: [Ingress/demo/a Note ClientCertificates, Ingress/demo/b Warning Rejected]
   Passthrough goes to the backend of / behind all address lists, and refuses a younger protection:
-    fleet: {blockedSources: [192.0.2.0/24]}
+    fleet: {blockedSourceRanges: [192.0.2.0/24]}
     ingresses:
     - {name: demo/a, created: 1, annotations: {ssl-passthrough: "true", allowlist-source-range: 10.0.0.0/8}, rules: [h.x.io /api Prefix b:80, h.x.io / Prefix a:80]}
     - {name: demo/b, created: 2, annotations: {auth-tls-secret: demo/ca}, rules: [h.x.io /b Prefix b:80]}

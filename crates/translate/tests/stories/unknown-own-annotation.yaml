@@ -5,4 +5,4 @@ expect:
   findings: ["Ingress/demo/a Warning Rejected: annotation scalws.io/future: ... no such annotation"]
 stories:
   An unknown scalws.io/ annotation rejects the Ingress: {}
-  The same applies if that is the configured prefix: {fleet: {annotationsPrefix: scalws.io}}
+  The same applies if that is the configured prefix: {fleet: {ingress: {annotationsPrefix: scalws.io}}}

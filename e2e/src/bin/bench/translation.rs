@@ -217,7 +217,7 @@ fn large_fleet() -> Result<Change> {
     put(
         json!({"apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"name": "default", "namespace": "scalws"},
         "spec": {"workload": {"kind": "Deployment", "name": "proxies"},
-            "ingress": {"tenancy": {"budget": {"fleetBytes": 1 << 30}}}}}),
+            "settings": {"tenancy": {"budget": {"fleetBytes": 1 << 30}}}}}),
     )
 }
 

@@ -13,7 +13,7 @@ use super::program;
 const OPENSSL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/scalwsd/tests/it/openssl");
 
 fn fleet(settings: &Value) -> String {
-    let spec = json!({"workload": {"kind": "Deployment", "name": "proxies"}, "ingress": settings});
+    let spec = json!({"workload": {"kind": "Deployment", "name": "proxies"}, "settings": settings});
     let metadata = json!({"namespace": "scalws", "name": "default"});
     json!({"apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": metadata, "spec": spec}).to_string()
 }

@@ -61,7 +61,7 @@ kind: RoutePolicy
 metadata: {name: staff, namespace: team}
 spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: web}]
-  rules: [{when: [{path: {prefix: [/private]}}], respond: {status: 403}}]
+  rules: [{when: [{path: {prefix: [/private]}}], respond: {statusCode: 403}}]
 ";
 
 /// A cluster with a fleet, an Ingress and its backend.

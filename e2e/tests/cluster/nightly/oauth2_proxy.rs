@@ -155,7 +155,7 @@ fn manifests() -> String {
         metadata: {name: sso, namespace: shop, labels: {kubernetes.io/service-name: sso}}\n\
         ports: [{name: http, port: 4180}]\nendpoints: [{addresses: [192.0.2.2]}]\n";
     let fleet = "apiVersion: scalws.io/v1alpha1\nkind: ProxyFleet\nmetadata: {name: default, namespace: scalws}\n\
-        spec: {workload: {kind: Deployment, name: proxies}, ingress: {tenancy: {subrequestTargets: [192.0.2.0/24]}}}\n";
+        spec: {workload: {kind: Deployment, name: proxies}, settings: {tenancy: {subrequestTargets: [192.0.2.0/24]}}}\n";
     let protected = |name: &str, spec: Value| {
         let annotated = format!("metadata: {{annotations: {{scalws.io/policy: {name}}}, ");
         let ingress = ingress("shop", name, &format!("{name}.test"), "web", 80).replacen("metadata: {", &annotated, 1);

@@ -340,11 +340,11 @@ mod tests {
     #[test]
     fn a_mistyped_setting_of_the_fleet_is_an_error() {
         let fleet = "apiVersion: scalws.io/v1alpha1\nkind: ProxyFleet\nmetadata: {name: default, namespace: scalws}\n\
-            spec: {workload: {kind: Deployment, name: local}, ingress: {limitStatus: 429}}\n";
+            spec: {workload: {kind: Deployment, name: local}, settings: {ingress: {limitStatusCode: 429}}}\n";
         assert!(examine_texts(&[fleet]).is_good());
-        let report = examine_texts(&[&fleet.replace("limitStatus", "limitstatus")]);
+        let report = examine_texts(&[&fleet.replace("limitStatusCode", "limitstatuscode")]);
         let text = render(&report, 1, Paint::plain());
-        assert!(!report.is_good() && text.contains("did you mean limitStatus?"), "{text}");
+        assert!(!report.is_good() && text.contains("did you mean limitStatusCode?"), "{text}");
     }
 
     #[test]

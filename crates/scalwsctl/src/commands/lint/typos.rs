@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_ignored::Path;
 use serde_json::Value;
-use translate::objects::{FleetTemplateSpec, GatewayObjectSpec, IngressSettings, ProxyFleetSpec, supported_kinds};
+use translate::objects::{FleetTemplateSpec, GatewayObjectSpec, ProxyFleetSpec, ProxySettings, supported_kinds};
 use translate::{
     BUILTIN_GATEWAY_CLASSES, ClusterState, DecodeError, ForeignClass, NamespacedName, Object, ObjectId, spelling,
 };
@@ -65,7 +65,7 @@ fn mistyped_kind(api_version: &str, kind: &str) -> Option<String> {
 
 /// Describes the annotations whose prefix resembles the default one. Such a typo can switch off access control.
 fn mistyped_prefixes(object: &Object) -> impl Iterator<Item = String> {
-    let meant = IngressSettings::default().annotations_prefix;
+    let meant = ProxySettings::default().ingress.annotations_prefix;
     object.metadata().annotations.iter().filter_map(move |(key, _)| {
         let (prefix, name) = key.split_once('/')?;
         spelling::distance(prefix, &meant).filter(|_| prefix != meant)?;
@@ -118,7 +118,7 @@ fn unknown_fields(object: &Object, mut value: Value) -> Vec<String> {
     if let (Object::ProxyFleet(_) | Object::FleetTemplate(_), Some(Value::Object(spec))) =
         (object, value.get_mut("spec"))
     {
-        spec.remove("ingress");
+        spec.remove("settings");
     }
     match object {
         Object::Ingress(_) => ignored_by::<Ingress>(value),
@@ -182,7 +182,7 @@ mod tests {
             (
                 "scalws.io/v1alpha1",
                 "ProxyFleet",
-                "spec: {workload: {kind: Deployment, name: a}, address: [], ingress: {limitstatus: 1}}",
+                "spec: {workload: {kind: Deployment, name: a}, address: [], settings: {limitstatus: 1}}",
                 "spec.address",
             ),
             ("gateway.networking.k8s.io/v1", "HTTPRoute", "spec: {}, status: {parents: []}, rules: []", "rules"),

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use config::{Action, Domain, HostTls, PathMatch, PoolName, Share, UpstreamProtocol};
 
 use serde_json::{Value, json};
-use translate::objects::IngressSettings;
 use translate::{NamespacedName, ObjectId};
 
 use super::compare::ACCESS;
@@ -287,9 +286,8 @@ impl HostBuilder<'_> {
     }
 
     fn remarks(&mut self) {
-        let IngressSettings { blocked_sources, defaults, global_auth, .. } = self.input.settings;
-        let lists = [blocked_sources, &defaults.allowlist_source_range, &defaults.denylist_source_range];
-        if global_auth.is_some() || lists.iter().any(|list| !list.is_empty()) {
+        let settings = self.input.settings;
+        if settings.global_auth.is_some() || settings.has_address_lists() {
             let message = "the fleet's address lists and globalAuth apply before the redirect to HTTPS, and a RoutePolicy \
                            never replaces them";
             self.rules.output.differs(self.first, ACCESS, message);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use config::Domain;
-use translate::objects::IngressSettings;
+use translate::objects::ProxySettings;
 use translate::{NamespacedName, Translation};
 
 use super::configuration::{Configuration, Host};
@@ -13,7 +13,7 @@ use crate::migrate::inventory::Inventory;
 /// The Ingresses and their translation.
 pub(super) struct Input<'a> {
     pub(super) inventory: &'a Inventory,
-    pub(super) settings: &'a IngressSettings,
+    pub(super) settings: &'a ProxySettings,
     pub(super) ingresses: BTreeMap<&'a NamespacedName, &'a NginxIngress>,
     pub(super) translation: &'a Translation,
     pub(super) configuration: &'a Configuration,

@@ -22,7 +22,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use translate::objects::IngressSettings;
+use translate::objects::ProxySettings;
 use translate::{NamespacedName, Object, ObjectId, translate};
 
 use super::dry_run;
@@ -44,7 +44,7 @@ const ALL_ROUTES: &str = "routes stream request bodies, are not retried after a 
 
 /// Replaces the Ingresses of `plan` with Gateways, routes and RoutePolicies, except where that is not safe.
 pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan, acme: bool) -> Result<()> {
-    let settings: IngressSettings = serde_json::from_value(plan.values["fleet"]["ingress"].clone())?;
+    let settings: ProxySettings = serde_json::from_value(plan.values["fleet"]["settings"].clone())?;
     let selected = nginx.converted_ingresses(inventory, plan).selected;
     let (state, _) = dry_run::cluster_state(inventory, plan, &selected, &settings, acme)?;
     let translation = translate(&state);

@@ -29,10 +29,12 @@ pub(super) fn access(
     });
     let limits = body.limits.as_ref().map(|limits| {
         without_empty(json!({
-            "rates": limits.rates,
+            "rates": Vec::from_iter(limits.rates.iter().map(|rate| {
+                json!({ "requests": rate.requests, "periodSeconds": rate.seconds, "burst": rate.burst })
+            })),
             "concurrent": limits.concurrent,
             "exemptSourceRanges": limits.exempt,
-            "status": limits.status,
+            "statusCode": limits.status,
         }))
     });
     let mut spec = without_empty(json!({
@@ -135,7 +137,7 @@ pub(super) fn redirect(status: u16, url: &UrlTemplate) -> Option<Value> {
         let needs_braces = matches!(rest.first(), Some(Piece::Text(text)) if !text.starts_with([':', '/', '?', '&']));
         url.push_str(&if needs_braces { format!("${{{name}}}") } else { format!("${name}") });
     }
-    Some(json!({ "rules": [{ "redirect": { "status": status, "url": url } }] }))
+    Some(json!({ "rules": [{ "redirect": { "statusCode": status, "url": url } }] }))
 }
 
 fn variable(piece: &Piece) -> Option<String> {

@@ -54,7 +54,7 @@ impl RuleBuilder<'_> {
             self.output.differs(ingress, ROUTING, message);
         }
         if path.role == Role::NotFound {
-            let spec = json!({ "rules": [{ "respond": { "status": 404 } }] });
+            let spec = json!({ "rules": [{ "respond": { "statusCode": 404 } }] });
             rule["filters"] = json!([self.add_policy(ingress, "not-found", spec)]);
             return Ok(vec![rule]);
         }

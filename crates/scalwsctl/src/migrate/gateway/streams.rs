@@ -1,7 +1,7 @@
 //! Converts the TCP and UDP services of ingress-nginx to ports of the fleet, Gateways and routes.
 
 use serde_json::{Value, json};
-use translate::objects::IngressSettings;
+use translate::objects::ProxySettings;
 use translate::{NamespacedName, ObjectId};
 
 use super::output::{GATEWAY_CLASS, manifest};
@@ -32,7 +32,7 @@ struct Stream {
 /// Adds `fleet.extraPorts` and a remark for each port to `plan`, with a Gateway and a route. They are in the namespace
 /// of the Service, so they need no ReferenceGrant.
 pub(in crate::migrate) fn streams(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan) {
-    let settings: IngressSettings = serde_json::from_value(plan.values["fleet"]["ingress"].clone()).unwrap_or_default();
+    let settings: ProxySettings = serde_json::from_value(plan.values["fleet"]["settings"].clone()).unwrap_or_default();
     let mut ports = Vec::new();
     for (flag, protocol, kind) in PROTOCOLS {
         let Some(name) = nginx.flags.get(flag).and_then(|name| named(name, "")) else { continue };
@@ -70,7 +70,7 @@ pub(in crate::migrate) fn streams(inventory: &Inventory, nginx: &Nginx, plan: &m
 /// sends one; UDP ignores both.
 fn parse(
     inventory: &Inventory,
-    settings: &IngressSettings,
+    settings: &ProxySettings,
     protocol: &str,
     key: &str,
     value: &str,
@@ -91,15 +91,15 @@ fn parse(
                 .to_owned(),
         );
     }
-    if has_flag(0) && settings.proxy_protocol.is_empty() {
+    if has_flag(0) && settings.proxy_protocol_source_ranges.is_empty() {
         return Err(
-            "it expects a PROXY protocol header; set fleet.ingress.proxyProtocol, which applies to all TCP ports"
+            "it expects a PROXY protocol header; set fleet.settings.proxyProtocolSourceRanges, which applies to all TCP ports"
                 .to_owned(),
         );
     }
     if settings.global_auth.is_some() && !settings.tenancy.global_auth_opt_out.contains(&service.namespace) {
         return Err(format!(
-            "globalAuth cannot be enforced on it; add {} to fleet.ingress.tenancy.globalAuthOptOut",
+            "globalAuth cannot be enforced on it; add {} to fleet.settings.tenancy.globalAuthOptOut",
             service.namespace
         ));
     }
@@ -114,12 +114,11 @@ fn parse(
     let unknown =
         || format!("a route needs the number of port {service_port:?} of Service {service}; write it in the ConfigMap");
     let service_port = service_port.parse().ok().or_else(by_name).filter(|port| *port > 0).ok_or_else(unknown)?;
-    let defaults = &settings.defaults;
-    let lists = [&settings.blocked_sources, &defaults.allowlist_source_range, &defaults.denylist_source_range];
     let caveats = [
-        (is_tcp && !has_flag(0) && !settings.proxy_protocol.is_empty())
-            .then_some("; the peers in proxyProtocol must now send a PROXY protocol header to this port too"),
-        lists.iter().any(|list| !list.is_empty()).then_some("; the fleet's allow and deny lists now apply to it"),
+        (is_tcp && !has_flag(0) && !settings.proxy_protocol_source_ranges.is_empty()).then_some(
+            "; the peers in proxyProtocolSourceRanges must now send a PROXY protocol header to this port too",
+        ),
+        settings.has_address_lists().then_some("; the fleet's allow and deny lists now apply to it"),
     ];
     Ok(Stream { port, service, service_port, caveats: caveats.into_iter().flatten().collect() })
 }

@@ -89,7 +89,7 @@ fn convert(objects: &[Value]) -> Converted {
     let (values, settings) = settings::convert(&inventory, &nginx);
     let mut plan = Plan { values, settings, ..Plan::default() };
     let resources = |plan: &Plan| {
-        let settings = serde_json::from_value(plan.values["fleet"]["ingress"].clone()).unwrap();
+        let settings = serde_json::from_value(plan.values["fleet"]["settings"].clone()).unwrap();
         let ingresses = nginx.ingresses(&inventory).selected;
         let (mut state, _) = dry_run::cluster_state(&inventory, plan, &ingresses, &settings, false).unwrap();
         for (_, service) in inventory.all("Service") {
@@ -477,7 +477,7 @@ fn attached_policies_stay_attached_and_give_their_headers_to_auth_url() {
     let headers = json!({"set": [{"name": "x-method", "value": "$request_method"}]});
     let policy = json!({
         "apiVersion": "scalws.io/v1alpha1", "kind": "RoutePolicy", "metadata": {"namespace": "a", "name": "web-annotations"},
-        "spec": {"authRequestHeaders": headers, "rules": [{"when": [{"path": {"prefix": ["/x"]}}], "respond": {"status": 403}}]},
+        "spec": {"authRequestHeaders": headers, "rules": [{"when": [{"path": {"prefix": ["/x"]}}], "respond": {"statusCode": 403}}]},
     });
     let converted = convert(&[ingress, policy]);
     let added = converted.plan.objects.iter().find(|object| object["kind"] == "RoutePolicy").unwrap();

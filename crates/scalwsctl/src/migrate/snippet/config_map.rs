@@ -30,13 +30,13 @@ fn convert_one(key: &str, text: &str, scope: Scope<'_>, plan: &mut Plan) -> Conv
     let conversion = blocks::convert(text, scope)?;
     let has_variables = conversion.response_headers.iter().any(|header| header.value.contains('$'));
     if conversion.responds() || !conversion.request_headers.is_empty() || has_variables {
-        let why = "the fleet has only constant response headers, blockedSources and blockedUserAgents; attach a \
+        let why = "the fleet has only constant response headers, blockedSourceRanges and blockedUserAgents; attach a \
                    RoutePolicy to each Ingress for the rest";
         return Err(Unsupported(why.to_owned()));
     }
     let mut differences = conversion.differences;
     for header in conversion.response_headers {
-        let headers = &mut plan.values["fleet"]["ingress"]["headers"];
+        let headers = &mut plan.values["fleet"]["settings"]["headers"];
         if header.value.is_empty() {
             let mut hidden = headers["hide"].as_array().cloned().unwrap_or_default();
             hidden.push(json!(header.name));

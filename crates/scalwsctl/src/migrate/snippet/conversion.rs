@@ -46,7 +46,7 @@ pub(super) struct Rule {
 
 impl Rule {
     pub(super) fn status(when: Vec<Value>, status: u16) -> Rule {
-        Rule { when, action: json!({ "respond": { "status": status } }) }
+        Rule { when, action: json!({ "respond": { "statusCode": status } }) }
     }
 
     /// Returns whether the rule responds with an error status.

@@ -44,7 +44,7 @@ struct Converter<'a> {
 /// Adds the converted Ingresses, their policies and remarks to `plan`.
 pub(in crate::migrate) fn convert(inventory: &Inventory, nginx: &Nginx, omitted: &[String], plan: &mut Plan) {
     let all = nginx.ingresses(inventory).selected;
-    let has_default_allow_list = plan.values.pointer("/fleet/ingress/defaults/allowlistSourceRange").is_some();
+    let has_default_allow_list = plan.values.pointer("/fleet/settings/defaultAllowSourceRanges").is_some();
     let mut converter = Converter { by_host: BTreeMap::new(), results: BTreeMap::new(), has_default_allow_list };
     for ingress in &all {
         let is_canary = ingress.uses("canary");

@@ -149,5 +149,5 @@ fn redirect(directive: &Directive, when: Vec<Value>, status: u16, url: &str) -> 
     if !url.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._~:/?#[]@!&()*+,=%|^${}".contains(&b)) {
         return Err(directive.unsupported("the target has a character that must be percent-encoded"));
     }
-    Ok(Rule { when, action: json!({ "redirect": { "status": status, "url": url } }) })
+    Ok(Rule { when, action: json!({ "redirect": { "statusCode": status, "url": url } }) })
 }

@@ -29,8 +29,8 @@ const BUILT_IN: &[(&str, &str)] = &[
 /// Directives that do not affect routing or access, with what applies instead.
 const FLEET_WIDE: &[(&str, &str)] = &[
     ("gzip brotli", "the fleet's setting compression applies instead"),
-    ("client_body_timeout", "the fleet's setting clients.bodyTimeout applies instead"),
-    ("client_header_timeout", "the fleet's setting clients.headerTimeout applies instead"),
+    ("client_body_timeout", "the fleet's setting clients.bodyTimeoutSeconds applies instead"),
+    ("client_header_timeout", "the fleet's setting clients.headerTimeoutSeconds applies instead"),
     ("large_client_header_buffers", "the fleet's setting clients.maxHeaderBytes applies instead"),
     ("underscores_in_headers ignore_invalid_headers", "the fleet's setting headers.allowUnderscores applies instead"),
     ("real_ip_header real_ip_recursive", "the fleet's settings forwarded.header and trustedProxies apply instead"),
@@ -111,7 +111,7 @@ pub(super) fn convert(directive: &Directive, scope: Scope<'_>, out: &mut Convers
     } else if directive.name == "access_log" && words == ["off"] && is_own_location {
         out.annotations.insert("enable-access-log", "false".to_owned());
     } else if directive.name == "access_log" {
-        out.differences.insert(directive.describe("the fleet's setting accessLog applies instead"));
+        out.differences.insert(directive.describe("the fleet's setting accessLogFormat applies instead"));
     } else if directive.name == "ssl_protocols" && words.contains(&"TLSv1.2") {
         out.differences.insert(directive.describe("the fleet's setting tls.versions applies instead"));
     } else if is_listed("proxy_ssl_name grpc_ssl_name", directive) && scope.context != Context::Auth {

@@ -150,7 +150,7 @@ fn the_output_only_adds_annotations_and_converts_to_itself() {
     let output = written(&[input, ingress("plain", &["i.test/"], &[])]);
     assert_eq!(output.report.summary.same, 2, "{}", output.remarks());
     assert_eq!(Vec::from_iter(output.files.keys()), ["decisions.md", "manifests/a.yaml", "values.yaml"]);
-    assert_eq!(output.report.values["fleet"]["ingress"]["tenancy"]["allowedResponseHeaders"], json!(["X-A", "X-B"]));
+    assert_eq!(output.report.values["fleet"]["settings"]["tenancy"]["allowedResponseHeaders"], json!(["X-A", "X-B"]));
     // kubectl reads YAML 1.1, in which these words are booleans.
     assert!(
         !output.files["manifests/a.yaml"].contains(": off\n") && !output.files["manifests/a.yaml"].contains(": on\n")
@@ -278,7 +278,7 @@ fn config_map_snippets_become_fleet_headers() {
     let data = json!({"server-snippet": headers, "http-snippet": "map $a $b { default 0; }"});
     let report = written(&[one(&[]), config_map(data)]).report;
     assert_eq!(
-        report.values["fleet"]["ingress"]["headers"],
+        report.values["fleet"]["settings"]["headers"],
         json!({"hide": ["X-Powered-By"], "response": {"X-A": "b"}})
     );
     assert_eq!(report.exit_code(false), 0, "{:?}", report.settings);
@@ -303,11 +303,11 @@ fn pasting_the_lines_of_the_decisions_resolves_them() {
         Vec::from_iter(manifests::values(lines.as_bytes()).into_iter().map(Result::unwrap))
     };
     let (trusted, unverified) = (documents(0, 0), documents(1, 2));
-    let mut settings = report.values["fleet"]["ingress"].clone();
-    assert_eq!(settings["tenancy"], documents(2, 0)[0]["fleet"]["ingress"]["tenancy"]);
-    settings["forwarded"] = trusted[0]["fleet"]["ingress"]["forwarded"].clone();
+    let mut settings = report.values["fleet"]["settings"].clone();
+    assert_eq!(settings["tenancy"], documents(2, 0)[0]["fleet"]["settings"]["tenancy"]);
+    settings["forwarded"] = trusted[0]["fleet"]["settings"]["forwarded"].clone();
     let extend = |to: &mut Value, from: &Value| to.as_object_mut().unwrap().extend(from.as_object().unwrap().clone());
-    extend(&mut settings["tenancy"], &unverified[1]["fleet"]["ingress"]["tenancy"]);
+    extend(&mut settings["tenancy"], &unverified[1]["fleet"]["settings"]["tenancy"]);
     extend(&mut input[0]["metadata"]["annotations"], &unverified[0]);
     let mut inventory = Inventory::default();
     input.into_iter().for_each(|object| inventory.add(object));

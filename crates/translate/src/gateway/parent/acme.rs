@@ -23,7 +23,7 @@ impl Parent {
             let obstacles = [
                 (host.host.is_wildcard(), "HTTP-01 cannot validate a wildcard; set an exact hostname"),
                 (settings.acme_namespace.is_none(), "the controller runs without --acme-directory"),
-                (!is_fleet_enabled, "the fleet sets spec.ingress.tls.acme to false"),
+                (!is_fleet_enabled, "the fleet sets spec.settings.tls.acme to false"),
                 (acme::uses_cert_manager(annotations), "the object has a cert-manager annotation"),
             ];
             let obstacle = obstacles.into_iter().find_map(|(applies, why)| applies.then_some(why));

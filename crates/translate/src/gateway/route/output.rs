@@ -315,7 +315,7 @@ impl<'a> Builder<'a> {
         let unauthenticated = (self.spec.is_stream() && fleet.policies.has_auth() && !is_exempt()).then_some((
             "AuthenticationRequired",
             "the fleet's globalAuth cannot be enforced without HTTP; ask the fleet owner to add the namespace to \
-             spec.ingress.tenancy.globalAuthOptOut",
+             spec.settings.tenancy.globalAuthOptOut",
         ));
         let (reason, why) = over_budget.or(invalid).or(unauthenticated)?;
         Some(Problem::new(reason, field, why).so(&format!("the route {} until this is fixed", self.spec.refusal())))

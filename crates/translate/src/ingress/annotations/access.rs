@@ -7,7 +7,7 @@ use config::{ClientVerify, Cors, Domain, ExternalAuth, Limits, Network, Piece, R
 use super::grammar::Networks;
 use super::reader::Reader;
 use super::table::{self as a, Annotation};
-use crate::objects::{BadSetting, GlobalAuth, IngressSettings, NamespacedName, StringMap};
+use crate::objects::{BadSetting, GlobalAuth, NamespacedName, ProxySettings, StringMap};
 use crate::references::policy_chain::{FleetPolicies, PolicyChain};
 use crate::references::pool::Server;
 
@@ -175,21 +175,21 @@ impl External {
 
     /// Parses `globalAuth` with the rules of the `auth-*` annotations. The error has at least one setting.
     pub(crate) fn global(global: &GlobalAuth) -> Result<External, Vec<BadSetting>> {
-        let settings = IngressSettings::default();
+        let settings = ProxySettings::default();
         let fields = [
             ("url", a::AUTH_URL.entry.name, global.url.clone()),
             ("method", a::AUTH_METHOD.entry.name, global.method.clone()),
-            ("signin", a::AUTH_SIGNIN.entry.name, global.signin.clone()),
+            ("signinURL", a::AUTH_SIGNIN.entry.name, global.signin_url.clone()),
             ("signinRedirectParam", a::AUTH_SIGNIN_REDIRECT_PARAM.entry.name, global.signin_redirect_param.clone()),
             ("responseHeaders", a::AUTH_RESPONSE_HEADERS.entry.name, global.response_headers.join(",")),
         ];
-        let key = |name: &str| format!("{}/{name}", settings.annotations_prefix);
+        let key = |name: &str| format!("{}/{name}", settings.ingress.annotations_prefix);
         let texts: BTreeMap<_, _> = fields.iter().map(|(_, name, text)| (key(name), text.clone())).collect();
         let texts = StringMap::from(texts);
         let mut reader = Reader::new(&texts, "", &settings);
         let read = external(&mut reader);
         let bad =
-            |field: &str, why| BadSetting { field: format!("spec.ingress.globalAuth.{field}"), why, guards: true };
+            |field: &str, why| BadSetting { field: format!("spec.settings.globalAuth.{field}"), why, guards: true };
         let faults = reader.finish().0.into_iter().map(|rejection| {
             let field = fields.iter().find(|(_, name, _)| key(name) == rejection.annotation);
             bad(field.map_or("url", |(field, ..)| field), rejection.why)
@@ -262,7 +262,7 @@ fn global_auth(reader: &mut Reader<'_>, has_its_own: bool) -> bool {
     if !wanted && reader.settings.global_auth.is_some() {
         reader.ignore(
             &a::ENABLE_GLOBAL_AUTH,
-            "the fleet owner must add this namespace to spec.ingress.tenancy.globalAuthOptOut",
+            "the fleet owner must add this namespace to spec.settings.tenancy.globalAuthOptOut",
         );
     }
     true
@@ -293,7 +293,7 @@ fn limits(reader: &mut Reader<'_>) -> Option<Limits> {
     let concurrent = reader.take(&a::LIMIT_CONNECTIONS).filter(|most| *most > 0);
     let exempt = either(reader, &a::LIMIT_ALLOWLIST, &a::LIMIT_WHITELIST).unwrap_or_default();
     let any = !rates.is_empty() || concurrent.is_some();
-    any.then_some(Limits { rates, concurrent, exempt, status: reader.settings.limit_status })
+    any.then_some(Limits { rates, concurrent, exempt, status: reader.settings.ingress.limit_status_code })
 }
 
 fn cors(reader: &mut Reader<'_>) -> Option<Cors> {

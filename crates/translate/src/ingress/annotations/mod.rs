@@ -26,7 +26,7 @@ pub use variables::url_host;
 pub(crate) use variables::{Rewrite, RouteVariables, header_template};
 
 use crate::model::Finding;
-use crate::objects::{IngressSettings, StringMap};
+use crate::objects::{ProxySettings, StringMap};
 use reader::Reader;
 
 /// The annotations of an Ingress, merged with the defaults of its fleet.
@@ -51,7 +51,7 @@ pub(crate) struct Rejection {
 }
 
 /// Parses the annotations of an Ingress in `namespace`.
-pub(crate) fn read(texts: &StringMap, namespace: &str, settings: &IngressSettings) -> Annotations {
+pub(crate) fn read(texts: &StringMap, namespace: &str, settings: &ProxySettings) -> Annotations {
     let mut reader = Reader::new(texts, namespace, settings);
     let access = Access::read(&mut reader);
     let routing = Routing::read(&mut reader, &access);
@@ -61,9 +61,9 @@ pub(crate) fn read(texts: &StringMap, namespace: &str, settings: &IngressSetting
 }
 
 /// Returns whether any annotation is relevant to [`read`].
-pub(crate) fn any(texts: &StringMap, settings: &IngressSettings) -> bool {
+pub(crate) fn any(texts: &StringMap, settings: &ProxySettings) -> bool {
     texts.iter().any(|(name, _)| {
-        name.starts_with(&settings.annotations_prefix)
+        name.starts_with(&settings.ingress.annotations_prefix)
             || name.starts_with(reader::OWN_PREFIX)
             || reader::is_foreign(name)
     })

@@ -7,7 +7,7 @@ use super::grammar::{Bool, Class, Grammar, Invalid, Reference};
 use super::own::{self, POLICY, REPLACES_SNIPPETS, snippet_digest};
 use super::table::{Annotation, Entry, OnInvalid, Treatment, entries, entry};
 use crate::model::{Finding, reasons};
-use crate::objects::{FINDINGS_MAX, IngressSettings, NamespacedName, StringMap};
+use crate::objects::{FINDINGS_MAX, NamespacedName, ProxySettings, StringMap};
 
 /// The maximum number of characters of a name or value in a message.
 const SHOWN_MAX: usize = 120;
@@ -22,7 +22,7 @@ pub(super) const OWN_PREFIX: &str = "scalws.io/";
 /// Tracks which annotations have been read, and collects their findings.
 pub(super) struct Reader<'a> {
     pub(super) namespace: &'a str,
-    pub(super) settings: &'a IngressSettings,
+    pub(super) settings: &'a ProxySettings,
     texts: &'a StringMap,
     /// By name without prefix.
     all: BTreeMap<&'a str, &'a str>,
@@ -32,8 +32,8 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(texts: &'a StringMap, namespace: &'a str, settings: &'a IngressSettings) -> Reader<'a> {
-        let prefix = settings.annotations_prefix.as_str();
+    pub(super) fn new(texts: &'a StringMap, namespace: &'a str, settings: &'a ProxySettings) -> Reader<'a> {
+        let prefix = settings.ingress.annotations_prefix.as_str();
         let all = texts.iter().filter_map(|(name, text)| Some((name.strip_prefix(prefix)?.strip_prefix('/')?, text)));
         Reader {
             namespace,
@@ -118,7 +118,7 @@ impl<'a> Reader<'a> {
     }
 
     fn full(&self, name: &str) -> String {
-        format!("{}/{}", self.settings.annotations_prefix, config::text::sanitize(name, SHOWN_MAX))
+        format!("{}/{}", self.settings.ingress.annotations_prefix, config::text::sanitize(name, SHOWN_MAX))
     }
 
     fn refuse_name(&mut self, name: &str, why: String) {
@@ -214,7 +214,7 @@ impl<'a> Reader<'a> {
     }
 
     fn uses_own_prefix(&self) -> bool {
-        OWN_PREFIX.strip_suffix('/') == Some(&self.settings.annotations_prefix)
+        OWN_PREFIX.strip_suffix('/') == Some(&self.settings.ingress.annotations_prefix)
     }
 
     /// A newer release may define such an annotation as access control, so ignoring it could expose the backend.
@@ -231,7 +231,7 @@ impl<'a> Reader<'a> {
 
     /// Notes annotations of similar controllers. ingress-nginx ignores them too.
     fn report_foreign(&mut self) {
-        let prefix = &self.settings.annotations_prefix;
+        let prefix = &self.settings.ingress.annotations_prefix;
         let mut names = self.texts.iter().map(|(name, _)| name).filter(|name| !name.starts_with(prefix));
         // Charts often write an annotation under both prefixes.
         let doubled = |name: &str| name.strip_prefix(OLD_PREFIX).is_some_and(|name| self.all.contains_key(name));

@@ -37,7 +37,7 @@ pub(crate) struct Routing {
 
 impl Routing {
     pub(super) fn read(reader: &mut Reader<'_>, access: &Access) -> Routing {
-        let defaults = &reader.settings.defaults;
+        let defaults = &reader.settings.ingress.defaults;
         let origin = if reader.on(&a::RELATIVE_REDIRECTS) { Template::default() } else { Template::own_origin() };
         let rewrite = reader.take(&a::REWRITE_TARGET);
         let passthrough = reader.on(&a::SSL_PASSTHROUGH);
@@ -151,12 +151,11 @@ fn canary(reader: &mut Reader<'_>) -> Option<CanaryRule> {
 }
 
 fn recording(reader: &mut Reader<'_>) -> Recording {
-    let defaults = &reader.settings.defaults;
-    let span = reader.take(&a::ENABLE_OPENTELEMETRY).unwrap_or(defaults.enable_opentelemetry).then(|| Span {
+    let span = reader.take(&a::ENABLE_OPENTELEMETRY).unwrap_or(reader.settings.tracing.enabled).then(|| Span {
         name: reader.take(&a::OPENTELEMETRY_OPERATION_NAME),
         ignore_incoming: !reader
             .take(&a::OPENTELEMETRY_TRUST_INCOMING_SPAN)
-            .unwrap_or(defaults.opentelemetry_trust_incoming_span),
+            .unwrap_or(reader.settings.tracing.trust_incoming_span),
     });
     Recording { unlogged: reader.take(&a::ENABLE_ACCESS_LOG) == Some(false), span }
 }

@@ -65,7 +65,7 @@ pub(crate) struct Mirror {
 
 impl Upstream {
     pub(super) fn read(reader: &mut Reader<'_>, access: &Access) -> Upstream {
-        let defaults = &reader.settings.defaults;
+        let defaults = &reader.settings.ingress.defaults;
         let (protocol, has_tls) = reader.take(&a::BACKEND_PROTOCOL).unwrap_or_default();
         reader.take(&a::PROXY_HTTP_VERSION);
         let mirror = mirror(reader);
@@ -119,17 +119,17 @@ fn unverified(reader: &mut Reader<'_>) -> bool {
     let allowed = reader.settings.tenancy.unverified_backends.contains(reader.namespace);
     if requested && !allowed {
         let why = "the certificate is still verified; put its CA in proxy-ssl-secret, or ask the fleet owner to add \
-                   this namespace to spec.ingress.tenancy.unverifiedBackends";
+                   this namespace to spec.settings.tenancy.unverifiedBackends";
         reader.ignore(&a::PROXY_SSL_VERIFY, why);
     }
     requested && allowed
 }
 
 fn timeouts(reader: &mut Reader<'_>) -> Timeouts {
-    let defaults = &reader.settings.defaults;
-    let connect = reader.take(&a::PROXY_CONNECT_TIMEOUT).unwrap_or(defaults.proxy_connect_timeout).min(75);
-    let read = reader.take(&a::PROXY_READ_TIMEOUT).unwrap_or(defaults.proxy_read_timeout);
-    let send = reader.take(&a::PROXY_SEND_TIMEOUT).unwrap_or(defaults.proxy_send_timeout);
+    let defaults = &reader.settings.ingress.defaults;
+    let connect = reader.take(&a::PROXY_CONNECT_TIMEOUT).unwrap_or(defaults.proxy_connect_timeout_seconds).min(75);
+    let read = reader.take(&a::PROXY_READ_TIMEOUT).unwrap_or(defaults.proxy_read_timeout_seconds);
+    let send = reader.take(&a::PROXY_SEND_TIMEOUT).unwrap_or(defaults.proxy_send_timeout_seconds);
     let unless = |seconds: u32, usual: u32| (seconds != usual).then(|| milliseconds(seconds));
     Timeouts {
         connect_ms: unless(connect, 5),
@@ -144,16 +144,16 @@ fn milliseconds(seconds: u32) -> u64 {
 }
 
 fn options(reader: &mut Reader<'_>, protocol: UpstreamProtocol) -> ForwardOptions {
-    let defaults = &reader.settings.defaults;
+    let defaults = &reader.settings.ingress.defaults;
     let head_bytes = reader.take(&a::PROXY_BUFFER_SIZE).map(|bytes| u32::try_from(bytes).unwrap_or(u32::MAX));
     let buffers_request = reader.take(&a::PROXY_REQUEST_BUFFERING).unwrap_or(defaults.proxy_request_buffering);
     ForwardOptions {
-        body_bytes: (defaults.proxy_body_size != BODY_BYTES_DEFAULT).then_some(defaults.proxy_body_size),
+        body_bytes: (defaults.proxy_body_size_bytes != BODY_BYTES_DEFAULT).then_some(defaults.proxy_body_size_bytes),
         // A gRPC client may wait for a response before it finishes the request.
         stream_request: !buffers_request || protocol == UpstreamProtocol::H2,
         buffer_response: reader.take(&a::PROXY_BUFFERING).unwrap_or(defaults.proxy_buffering),
         response_head_bytes: head_bytes
-            .or(Some(defaults.proxy_buffer_size))
+            .or(Some(defaults.proxy_buffer_size_bytes))
             .filter(|bytes| *bytes > RESPONSE_HEAD_BYTES)
             .map(|bytes| bytes.min(RESPONSE_HEAD_BYTES_MAX)),
         pass_client_certificate: reader.has(&a::AUTH_TLS_SECRET)
@@ -168,9 +168,9 @@ fn options(reader: &mut Reader<'_>, protocol: UpstreamProtocol) -> ForwardOption
 }
 
 fn retry(reader: &mut Reader<'_>) -> Retry {
-    let defaults = &reader.settings.defaults;
+    let defaults = &reader.settings.ingress.defaults;
     let usual = || Conditions::read(&defaults.proxy_next_upstream.join(" ")).unwrap_or_default();
-    let within = reader.take(&a::PROXY_NEXT_UPSTREAM_TIMEOUT).unwrap_or(defaults.proxy_next_upstream_timeout);
+    let within = reader.take(&a::PROXY_NEXT_UPSTREAM_TIMEOUT).unwrap_or(defaults.proxy_next_upstream_timeout_seconds);
     Retry { within_ms: milliseconds(within), ..reader.take(&a::PROXY_NEXT_UPSTREAM).unwrap_or_else(usual) }
 }
 
@@ -184,7 +184,7 @@ fn location(reader: &mut Reader<'_>) -> Option<Replace> {
 
 /// Cookie affinity takes precedence over hashing, and hashing over `load-balance`.
 fn balancing(reader: &mut Reader<'_>) -> Balancing {
-    let round_robin = reader.take(&a::LOAD_BALANCE).unwrap_or(reader.settings.defaults.round_robin);
+    let round_robin = reader.take(&a::LOAD_BALANCE).unwrap_or(reader.settings.ingress.defaults.round_robin);
     match (affinity(reader), reader.take(&a::UPSTREAM_HASH_BY)) {
         (Some(affinity), _) => Balancing::Cookie(Box::new(affinity)),
         (None, Some(key)) => Balancing::Hash(key),

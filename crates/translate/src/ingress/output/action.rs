@@ -64,8 +64,8 @@ impl Builder<'_> {
         let routing = &self.parsed.annotations.routing;
         let below = |paths: &[String]| paths.iter().any(|path| lies_below(route, host, path));
         let redirect = routing.force_ssl_redirect || (routing.ssl_redirect && host.tls.is_some());
-        base.to_https = (redirect && !below(&rules.settings.no_redirect_paths)).then_some(ToHttps {
-            status: rules.settings.redirect_code,
+        base.to_https = (redirect && !below(&rules.settings.ingress.no_redirect_paths)).then_some(ToHttps {
+            status: rules.settings.ingress.redirect_status_code,
             port: rules.https_port,
             trim_slash: !routing.preserve_trailing_slash,
         });

@@ -71,7 +71,7 @@ impl Builder<'_> {
         if chosen.is_none() && self.may_redirect_forever() {
             let message = format!(
                 "force-ssl-redirect applies to {domain}, which has no TLS; a load balancer that terminates TLS \
-                 causes a redirect loop unless it is in spec.ingress.forwarded.trustedProxies of the ProxyFleet"
+                 causes a redirect loop unless it is in spec.settings.forwarded.trustedProxies of the ProxyFleet"
             );
             self.report(Finding::note(reasons::REDIRECTED, "spec.tls", message));
         }
@@ -79,7 +79,8 @@ impl Builder<'_> {
 
     /// Returns whether HTTP is always redirected while no proxy is trusted to report that the client used HTTPS.
     fn may_redirect_forever(&self) -> bool {
-        let settings = self.rules.map(|rules| &rules.settings).filter(|settings| settings.proxy_protocol.is_empty());
+        let settings =
+            self.rules.map(|rules| &rules.settings).filter(|settings| settings.proxy_protocol_source_ranges.is_empty());
         self.parsed.annotations.routing.force_ssl_redirect
             && settings.is_some_and(|s| s.forwarded.trusted_proxies.is_empty() || s.forwarded.address_only)
     }

@@ -82,7 +82,7 @@ impl Builder<'_> {
         let Some(rules) = self.rules else { return };
         let origin = Template(vec![Piece::Scheme, Piece::Text(format!("://{}", site.key.domain)), Piece::Port]);
         let url = UrlTemplate { origin, target: Template(vec![Piece::Target]) };
-        let action = RouteAction::of(Action::RedirectTo { status: rules.settings.redirect_code, url });
+        let action = RouteAction::of(Action::RedirectTo { status: rules.settings.ingress.redirect_status_code, url });
         self.put(site, vec![order::whole_host(&self.parsed.claimant(site.claim))], vec![action], disabled);
     }
 

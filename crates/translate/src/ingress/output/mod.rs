@@ -154,7 +154,7 @@ impl<'a> Builder<'a> {
         reason: &'static str,
         what: &str,
     ) {
-        let prefix = self.rules.map_or("", |rules| &rules.settings.annotations_prefix);
+        let prefix = self.rules.map_or("", |rules| &rules.settings.ingress.annotations_prefix);
         self.report(make(reason, format!("metadata.annotations[{prefix}/{name}]"), what.to_owned()));
     }
 

@@ -7,7 +7,7 @@ use crate::model::{Finding, reasons};
 use crate::references::backend::Target;
 
 const OR_DISABLE: &str = "or set proxy-ssl-verify to \"off\" if the fleet lists this namespace in \
-    spec.ingress.tenancy.unverifiedBackends";
+    spec.settings.tenancy.unverifiedBackends";
 
 impl Builder<'_> {
     /// Checks a backend whose certificate must be valid for `name`.

@@ -23,7 +23,7 @@ use super::rules::Rules;
 use crate::cluster::FleetName;
 use crate::collections::SmallMap;
 use crate::model::{Claimant, Finding, HostKey, reasons};
-use crate::objects::{Ingress, IngressSettings, NamespacedName, PortRef, QUARANTINED, Tenancy};
+use crate::objects::{Ingress, NamespacedName, PortRef, ProxySettings, QUARANTINED, Tenancy};
 use crate::tenancy::required_policies;
 
 /// A parsed Ingress of this controller.
@@ -278,7 +278,7 @@ pub(crate) fn read(
     let (key, texts) = (&ingress.metadata.key, &ingress.metadata.annotations);
     let mut annotations = match rules {
         Some(rules) => rules.annotations(texts, &key.namespace),
-        None => Arc::new(annotations::read(texts, &key.namespace, &IngressSettings::default())),
+        None => Arc::new(annotations::read(texts, &key.namespace, &ProxySettings::default())),
     };
     if ingress.metadata.is_quarantined {
         let rejection = annotations::Rejection { annotation: String::new(), why: QUARANTINED.to_owned() };
@@ -320,9 +320,9 @@ pub(crate) fn read(
     };
     if let Some(rules) = rules {
         if !ingress.metadata.is_quarantined {
-            parsed.reject_invalid_regex(texts, &rules.settings.annotations_prefix);
+            parsed.reject_invalid_regex(texts, &rules.settings.ingress.annotations_prefix);
         }
-        parsed.add_aliases(&rules.settings.annotations_prefix);
+        parsed.add_aliases(&rules.settings.ingress.annotations_prefix);
         parsed.add_tls_hosts();
         let is_pinned = |host: &Domain| pinned.is_some_and(|pinned| pinned.contains(host));
         parsed.reject_oversized(rules.settings.tenancy.cross_namespace_paths, &is_pinned);

@@ -67,14 +67,14 @@ pub(crate) fn headers(value: &str) -> Value {
 }
 
 impl Fixture {
-    /// Creates a fixture whose fleet has `settings` as `spec.ingress`.
+    /// Creates a fixture whose fleet has `settings` as `spec.settings`.
     pub(crate) fn new(settings: &Value) -> Fixture {
         let guarded = [("auth-type", "basic"), ("auth-secret", "example"), ("limit-rps", "5")];
         let guarded = guarded.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
         let objects = [
             json!({
                 "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"namespace": "scalws", "name": "default"},
-                "spec": {"workload": {"kind": "Deployment", "name": "proxy"}, "ingress": settings},
+                "spec": {"workload": {"kind": "Deployment", "name": "proxy"}, "settings": settings},
             }),
             service("tenant", "subject"),
             service("tenant", "neighbor"),

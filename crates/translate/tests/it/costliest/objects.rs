@@ -239,7 +239,8 @@ impl Builder<'_> {
             true => json!({"path": {"regex": it.list("values", 1, 4_000, Builder::regex)}}),
             false => json!({"path": {"prefix": it.list("values", 1, 4_000, Builder::path)}}),
         };
-        let rule = |it: &mut Self| json!({"when": it.list("conditions", 1, 16, values), "respond": {"status": 403}});
+        let rule =
+            |it: &mut Self| json!({"when": it.list("conditions", 1, 16, values), "respond": {"statusCode": 403}});
         let target = |it: &mut Self| json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": it.text("target", &["r", "r#~"], "target length", 200)});
         let mut spec = json!({
             "targetRefs": self.list("targets", 1, 16, target),

@@ -165,7 +165,7 @@ pub(crate) fn route_policy(rng: &mut Rng, namespace: &str, name: &str, created: 
             let host = if created.is_multiple_of(2) { "sso.example" } else { "o0.a.svc" };
             json!({"externalAuth": {"url": format!("http://{host}/")}, "authRequestHeaders": {"remove": ["cookie"]}})
         }
-        5 => json!({"rules": [{"respond": {"status": 403}}]}),
+        5 => json!({"rules": [{"respond": {"statusCode": 403}}]}),
         _ => json!({"requestHeaders": {"remove": ["x"]}, "maxBodyBytes": rng.index(3)}),
     };
     manifest("RoutePolicy", namespace, name, created, spec)

@@ -75,15 +75,15 @@ fn fleet() -> impl Strategy<Value = Value> {
         ("tenancy", json!({"allowedResponseHeaders": ["x-a"], "externalNames": ["*"]})),
         ("tenancy", json!({"allowedResponseHeaders": ["x-a"], "subrequestTargets": ["scalws/s0", "10.0.0.0/8"]})),
         ("globalAuth", json!({"url": "http://auth.x.io/"})),
-        ("defaults", json!({"allowlistSourceRange": ["10.1.0.0/16"]})),
-        ("defaults", json!({"allowlistSourceRange": ["10.2.0.0/16"]})),
-        ("defaultBackend", json!({"service": "s0"})),
+        ("defaultAllowSourceRanges", json!(["10.1.0.0/16"])),
+        ("defaultAllowSourceRanges", json!(["10.2.0.0/16"])),
+        ("defaultBackend", json!({"serviceName": "s0"})),
         ("noAuthPaths", json!(["/p"])),
     ];
     subsequence(settings, 1..6).prop_map(|settings| {
         json!({
             "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"namespace": "scalws", "name": "default"},
-            "spec": {"workload": {"kind": "Deployment", "name": "edge"}, "ingress": Value::from_iter(settings)},
+            "spec": {"workload": {"kind": "Deployment", "name": "edge"}, "settings": Value::from_iter(settings)},
         })
     })
 }

@@ -33,7 +33,7 @@ const ANNOTATIONS: [(&str, &str); 19] = [
 pub(crate) fn fleet(tenancy: &Value) -> Value {
     json!({
         "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"namespace": "scalws", "name": "default"},
-        "spec": {"workload": {"kind": "Deployment", "name": "edge"}, "ingress": {"tenancy": tenancy}},
+        "spec": {"workload": {"kind": "Deployment", "name": "edge"}, "settings": {"tenancy": tenancy}},
     })
 }
 

@@ -43,7 +43,7 @@ fn engine(settings: &Value, others: &[Value]) -> Engine {
         class("ours", INGRESS_CONTROLLER, "edge"),
         class("orphan", INGRESS_CONTROLLER, "missing"),
         class("theirs", "example.com/other", "edge"),
-        own("ProxyFleet", json!({ "ingress": settings })),
+        own("ProxyFleet", json!({ "settings": settings })),
     ];
     engine.apply(objects.iter().chain(others).map(put).collect());
     engine
@@ -98,12 +98,15 @@ fn an_object_that_is_invalid_in_itself_is_denied() {
         (ingress(&[("use-regex", "true")], &["/(a"]), "use a valid regex"),
         (ingress(&[], &["/", "/a?b"]), "spec.rules[0].http.paths[1].path"),
         (ingress(&[], &many.iter().map(String::as_str).collect::<Vec<_>>()), "split the Ingress"),
-        (own("ProxyFleet", json!({ "ingress": { "blockedSources": ["10.0.0.0/33"] } })), "blockedSources"),
-        (own("ProxyFleet", json!({ "ingress": { "globalAuth": { "url": "http://a.test/$typo" } } })), "Auth.url:"),
+        (own("ProxyFleet", json!({ "settings": { "blockedSourceRanges": ["10.0.0.0/33"] } })), "blockedSourceRanges"),
+        (own("ProxyFleet", json!({ "settings": { "globalAuth": { "url": "http://a.test/$typo" } } })), "Auth.url:"),
         (own("ProxyFleet", json!({ "extraPorts": [{ "port": 80, "protocol": "TCP" }] })), "spec.extraPorts[0]"),
         (own("ProxyFleet", json!({ "addresses": ["not a name"] })), "spec.addresses[0]"),
         (own("ProxyFleetTemplate", json!({ "limits": { "addresses": ["10.0.0.0/33"] } })), "spec.limits.addresses"),
-        (own("ProxyFleetTemplate", json!({ "ingress": { "redirectCode": 200 } })), "redirectCode"),
+        (
+            own("ProxyFleetTemplate", json!({ "settings": { "ingress": {"redirectStatusCode": 200} } })),
+            "redirectStatusCode",
+        ),
         (own("RoutePolicy", json!({ "basicAuht": {} })), "spec.basicAuht: unknown field"),
         (own("RoutePolicy", json!({ "basicAuth": { "secretName": "missing" }, "rules": [{}] })), "spec.rules[0]"),
     ] {
@@ -116,13 +119,14 @@ fn an_object_that_is_invalid_in_itself_is_denied() {
 fn without_a_lookup_missing_references_and_other_controllers_get_neither_a_denial_nor_a_warning() {
     let invalid = ingress(&[(ALLOW, "10.0.0.0/33")], &["/"]);
     let target = json!({ "group": gateway_types::GROUP, "kind": "Gateway", "name": "missing" });
-    let references = json!({ "tls": { "defaultCertificate": "missing" }, "defaultBackend": { "service": "missing" } });
+    let references =
+        json!({ "tls": { "defaultCertificate": "missing" }, "defaultBackend": { "serviceName": "missing" } });
     for object in [
         ingress(&[(ALLOW, "10.0.0.0/8"), ("auth-type", "basic"), ("auth-secret", "missing")], &["/"]),
         ingress(&[("canary", "true"), ("canary-weight", "5")], &["/a/?(.*)"]),
         with_class(invalid.clone(), "theirs"),
         with_class(invalid, "unknown"),
-        own("ProxyFleet", json!({ "ingress": references })),
+        own("ProxyFleet", json!({ "settings": references })),
         own("ProxyFleetTemplate", json!({ "replicas": 3 })),
         own("RoutePolicy", json!({ "basicAuth": { "secretName": "missing" }, "targetRefs": [target] })),
         json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": "Not valid" } }),
@@ -167,11 +171,11 @@ fn only_an_update_that_adds_a_fault_is_denied() {
 
 #[test]
 fn the_annotation_prefix_is_all_that_the_webhook_knows_of_a_fleet_or_namespace() {
-    let tenancy = json!({ "tenancy": { "ignoreSnippets": ["shop"] }, "blockedSources": ["192.0.2.0/24"] });
+    let tenancy = json!({ "tenancy": { "ignoreSnippets": ["shop"] }, "blockedSourceRanges": ["192.0.2.0/24"] });
     let service = json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": "web", "namespace": "shop" } });
     assert_eq!(classes(&tenancy, &[service, ingress(&[], &["/"])]), classes(&json!({}), &[]));
 
-    let classes = classes(&json!({ "annotationsPrefix": "example.com" }), &[]);
+    let classes = classes(&json!({ "ingress": {"annotationsPrefix": "example.com"} }), &[]);
     let mut object = ingress(&[(ALLOW, "10.0.0.0/33")], &["/"]);
     object["metadata"]["annotations"]["example.com/denylist-source-range"] = "10.0.0.0/34".into();
     let faults = review(&classes, &request("CREATE", &object, &Value::Null)).unwrap().0.faults;

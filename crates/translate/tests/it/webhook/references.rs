@@ -72,7 +72,7 @@ fn a_client_ca_of_another_namespace_gets_a_warning_about_its_grant_and_none_abou
 
 #[test]
 fn a_missing_port_is_reported_but_not_what_the_ingress_does_not_need() {
-    let settings = json!({ "tls": { "acme": true }, "defaultBackend": { "service": "missing" } });
+    let settings = json!({ "tls": { "acme": true }, "defaultBackend": { "serviceName": "missing" } });
     let engine = engine(&settings, &[object("Service", "shop", "web")]);
     let with_port = |mut ingress: Value| {
         ingress["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["port"]["number"] = 81.into();

@@ -33,9 +33,9 @@ const INGRESS: [Field; 14] = [
 ];
 
 const FLEET: [Field; 5] = [
-    ("blockedSources", "10.#.0.0/16", "10.#.0.0/33", MANY),
+    ("blockedSourceRanges", "10.#.0.0/16", "10.#.0.0/33", MANY),
     ("url", "http://a.test/#", "http://a.test/$url#", 1),
-    ("signin", "http://b.test/#", "http://b.test/$signin#", 1),
+    ("signinURL", "http://b.test/#", "http://b.test/$signin#", 1),
     ("extraPorts", r#"{"port":100#,"protocol":"TCP"}"#, r#"{"port":0,"containerPort":1#,"protocol":"TCP"}"#, MANY),
     ("addresses", "192.0.#.0/24", "192.0.#.0/33", MANY),
 ];
@@ -71,8 +71,8 @@ fn to_ingress(values: &Values) -> Value {
 fn to_fleet(kind: &str, values: &Values) -> Value {
     let texts = |at| texts(&FLEET, values, at);
     let url = texts(1).pop().unwrap_or_else(|| "http://a.test/".to_owned());
-    let global_auth = json!({ "url": url, "signin": texts(2).pop() });
-    let mut spec = json!({ "ingress": { "blockedSources": texts(0), "globalAuth": global_auth } });
+    let global_auth = json!({ "url": url, "signinURL": texts(2).pop() });
+    let mut spec = json!({ "settings": { "blockedSourceRanges": texts(0), "globalAuth": global_auth } });
     match kind {
         "ProxyFleet" => {
             spec["extraPorts"] = texts(3).iter().map(|port| serde_json::from_str::<Value>(port).unwrap()).collect();

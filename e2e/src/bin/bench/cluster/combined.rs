@@ -28,7 +28,7 @@ const WINDOW: Duration = Duration::from_millis(250);
 /// All routes are in one namespace, which needs more than the default budget.
 const FLEET: &str = "
 {apiVersion: scalws.io/v1alpha1, kind: ProxyFleet, metadata: {name: default, namespace: scalws},
- spec: {workload: {kind: Deployment, name: proxies}, ingress: {tenancy: {budget: {namespaceBytes: 536870912}}}}}
+ spec: {workload: {kind: Deployment, name: proxies}, settings: {tenancy: {budget: {namespaceBytes: 536870912}}}}}
 ";
 
 #[derive(Args)]

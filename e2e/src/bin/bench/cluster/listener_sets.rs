@@ -32,7 +32,7 @@ const LIMIT: Duration = Duration::from_secs(3_600);
 const SHARED: &str = "
 {apiVersion: scalws.io/v1alpha1, kind: ProxyFleet, metadata: {name: default, namespace: scalws},
  spec: {workload: {kind: Deployment, name: proxies}, addresses: [192.0.2.1],
-        ingress: {tenancy: {budget: {namespaceBytes: 536870912}}}}}
+        settings: {tenancy: {budget: {namespaceBytes: 536870912}}}}}
 ---
 {apiVersion: gateway.networking.k8s.io/v1, kind: GatewayClass, metadata: {name: scalws},
  spec: {controllerName: scalws.io/gateway-controller}}

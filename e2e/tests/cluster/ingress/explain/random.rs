@@ -155,14 +155,14 @@ pub(super) fn objects(fixture: &IngressFixture, rng: &mut Rng) -> Vec<Value> {
         ("forwarded", json!({"trustedProxies": ["192.0.2.99/32"]})),
         ("tls", json!({"defaultCertificate": "tls"})),
         ("tls", json!({"rejectHandshake": true})),
-        ("defaultBackend", json!({"service": "errors"})),
+        ("defaultBackend", json!({"serviceName": "errors"})),
         ("publicPorts", json!({"http": 8080, "https": 8443})),
         ("tenancy", json!({"crossNamespacePaths": true})),
         ("headers", json!({"request": {"x-token": TOKEN}})),
     ];
     let mut settings = Value::from_iter(settings.into_iter().filter(|_| rng.one_in(4)));
     settings["tenancy"]["subrequestTargets"] = json!(POD_NETWORKS);
-    let mut objects = vec![fleet(json!({"ingress": settings}))];
+    let mut objects = vec![fleet(json!({"settings": settings}))];
     for number in 0..4 + rng.index(9) {
         objects.extend(ingresses(fixture, rng, number));
     }
@@ -184,7 +184,7 @@ fn gateway_api(rng: &mut Rng) -> Vec<Value> {
         json!({"allowSourceRanges": ["192.0.2.1"]}),
         json!({"denySourceRanges": ["192.0.2.2"], "limits": {"rates": [{"requests": 1000, "burst": 1000}]}}),
         json!({"allowSourceRanges": ["192.0.2.1"], "satisfy": "Any", "basicAuth": {"secretName": "users"}}),
-        json!({"rules": [{"when": [{"path": {"prefix": ["/a/b"]}}], "respond": {"status": 410}}]}),
+        json!({"rules": [{"when": [{"path": {"prefix": ["/a/b"]}}], "respond": {"statusCode": 410}}]}),
         json!({"rules": [{"when": [{"methods": ["POST"]}], "redirect": {"url": "https://moved.test$request_uri"}}]}),
         json!({"maxBodyBytes": 8, "cors": cors}),
     ];

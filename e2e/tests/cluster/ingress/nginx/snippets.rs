@@ -267,7 +267,7 @@ fn migrated(fixture: &IngressFixture, mut all: Vec<Value>) -> Result<Vec<Value>>
         all.push(object);
     }
     let values = manifests::values(&fs::read(out.join("values.yaml"))?).pop().context("no values")??;
-    all.push(objects::fleet(json!({"ingress": {"tenancy": values["fleet"]["ingress"]["tenancy"]}})));
+    all.push(objects::fleet(json!({"settings": {"tenancy": values["fleet"]["settings"]["tenancy"]}})));
     Ok(all)
 }
 

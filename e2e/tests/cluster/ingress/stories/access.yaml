@@ -151,7 +151,7 @@
     requests: /a => 503
 
 - story: Concurrent requests are limited per address, and the fleet sets the status.
-  fleet: {limitStatus: 429}
+  fleet: {ingress: {limitStatusCode: 429}}
   ingresses: {a: {limit-connections: 1}}
   requests: |
     / | from 192.0.2.7 | tell-a: silence => waits at a

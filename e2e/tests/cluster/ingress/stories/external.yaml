@@ -2,7 +2,7 @@
 
 - story: An error page that returns 200 does not allow a denied request.
   of: [bug 17 https://github.com/kubernetes/kubernetes/issues/136679]
-  fleet: {defaults: {customHttpErrors: [401, 403, 500]}, defaultBackend: {service: errors}}
+  fleet: {ingress: {defaults: {customHTTPErrors: [401, 403, 500]}}, defaultBackend: {serviceName: errors}}
   services: {scalws/errors: [errors]}
   ingresses: {a: {auth-url: "http://<auth>/"}}
   requests: |

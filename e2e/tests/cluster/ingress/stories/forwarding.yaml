@@ -2,7 +2,7 @@
 
 - story: A custom error backend handles the listed statuses and missing endpoints, but never access control denials.
   of: [bug 97 https://github.com/kubernetes/ingress-nginx/issues/4576]
-  fleet: {defaultBackend: {service: global}}
+  fleet: {defaultBackend: {serviceName: global}}
   services: {errors: [errors], scalws/global: [global], empty: [], dead: [dead]}
   ingresses:
     a: {default-backend: errors, custom-http-errors: "401,404,503", auth-url: "http://<auth>/"}
@@ -80,7 +80,7 @@
 
 # In the next three stories, the client would time out before the default timeouts expire.
 - story: A connect timeout returns 504.
-  fleet: {defaults: {proxyConnectTimeout: 75}}
+  fleet: {ingress: {defaults: {proxyConnectTimeoutSeconds: 75}}}
   ingresses: {lost: {proxy-connect-timeout: 1, proxy-next-upstream: "off"}}
   requests: / => 504
 

@@ -35,11 +35,11 @@
 
 - story: Annotations override the defaults of the fleet, but not its blocked sources.
   fleet:
-    defaults: {proxyBodySize: 10, allowlistSourceRange: [192.0.2.1]}
-    blockedSources: [10.9.9.9]
-    redirectCode: 301
+    ingress: {redirectStatusCode: 301, defaults: {proxyBodySizeBytes: 10}}
+    defaultAllowSourceRanges: [192.0.2.1]
+    blockedSourceRanges: [10.9.9.9]
     publicPorts: {https: 8443}
-    hsts: {maxAge: 60, includeSubdomains: false}
+    hsts: {maxAgeSeconds: 60, includeSubdomains: false}
     headers: {request: {X-Fleet: edge}, response: {X-By: edge}, hide: [X-Powered-By]}
     tls: {defaultCertificate: fallback}
   secrets: {scalws/fallback: [fallback.test]}
@@ -60,7 +60,7 @@
       https://h.test/ => a
 
 - story: The PROXY protocol is accepted only from the peers that the fleet lists.
-  fleet: {proxyProtocol: [10.8.0.0/16]}
+  fleet: {proxyProtocolSourceRanges: [10.8.0.0/16]}
   ingresses: {a: {}}
   requests: |
     / https://h.test/ | from 10.8.0.1 | PROXY TCP4 10.9.0.1 10.0.0.1 5000 80 => a | a got x-real-ip: 10.9.0.1
